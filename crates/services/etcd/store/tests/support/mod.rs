@@ -52,39 +52,55 @@ pub fn real() -> Option<Real> {
         }
         return None;
     };
+    // Another test can take a port before etcd listens on it.
+    let started = (1..START_ATTEMPTS).fold(start(program), |started, _| started.or_else(|_| start(program)));
+    Some(started.unwrap_or_else(|log| panic!("etcd does not start:\n{log}")))
+}
+
+const START_ATTEMPTS: u32 = 4;
+
+/// Starts etcd on free ports. The error is its log.
+fn start(program: &str) -> Result<Real, String> {
     let folder = tempfile::tempdir().unwrap();
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let (client, peer) = (free(), free());
+    let log = folder.path().join("log");
+    // Both are open at the same time, so the ports differ.
+    let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let [client, peer] = listeners.map(|listener| listener.local_addr().unwrap());
     let [client_url, peer_url] = [client, peer].map(|address| format!("http://{address}"));
     let child = Command::new(program)
         .args(["--enable-v2", "--data-dir"])
-        .arg(folder.path())
+        .arg(folder.path().join("data"))
         .args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url])
         .args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url])
         .args(["--initial-cluster", &format!("default={peer_url}")])
         .stdout(Stdio::null())
-        .stderr(Stdio::null())
+        .stderr(std::fs::File::create(&log).unwrap())
         .spawn()
         .unwrap();
-    let real = Real { address: client.to_string(), child, _folder: folder };
-    let deadline = Instant::now() + Duration::from_secs(60);
-    // etcd answers before it has written its version, which is a change.
-    while !ready(&real.address) {
-        assert!(Instant::now() < deadline, "etcd does not start");
+    let mut real = Real { address: client.to_string(), child, _folder: folder };
+    let deadline = Instant::now() + Duration::from_secs(45);
+    while Instant::now() < deadline && real.child.try_wait().unwrap().is_none() {
+        if is_ready(&real.address, &peer_url) {
+            return Ok(real);
+        }
         std::thread::sleep(Duration::from_millis(100));
     }
-    Some(real)
+    Err(std::fs::read_to_string(log).unwrap())
 }
 
-fn ready(address: &str) -> bool {
-    TcpStream::connect(address).is_ok() && {
-        let reply = ask(address, "GET", "/version", None);
-        reply.body.contains("\"etcdcluster\":\"3.4.0\"")
-            && ask(address, "GET", "/v2/keys", None)
-                .fields
-                .get("x-etcd-index")
-                .is_some_and(|index| index == "3")
-    }
+/// Whether the etcd with this peer address answers, and has written its version, which is a change.
+fn is_ready(address: &str, peer_url: &str) -> bool {
+    // A server that starts or fails may refuse, reset or ignore the connection.
+    let get = |target: &str| {
+        let mut stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(Duration::from_secs(2)))?;
+        let request = format!("GET {target} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes())?;
+        std::io::read_to_string(stream)
+    };
+    [("/version", "\"etcdcluster\":\"3.4.0\""), ("/v2/members", peer_url), ("/v2/keys", "X-Etcd-Index: 3\r\n")]
+        .iter()
+        .all(|(target, expected)| get(target).is_ok_and(|answer| answer.contains(expected)))
 }
 
 /// A complete answer.
