@@ -31,6 +31,7 @@ local M = {}
 ---@field clean boolean? true: delete the files of earlier runs
 ---@field limit nil|fun(limit: string, reached: integer) called when a limit refuses an operation
 ---@field result nil|fun(name: string) called for each file under `results/`
+---@field alias nil|fun(name: string, hash: string) called with the hash of each name that is used
 ---@field hashes string[]? hashes of the existing files, from a host that lists the folder itself;
 --- then there is no index
 ---@field sent nil|fun(name: string): string?, string? returns the usual name and the path of a file
@@ -85,6 +86,7 @@ local function locate(name)
   if settings.sent then usual, path = settings.sent(name) end
   name = usual or name
   local hash = md5(name)
+  if settings.alias then settings.alias(name, hash) end
   if not usual or records[hash] or removed[hash] then path = nil end
   return name, hash, path
 end

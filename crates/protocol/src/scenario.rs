@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use conditions::MachineConditions;
-pub use fault_plan::{FaultEvent, FaultPlan, OccurrenceId};
+pub use fault_plan::{FaultEvent, FaultPlan, OccurrenceId, StepFault};
 
 use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
 use crate::faults::{CrashMode, Fault};
@@ -85,6 +85,8 @@ pub enum Order {
     EndFault(OccurrenceId, Fault),
     /// Change the condition of a node's machine.
     SetConditions(u32, MachineConditions),
+    /// Run Lua code in a new thread of an instance.
+    Call(u32, String),
     /// Pause an instance.
     Suspend(u32),
     /// Continue a paused instance.
@@ -138,11 +140,16 @@ impl Scenario {
             starts_left: config.churn.as_ref().map_or(0, starts),
             churn: config.churn.map(ChurnProgress::new),
             instants: 0,
-            faults: config.faults.filter(|plan| !plan.is_empty()),
+            faults: config.faults,
             grace: config.grace,
             crashed: BTreeMap::new(),
             restarting: BTreeMap::new(),
         }
+    }
+
+    /// The faults, for an engine that changes them while it runs.
+    pub fn faults_mut(&mut self) -> &mut Option<FaultPlan> {
+        &mut self.faults
     }
 
     /// Whether a schedule decides which nodes are live. Without one, all nodes start with the run.
@@ -223,6 +230,9 @@ impl Scenario {
         let (id, effect) = (*id, Effect::of(fault));
         let mut nodes: BTreeSet<u32> =
             fault.targets().into_iter().flat_map(|nodes| nodes.members(population)).collect();
+        if let Fault::Call(_, code) = fault {
+            return nodes.into_iter().map(|node| Order::Call(node, code.clone())).collect();
+        }
         let keeps_files = !matches!(
             fault,
             Fault::Crash { keeps_files: false, .. } | Fault::Restart { keeps_files: false, .. }

@@ -38,6 +38,8 @@ struct DiskState {
     by_path: BTreeMap<PathBuf, usize>,
     open: BTreeMap<u64, OpenFile>,
     next_number: u64,
+    /// Names that a sandboxed program uses, by the names of the files in its folder.
+    aliases: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// A file that the program has opened for writing.
@@ -175,6 +177,34 @@ impl SimulatedDisk {
     /// Notes that a file was closed. Its buffer is empty.
     pub fn close(&self, number: u64) {
         self.state.borrow_mut().open.remove(&number);
+    }
+
+    /// Notes the name that the program uses for a file.
+    pub fn set_alias(&self, file_name: PathBuf, name: PathBuf) {
+        self.state.borrow_mut().aliases.insert(file_name, name);
+    }
+
+    /// The name of a file for people.
+    pub fn shown_name(&self, path: &Path) -> PathBuf {
+        let name = Path::new(path.file_name().unwrap_or_default());
+        self.state.borrow().aliases.get(name).map_or(name, |alias| alias).to_owned()
+    }
+
+    /// Path of an open file; `None`: it is closed or removed.
+    pub fn path_of_open(&self, number: u64) -> Option<PathBuf> {
+        let state = self.state.borrow();
+        state.files[state.open.get(&number)?.file].path.clone()
+    }
+
+    /// Whether a power failure can lose data that a crash of the program keeps.
+    pub fn has_unsynced_data(&self) -> bool {
+        let state = self.state.borrow();
+        state.by_path.values().any(|&file| !state.files[file].unsynced.is_empty())
+    }
+
+    /// Whether all files that the instance has written are in a folder.
+    pub fn stays_within(&self, folder: &Path) -> bool {
+        self.state.borrow().by_path.keys().all(|path| path.starts_with(folder))
     }
 
     /// Path of the file that the program opens under a name.

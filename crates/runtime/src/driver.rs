@@ -16,8 +16,10 @@ use std::time::Duration;
 use crate::disk::SimulatedDisk;
 
 mod local;
+mod step;
 
 pub use local::{KnownMarks, LocalNetwork, Mark};
+pub use step::{Cause, FileChange, Step};
 
 /// A socket inside one driver. Never reused while open; may be reused after `close`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -233,6 +235,14 @@ pub trait Driver {
 
     /// The simulated disk of an owner; `None`: its files are those of the machine.
     fn disk(&self, _owner: Owner) -> Option<Rc<SimulatedDisk>> {
+        None
+    }
+
+    /// Announces a step that uses no socket. Called only after [`crate::worker::Worker::follow_steps`].
+    fn announce(&mut self, _owner: Owner, _step: Step<'_>) {}
+
+    /// The cause of the running code, if the driver follows steps. The scheduler keeps it for threads that run later.
+    fn cause(&mut self) -> Option<&mut Cause> {
         None
     }
 

@@ -7,6 +7,7 @@ pub mod core;
 pub mod disk;
 pub mod driver;
 pub mod emulation;
+pub mod fork;
 pub mod host;
 pub mod memory;
 pub mod program;

@@ -8,6 +8,7 @@ mod orders;
 mod processor;
 mod prompt;
 mod spawn;
+mod watcher;
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -26,10 +27,11 @@ pub use crate::vm::{ActivitySnapshot, Halt, WorkerActivity, WorkerLoad};
 use crate::vm::{Instance, SharedState, Watchdog, WorkerTotals};
 use execution::defer;
 use global_checks::ExposedStates;
-pub use global_checks::WatchedState;
 pub use orders::{ScenarioEngine, apply};
 use processor::UnchargedRuns;
 pub use spawn::{NewWorker, SpawnedWorker, spawn};
+pub use watcher::StateWatcher;
+use watcher::Watch;
 
 /// Runs of instances between two polls of the driver, while instances are busy.
 const MAX_RUNS_PER_POLL: usize = 32;
@@ -93,6 +95,7 @@ pub struct Worker {
     since: Duration,
     uncharged: UnchargedRuns,
     exposed: ExposedStates,
+    watch: Option<Box<Watch>>,
     totals: Rc<WorkerTotals>,
     /// Time at which waiting samples are reported; `None`: none was waiting.
     samples_due: Option<Duration>,
@@ -101,6 +104,8 @@ pub struct Worker {
     halt: Halt,
     /// Instances may share a Lua state.
     shares_state: bool,
+    /// See [`Worker::share_lua_state`].
+    garbage_percent: Option<u32>,
     /// State that instances share, from the first of them on.
     shared: Option<Rc<SharedState>>,
 }
@@ -138,19 +143,23 @@ impl Worker {
             since: Duration::ZERO,
             uncharged: UnchargedRuns::default(),
             exposed: ExposedStates::default(),
+            watch: None,
             totals: Rc::new(WorkerTotals { activity: activity.clone(), ..WorkerTotals::default() }),
             samples_due: None,
             resume_cost: None,
             activity,
             halt,
             shares_state: false,
+            garbage_percent: None,
             shared: None,
         }
     }
 
     /// Lets the instances started from now on share one Lua state, except those in the sandbox or with a
     /// memory limit. Many instances then take less time and memory. The driver's time must be virtual.
-    pub fn share_lua_state(&mut self) {
+    /// `garbage_percent` is the garbage that starts a collection, relative to the live data; `None`: by the number of instances.
+    pub fn share_lua_state(&mut self, garbage_percent: Option<u32>) {
+        self.garbage_percent = garbage_percent;
         self.shares_state = true;
     }
 
@@ -164,6 +173,21 @@ impl Worker {
     /// Reports the steps of remote calls from now on: [`Report::Call`].
     pub fn trace_calls(&mut self) {
         self.totals.traced_calls.set(Some(0));
+    }
+
+    /// Lets all instances announce their [steps](crate::driver::Step) to the driver from now on.
+    pub fn follow_steps(&mut self) {
+        if !self.totals.follows_steps.replace(true) {
+            self.slots.iter().filter_map(|slot| slot.instance.as_ref()).for_each(Instance::follow_steps);
+        }
+    }
+
+    /// Calls a function while the worker has no second OS thread, so that the function can fork the process.
+    pub fn with_single_thread<T>(&mut self, body: impl FnOnce() -> T) -> io::Result<T> {
+        match &mut self.watchdog {
+            Some(watchdog) => watchdog.pause_for(body),
+            None => Ok(body()),
+        }
     }
 
     /// Corrects the clock that programs see by adding microseconds to the machine's.
@@ -342,6 +366,9 @@ impl Worker {
                         defer(&mut self.slots[slot as usize].deferred_wakes, wake);
                     } else if self.slots[slot as usize].instance.is_some() {
                         self.account_cpu(Some(slot));
+                        if self.watch.is_some() {
+                            self.watch_slot(slot, false);
+                        }
                         let meter = self.start_metering(slot);
                         if let Some(instance) = &self.slots[slot as usize].instance {
                             instance.wake(self.since, wake);

@@ -36,7 +36,7 @@ impl Coverage {
                     parts.concat().into_iter().filter(|byte| !byte.is_ascii_digit()).collect();
                 self.add_state(&[*kind as u64, digest(&line)]);
             }
-            Observation::Entry { .. } | Observation::Closed { .. } => {}
+            Observation::Entry { .. } | Observation::Closed { .. } | Observation::Step(_) => {}
         }
     }
 

@@ -1,5 +1,7 @@
 //! The virtual clock and the seeded random numbers of a simulated worker, in front of its network.
 
+mod steps;
+
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,12 +17,13 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::driver::{
-    Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport,
-    Wake, WatchMode,
+    Cause, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Step,
+    Transport, Wake, WatchMode,
 };
 
 use crate::network::{Network, NetworkConfig, SharedRecorder};
 use crate::recording::EntryKind;
+use crate::steps::StepTracker;
 use crate::time::{Time, nanoseconds};
 
 /// Virtual time begins at 2000-01-01T00:00:00Z.
@@ -61,6 +64,10 @@ pub struct VirtualDriver {
     disks: Vec<Option<Rc<SimulatedDisk>>>,
     /// An address whose owner starts at the first connection, and whether there was one.
     awaited: Option<(SocketAddr, Rc<Cell<bool>>)>,
+    /// `None`: nobody follows the steps of the nodes.
+    steps: Option<Box<StepTracker>>,
+    /// A node has reached the step of a fault, which the simulation has to begin.
+    pub(crate) reached_fault: Rc<Cell<bool>>,
 }
 
 impl VirtualDriver {
@@ -77,6 +84,8 @@ impl VirtualDriver {
             recorder: None,
             disks: Vec::new(),
             awaited: None,
+            steps: None,
+            reached_fault: Rc::default(),
         }
     }
 
@@ -188,11 +197,19 @@ impl Driver for VirtualDriver {
     }
 
     fn local_network(&mut self) -> Option<&mut dyn LocalNetwork> {
-        Some(&mut self.network)
+        if self.steps.is_some() { Some(self) } else { Some(&mut self.network) }
     }
 
     fn disk(&self, owner: Owner) -> Option<Rc<SimulatedDisk>> {
         self.disks.get(owner.0 as usize).cloned().flatten()
+    }
+
+    fn announce(&mut self, owner: Owner, step: Step<'_>) {
+        self.begin_step(owner, step);
+    }
+
+    fn cause(&mut self) -> Option<&mut Cause> {
+        self.steps.as_mut().map(|steps| &mut steps.cause)
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {
@@ -228,6 +245,9 @@ impl Driver for VirtualDriver {
     }
 
     fn connect(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
+        if self.is_killed(socket) {
+            return Ok(());
+        }
         if let Some((_, connected)) = self.awaited.as_ref().filter(|(at, _)| *at == address) {
             connected.set(true);
         }
@@ -247,19 +267,36 @@ impl Driver for VirtualDriver {
     }
 
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
-        self.network.send(socket, data)
+        if self.may_send(socket, None, data) {
+            self.network.send(socket, data)
+        } else {
+            Err(io::ErrorKind::WouldBlock.into())
+        }
     }
 
     fn recv(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<usize> {
-        self.network.recv(socket, buffer)
+        let peer = self.steps.as_ref().and_then(|_| Some(self.network.next_datagram(socket)?.0));
+        let length = self.network.recv(socket, buffer)?;
+        if self.steps.is_some() && length > 0 {
+            self.begin_socket_step(socket, peer, |from| Step::Receive(from, &buffer[..length]));
+        }
+        Ok(length)
     }
 
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
-        self.network.send_to(socket, data, address, None)
+        if self.may_send(socket, Some(address), data) {
+            self.network.send_to(socket, data, address, None)
+        } else {
+            Ok(data.len())
+        }
     }
 
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.network.recv_from(socket, buffer)
+        let (length, peer) = self.network.recv_from(socket, buffer)?;
+        if self.steps.is_some() {
+            self.begin_socket_step(socket, Some(peer), |from| Step::Receive(from, &buffer[..length]));
+        }
+        Ok((length, peer))
     }
 
     fn take_refusal(&mut self, socket: SocketId) -> Option<SocketAddr> {
@@ -267,14 +304,20 @@ impl Driver for VirtualDriver {
     }
 
     fn shutdown(&mut self, socket: SocketId, how: Shutdown) -> io::Result<()> {
-        self.network.shutdown(socket, how)
+        if self.is_killed(socket) { Ok(()) } else { self.network.shutdown(socket, how) }
     }
 
     fn close(&mut self, socket: SocketId) {
-        self.network.close(socket);
+        if !self.is_killed(socket) {
+            self.network.close(socket);
+        }
     }
 
     fn close_all(&mut self, owner: Owner) {
+        if let Some(steps) = &mut self.steps {
+            steps.killed.remove(&owner);
+            steps.running.remove(&owner);
+        }
         self.network.close_all(owner);
     }
 
@@ -314,6 +357,12 @@ impl Driver for VirtualDriver {
         // A load is cheaper than a swap.
         if self.waker.0.load(Ordering::Relaxed) && self.waker.0.swap(false, Ordering::AcqRel) {
             wakes.push(Wake::External);
+        }
+        if self.steps.is_some() {
+            self.end_steps();
+            if self.reached_fault.get() {
+                return Ok(());
+            }
         }
         if self.awaited.as_ref().is_some_and(|(_, connected)| connected.get()) {
             return Ok(());

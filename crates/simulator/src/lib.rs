@@ -13,6 +13,7 @@
 //!
 //! [`Wake::External`]: splay_runtime::driver::Wake::External
 
+pub mod causes;
 pub mod coverage;
 mod driver;
 pub mod model;
@@ -21,6 +22,7 @@ pub mod observer;
 mod program;
 pub mod recording;
 pub mod simulation;
+pub mod steps;
 mod time;
 
 pub use driver::{EPOCH, VirtualDriver, VirtualWaker};

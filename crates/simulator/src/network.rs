@@ -279,6 +279,15 @@ impl Network {
         self.hosts.add(NO_OWNER, address);
     }
 
+    /// Position of an owner's node.
+    pub(crate) fn position(&self, owner: Owner) -> u32 {
+        self.hosts.position(owner)
+    }
+
+    pub(crate) fn owner_of(&self, socket: SocketId) -> Option<Owner> {
+        self.get(socket).ok().map(|socket| socket.owner)
+    }
+
     /// Name of an owner's host.
     pub(crate) fn host_name(&self, owner: Owner) -> String {
         self.hosts.name(owner)

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use crate::recording::EntryKind;
+use crate::steps::NodeStep;
 use crate::time::Time;
 
 /// One observation.
@@ -35,6 +36,8 @@ pub enum Observation<'a> {
         /// The other end sees a reset, because bytes were not read or the program asked for it.
         broken: bool,
     },
+    /// A step of a node, if the simulation [follows them](crate::Simulation::follow_steps).
+    Step(&'a NodeStep<'a>),
     /// Values that live instances expose to global checks, by position.
     Exposed(&'a [(u32, Option<Vec<u8>>)]),
 }

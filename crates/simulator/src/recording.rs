@@ -6,18 +6,23 @@
 //! previous one (LEB128), kind (one byte), instance (LEB128, 0: none), length (LEB128), bytes. The hash is
 //! XXH3 (128 bits) of the entries.
 //!
-//! `results` has what a run computes beside them.
+//! `results` has what a run computes beside them, and `notes` what explains them.
 
 pub mod difference;
+mod notes;
+mod reader;
 mod results;
 
-use std::io::{self, BufReader, Read as _, Write};
+use std::io::{self, Write};
 
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::observer::{Observation, Observer};
 use crate::time::Time;
 use difference::{Checker, Difference};
+use notes::Notes;
+pub use notes::PacketNote;
+pub use reader::Reader;
 use results::Results;
 
 /// First bytes of a recording's file.
@@ -35,9 +40,6 @@ const MAX_COPIED_BYTES: usize = 1024;
 /// Room for the numbers of an entry, which take at most 26 bytes. It is a power of two, so that a masked
 /// index is always inside.
 const HEAD_BYTES: usize = 32;
-
-/// Bound of a header, which is a text about one run.
-const MAX_HEADER_BYTES: u64 = 1 << 24;
 
 /// Kinds of entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,12 +69,16 @@ pub enum EntryKind {
     Sample = 11,
     /// A result: what `math.random` gave an instance until its end; bytes: a digest (8).
     Drawn = 12,
+    /// A note (see `notes`); bytes: a [`PacketNote`].
+    Packet = 13,
+    /// A note; bytes: the fields of an instance's state that have changed, as JSON.
+    State = 14,
 }
 
 impl EntryKind {
     /// Returns the kind of a number in a recording; `None`: a later version made it.
     pub fn from_number(number: u8) -> Option<EntryKind> {
-        const ALL: [EntryKind; 12] = [
+        const ALL: [EntryKind; 14] = [
             EntryKind::Started,
             EntryKind::Output,
             EntryKind::ThreadDied,
@@ -85,6 +91,8 @@ impl EntryKind {
             EntryKind::Fault,
             EntryKind::Sample,
             EntryKind::Drawn,
+            EntryKind::Packet,
+            EntryKind::State,
         ];
         ALL.into_iter().find(|kind| *kind as u8 == number)
     }
@@ -102,6 +110,8 @@ pub struct Recorder {
     /// Time before the first of them.
     chunk_start: Time,
     results: Results,
+    /// `None`: there is no file.
+    notes: Option<Box<Notes>>,
     file: Option<Compressor>,
     failed: Option<io::Error>,
     checker: Option<Checker>,
@@ -119,6 +129,7 @@ impl Recorder {
             chunk_start: 0,
             results: Results::default(),
             file: None,
+            notes: None,
             failed: None,
             checker: None,
             observer: None,
@@ -133,7 +144,7 @@ impl Recorder {
         length.number(header.len() as u64);
         file.write_all(length.bytes())?;
         file.write_all(header)?;
-        Ok(Recorder { file: Some(file), ..Recorder::new() })
+        Ok(Recorder { file: Some(file), notes: Some(Box::default()), ..Recorder::new() })
     }
 
     /// Makes a recorder that compares the run with an earlier one, except for its results.
@@ -147,13 +158,16 @@ impl Recorder {
         self.observer = Some(observer);
     }
 
-    /// Whether there is an observer.
+    /// Whether there is an observer, or a file with notes.
     pub fn is_observed(&self) -> bool {
-        self.observer.is_some()
+        self.observer.is_some() || self.notes.is_some()
     }
 
     /// Passes the observer data that is no entry.
     pub(crate) fn observe(&mut self, observation: Observation<'_>) {
+        if let Some(notes) = &mut self.notes {
+            notes.observe(&observation);
+        }
         if let Some(observer) = &mut self.observer {
             observer(observation);
         }
@@ -201,11 +215,21 @@ impl Recorder {
         }
     }
 
-    /// Results are between two chunks of entries in the file.
+    /// Adds a note about the state of an instance, if there is a file.
+    pub fn note_state(&mut self, at: Time, instance: u32, change: &[u8]) {
+        if let Some(notes) = &mut self.notes {
+            notes.unwritten.add(at, EntryKind::State, instance, &[change]);
+        }
+    }
+
+    /// Results and notes are between two chunks of entries in the file.
     fn flush_results(&mut self) {
         let results = self.results.take();
         self.write_to_file(&results);
         self.results.reuse(results);
+        if let Some(notes) = self.notes.as_mut().map(|notes| notes.unwritten.take()) {
+            self.write_to_file(&notes);
+        }
     }
 
     fn flush(&mut self) {
@@ -306,20 +330,22 @@ pub fn hash(bytes: &[u8]) -> u128 {
     xxhash_rust::xxh3::xxh3_128(bytes)
 }
 
+/// Decodes the first number of some bytes.
+fn read_number(rest: &mut &[u8]) -> Option<u64> {
+    let mut value = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = *rest.split_off_first()?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(value);
+        }
+    }
+    None
+}
+
 /// Decodes the first entry of some bytes.
 fn entry_of(rest: &mut &[u8], at: &mut Time) -> Option<Entry> {
-    let mut read = || {
-        let (mut value, mut shift) = (0u64, 0);
-        loop {
-            let (&byte, after) = rest.split_first()?;
-            *rest = after;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-            shift += 7;
-        }
-    };
+    let mut read = || read_number(rest);
     *at += read()?;
     // Kinds are below 128, so they take one byte.
     let kind = read()? as u8;
@@ -371,88 +397,13 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether it is a result (see `results`) and not data between an instance and its world.
+    /// Whether it is a result or a note, and not data between an instance and its world.
     pub fn is_result(&self) -> bool {
         self.kind >= EntryKind::Sample as u8
     }
-}
 
-/// Reads the entries of a recording.
-pub struct Reader {
-    source: BufReader<zstd::stream::read::Decoder<'static, BufReader<Box<dyn io::Read + Send>>>>,
-    at: Time,
-}
-
-impl Reader {
-    /// Opens a recording and returns its header too.
-    pub fn open(mut file: Box<dyn io::Read + Send>) -> io::Result<(Reader, Vec<u8>)> {
-        let broken = |text: &str| io::Error::new(io::ErrorKind::InvalidData, text.to_owned());
-        let mut magic = Vec::new();
-        file.by_ref().take(MAGIC.len() as u64).read_to_end(&mut magic)?;
-        if magic != MAGIC {
-            let version = MAGIC.len() - 1;
-            return Err(match magic.get(..version) == Some(&MAGIC[..version]) {
-                true => broken("a recording of another version of splay"),
-                false => broken("not a recording"),
-            });
-        }
-        let source = BufReader::new(zstd::stream::read::Decoder::new(file)?);
-        let mut reader = Reader { source, at: 0 };
-        let length = reader.number()?;
-        if length > MAX_HEADER_BYTES {
-            return Err(broken("the header of the recording is too long"));
-        }
-        let header = reader.bytes(length)?;
-        Ok((reader, header))
-    }
-
-    fn bytes(&mut self, length: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        // Memory is allocated for bytes that are present, not for the length that the file claims.
-        let read = io::Read::take(&mut self.source, length).read_to_end(&mut bytes)?;
-        if read as u64 != length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(bytes)
-    }
-
-    fn byte(&mut self) -> io::Result<u8> {
-        let mut byte = [0];
-        self.source.read_exact(&mut byte)?;
-        Ok(byte[0])
-    }
-
-    fn number(&mut self) -> io::Result<u64> {
-        let mut value = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(io::Error::new(io::ErrorKind::InvalidData, "a number in a recording is too long"))
-    }
-
-    fn entry(&mut self) -> io::Result<Entry> {
-        self.at = self.at.saturating_add(self.number()?);
-        let kind = self.byte()?;
-        let instance = self.number()?.try_into().unwrap_or(u32::MAX);
-        let length = self.number()?;
-        let entry = Entry { at: self.at, kind, instance, bytes: self.bytes(length)? };
-        Ok(results::with_own_time(entry))
-    }
-}
-
-impl Iterator for Reader {
-    type Item = io::Result<Entry>;
-
-    fn next(&mut self) -> Option<io::Result<Entry>> {
-        match io::BufRead::fill_buf(&mut self.source) {
-            Ok([]) => None,
-            Ok(_) => Some(self.entry()),
-            Err(error) => Some(Err(error)),
-        }
+    pub fn is_note(&self) -> bool {
+        self.kind >= EntryKind::Packet as u8
     }
 }
 

@@ -4,6 +4,7 @@ pub mod choices;
 mod config;
 mod disks;
 mod scenario;
+mod variation;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ use crate::observer::Observation;
 use crate::recording::{EntryKind, Recorder};
 use crate::time::nanoseconds;
 use choices::Choices;
-pub use config::{MAX_INSTANCES, Modes, SimulationConfig, address, nodes, position};
+pub use config::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig, address, nodes, position};
 use disks::InstanceDisks;
 
 /// Real time that a thread may run without yielding. A run that exceeds it cannot be repeated.
@@ -92,6 +93,10 @@ pub struct Simulation {
     has_history: Rc<Cell<bool>>,
     /// An instance has connected to the key store.
     etcd_requested: Rc<Cell<bool>>,
+    /// A node has reached the step at which a fault begins.
+    reached_fault: Rc<Cell<bool>>,
+    /// Processor time of the processes of which this one is a copy.
+    earlier_processor_time: Duration,
     /// The instance of the key store exists.
     etcd_started: bool,
     /// Virtual time of the next sample.
@@ -123,6 +128,7 @@ impl Simulation {
         }
         driver.record(recorder.clone());
         let etcd_requested = driver.pause_on_connect(ETCD);
+        let reached_fault = driver.reached_fault.clone();
         let noted = recorder.clone();
         let violated = Rc::new(Cell::new(false));
         let violating = violated.clone();
@@ -146,7 +152,7 @@ impl Simulation {
         let mut worker = Worker::new(Box::new(driver), worker_config, reported);
         worker.set_resume_cost(config.resume_cost);
         if config.instances > config.share_state_beyond {
-            worker.share_lua_state();
+            worker.share_lua_state(config.garbage_percent);
         }
         let scenario = Scenario::new(std::mem::take(&mut config.scenario));
         let disks = InstanceDisks::new(config.seed, config.own_folders.take());
@@ -165,6 +171,8 @@ impl Simulation {
             violated,
             has_history,
             etcd_requested,
+            reached_fault,
+            earlier_processor_time: Duration::ZERO,
             etcd_started: false,
             sample_at: SAMPLE_EVERY,
             samples: Vec::new(),
@@ -173,6 +181,7 @@ impl Simulation {
         if let Some(moves) = simulation.config.schedule.take() {
             simulation.follow(moves);
         }
+        simulation.plan_step_faults();
         Ok(simulation)
     }
 
@@ -236,6 +245,7 @@ impl Simulation {
         if self.etcd_requested.get() {
             self.start_etcd()?;
         }
+        self.begin_reached_faults();
         self.follow_scenario();
         while self.sample_at <= self.now() {
             let sample = Sample { at: self.sample_at, ..self.sample() };
@@ -271,11 +281,14 @@ impl Simulation {
         })
     }
 
-    /// Makes up to `most` steps. It stops earlier when the run ends or a check is violated.
+    /// Makes up to `most` steps. It stops earlier when the run ends, a check is violated, or a sample is due.
     pub fn steps(&mut self, until: Duration, most: u32) -> io::Result<Progress> {
         let mut undisturbed = Duration::ZERO;
         for _ in 0..most {
-            if self.now() >= undisturbed || self.etcd_requested.get() || self.scenario.has_pending_restarts()
+            if self.now() >= undisturbed
+                || self.etcd_requested.get()
+                || self.reached_fault.get()
+                || self.scenario.has_pending_restarts()
             {
                 undisturbed = self.prepare(until)?;
             }
@@ -283,7 +296,8 @@ impl Simulation {
             if self.worker.is_halted() {
                 return Ok(Progress::Going);
             }
-            if progress != Progress::Going || self.now() >= until || self.violated.take() {
+            if progress != Progress::Going || self.violated.take() || self.now() >= until.min(self.sample_at)
+            {
                 return Ok(progress);
             }
         }
@@ -307,7 +321,7 @@ impl Simulation {
             live: self.live(),
             network: counters,
             calls: self.worker.activity().load().calls,
-            processor: thread_time(),
+            processor: self.earlier_processor_time + thread_time(),
         }
     }
 
@@ -359,6 +373,7 @@ impl Simulation {
 
     /// Stops all live instances.
     pub fn stop(&mut self) {
+        self.worker.read_states();
         self.worker.stop(ETCD_INSTANCE);
         for position in 1..=self.config.instances {
             self.worker.stop(position);

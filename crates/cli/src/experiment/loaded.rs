@@ -1,6 +1,7 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -128,6 +129,16 @@ impl Loaded {
             words.push("--".to_owned());
             words.extend(run.arguments.iter().cloned());
         }
+        words
+    }
+
+    /// The arguments of the process of a run, with more options.
+    pub fn arguments(&self, run: &PlannedRun, more: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+        let mut words: Vec<OsString> = self.words(run).into_iter().skip(1).map(OsString::from).collect();
+        // A file in this folder can have the name of an application.
+        words[1] = run.app.clone().into();
+        let split = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.splice(split..split, more);
         words
     }
 

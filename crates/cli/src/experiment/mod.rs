@@ -20,10 +20,12 @@ mod report;
 mod run;
 mod series;
 mod session;
+mod sharing;
 mod store;
 mod table;
 mod tables;
 mod testbed;
+mod trunks;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -133,6 +135,9 @@ struct RunOptions {
     /// Repeat failed runs.
     #[arg(long)]
     again: bool,
+    /// Make every run from its start, also if others differ only in later faults. The results are the same.
+    #[arg(long)]
+    from_start: bool,
     /// No progress line (there is none anyway unless standard error is a terminal).
     #[arg(long)]
     no_progress: bool,
@@ -247,22 +252,28 @@ fn carry_out(
     if options.again {
         missing.iter().try_for_each(|run| loaded.store.remove(run))?;
     }
-    let Some((first, rest)) = missing.split_first() else { return Ok(Carried::default()) };
+    if missing.is_empty() {
+        return Ok(Carried::default());
+    }
     clean::note_file(loaded)?;
     let jobs = options.jobs(loaded);
-    let runner = Runner { loaded, jobs, shares, show_progress: !options.no_progress, signals };
-    let mut carried = runner.carry_out(&[*first])?;
+    let runner = Runner {
+        loaded,
+        jobs,
+        shares,
+        from_start: options.from_start,
+        show_progress: !options.no_progress,
+        signals,
+    };
     // A mistake in a plot or in figures.lua is told after one run, not after all.
-    let report = loaded.report()?;
-    for (line, message) in
-        report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous())
-    {
-        complain(&format!("{}:{line}: {message}", loaded.experiment.path.display()));
-    }
-    let others = runner.carry_out(rest)?;
-    carried.runs += others.runs;
-    carried.failed += others.failed;
-    carried.was_interrupted |= others.was_interrupted;
+    let carried = runner.carry_out(&missing, || {
+        let report = loaded.report()?;
+        let mistakes =
+            report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous());
+        Ok(mistakes
+            .map(|(line, message)| format!("{}:{line}: {message}", loaded.experiment.path.display()))
+            .collect())
+    })?;
     if carried.was_interrupted {
         complain("interrupted; the same command continues");
     }

@@ -1,14 +1,16 @@
 //! Carries out the runs that are missing: each in a process of its own, as many at a time as there are cores.
 
-use std::collections::VecDeque;
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use serde_json::Value;
 
 use super::estimate::RunTimes;
@@ -16,10 +18,12 @@ use super::file::Engine;
 use super::plan::PlannedRun;
 use super::report::quoted;
 use super::session::Claim;
+use super::sharing::families;
 use super::store::{DEFINITIONS, RunRecord};
+use super::trunks::Trunks;
 use super::{Loaded, figures, tables, testbed};
 use crate::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
-use crate::interrupt::{Interrupt, terminate};
+use crate::interrupt::Interrupt;
 use crate::report::progress;
 
 /// Time between two looks at whether a run has ended.
@@ -50,6 +54,8 @@ pub struct Runner<'a> {
     pub jobs: usize,
     /// Leave runs that other processes have begun to them, and do not wait for their ends.
     pub shares: bool,
+    /// Runs do not share their beginnings.
+    pub from_start: bool,
     pub show_progress: bool,
     pub signals: &'a Signals,
 }
@@ -87,19 +93,33 @@ pub struct Carried {
 
 struct Running<'a> {
     run: &'a PlannedRun,
-    child: Child,
+    process: Process,
     folder: PathBuf,
     begun: Instant,
     /// No other run may take place beside it.
     alone: bool,
 }
 
+enum Process {
+    /// A trunk has yet to fork it.
+    Requested,
+    Live(Pid),
+    Ended,
+}
+
+impl Running<'_> {
+    fn terminate(&self) {
+        if let Process::Live(process) = self.process {
+            // The process may have ended already.
+            let _ = kill_process(process, Signal::TERM);
+        }
+    }
+}
+
 impl Drop for Running<'_> {
     /// After an error, no run goes on without its experiment.
     fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            terminate(&self.child);
-        }
+        self.terminate();
     }
 }
 
@@ -135,8 +155,12 @@ enum Begun<'a> {
 }
 
 impl Runner<'_> {
-    /// Carries out these runs.
-    pub fn carry_out(&self, runs: &[&PlannedRun]) -> Result<Carried, Failure> {
+    /// Carries out these runs. `check_first` is called after the first one, and its lines are printed.
+    pub fn carry_out(
+        &self,
+        runs: &[&PlannedRun],
+        check_first: impl FnOnce() -> Result<Vec<String>, Failure>,
+    ) -> Result<Carried, Failure> {
         let interrupt = &self.signals.interrupt;
         self.signals.has_runs.store(true, Ordering::SeqCst);
         let bar = if self.show_progress { progress::bar() } else { None };
@@ -144,7 +168,10 @@ impl Runner<'_> {
             Some(bar) => bar.suspend(|| complain(line)),
             None => complain(line),
         };
-        let mut waiting: VecDeque<&PlannedRun> = runs.iter().copied().collect();
+        let can_share = self.loaded.experiment.engine == Engine::Sim && !self.from_start;
+        let mut trunks = Trunks::new(if can_share { families(self.loaded, runs) } else { Vec::new() });
+        let mut waiting = trunks.order(runs);
+        let mut check_first = Some(check_first);
         let mut running: Vec<Running<'_>> = Vec::new();
         let (mut held, mut next_look, mut told_holder) = (Vec::new(), Instant::now(), false);
         let (mut ended, mut tally) = (0, Tally::default());
@@ -153,12 +180,18 @@ impl Runner<'_> {
         };
         let mut asked_to_end = false;
         while !running.is_empty() || (ended < runs.len() && !interrupt.is_requested()) {
-            while running.len() < self.jobs
+            let jobs = if check_first.is_some() { 1 } else { self.jobs };
+            while running.len() < jobs
                 && !interrupt.is_requested()
                 && !running.iter().any(|running| running.alone)
-                && let Some(run) = waiting.pop_front()
+                && let Some(next) = waiting.iter().position(|run| trunks.may_start(run, running.len(), jobs))
+                && let Some(run) = waiting.remove(next)
             {
-                match self.begin(run, running.is_empty())? {
+                let begun = self.begin(run, running.is_empty(), &mut trunks)?;
+                if !matches!(begun, Begun::Running(Running { process: Process::Requested, .. })) {
+                    trunks.forget(run);
+                }
+                match begun {
                     Begun::Running(one) => running.push(one),
                     Begun::There => ended += 1,
                     Begun::Lost(record) => {
@@ -183,11 +216,12 @@ impl Runner<'_> {
                 next_look = Instant::now();
             }
             if interrupt.is_requested() && !std::mem::replace(&mut asked_to_end, true) {
-                running.iter().for_each(|running| terminate(&running.child));
+                trunks.interrupt();
+                running.iter().for_each(Running::terminate);
             }
             let mut still = Vec::new();
             for mut one in running {
-                let Some(status) = one.child.try_wait().map_err(Failure::Worker)? else {
+                let Some(status) = self.try_wait(&mut one, &mut trunks)? else {
                     still.push(one);
                     continue;
                 };
@@ -203,6 +237,11 @@ impl Runner<'_> {
                 self.loaded.store.session()?.release(&one.run.id);
             }
             running = still;
+            if let Some(check) = check_first.take_if(|_| ended > 0) {
+                self.signals.has_runs.store(!running.is_empty(), Ordering::SeqCst);
+                check()?.iter().for_each(|line| tell(line));
+                self.signals.has_runs.store(true, Ordering::SeqCst);
+            }
             if let Some(bar) = &bar {
                 let left = waiting.iter().copied().chain(running.iter().map(|one| one.run));
                 let left = tally.times.estimate(left, self.jobs);
@@ -214,12 +253,23 @@ impl Runner<'_> {
         if let Some(bar) = &bar {
             bar.finish_and_clear();
         }
+        if let (runs @ 2.., time) = trunks.shared {
+            complain(&format!(
+                "{runs} runs shared their beginning with others: {} s of virtual time on average",
+                time.as_secs() / runs as u64
+            ));
+        }
         self.signals.has_runs.store(ended < runs.len(), Ordering::SeqCst);
         Ok(Carried { was_interrupted: ended < runs.len(), ..tally.carried })
     }
 
     /// Claims a run and starts it.
-    fn begin<'r>(&self, run: &'r PlannedRun, is_free: bool) -> Result<Begun<'r>, Failure> {
+    fn begin<'r>(
+        &self,
+        run: &'r PlannedRun,
+        is_free: bool,
+        trunks: &mut Trunks<'_>,
+    ) -> Result<Begun<'r>, Failure> {
         let session = self.loaded.store.session()?;
         let deaths = match session.claim(&run.id)? {
             Claim::Held(holder) => return Ok(Begun::Held(holder)),
@@ -243,34 +293,64 @@ impl Runner<'_> {
         if alone && !is_free {
             return Ok(Begun::Later);
         }
-        let mut running = self.start(run)?;
-        running.alone = alone;
-        Ok(Begun::Running(running))
+        let folder = self.loaded.store.aside(&run.id)?;
+        let words = self.arguments(run, &folder).split_off(1);
+        // A trunk takes memory too.
+        let is_branch = deaths == 0 && trunks.request(self.loaded, run, words, &folder.join(ERRORS))?;
+        let process = if is_branch { Process::Requested } else { Process::Live(self.start(run, &folder)?) };
+        Ok(Begun::Running(Running { run, process, folder, begun: Instant::now(), alone }))
     }
 
-    fn start<'r>(&self, run: &'r PlannedRun) -> Result<Running<'r>, Failure> {
-        let folder = self.loaded.store.aside(&run.id)?;
-        let words = self.loaded.words(run);
-        let split = words.iter().position(|word| word == "--").unwrap_or(words.len());
-        let app = run.app.display().to_string();
-        let errors = folder.join(ERRORS);
-        let errors = File::create(&errors).map_err(|source| Failure::Write { path: errors, source })?;
-        let mut command = Command::new(std::env::current_exe().map_err(Failure::Worker)?);
-        // A file in this folder can have the name of an application.
-        command.arg(&words[1]).arg(app).args(&words[3..split]);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
+    fn arguments(&self, run: &PlannedRun, folder: &Path) -> Vec<OsString> {
         if self.loaded.experiment.engine == Engine::Testbed {
-            let output = folder.join(testbed::OUTPUT);
-            let file = File::create(&output).map_err(|source| Failure::Write { path: output, source })?;
-            command.args(["--wait", "--json", "--kill-on-exit"]).stdout(file);
-        } else {
-            command.arg("--runs").arg(folder.join(RESULTS)).args(["--quiet", "--no-progress"]);
+            return self.loaded.arguments(run, ["--wait", "--json", "--kill-on-exit"].map(OsString::from));
         }
-        command.args(&words[split..]);
+        let options = ["--quiet", "--no-progress", "--runs"].map(OsString::from);
+        self.loaded.arguments(run, options.into_iter().chain([folder.join(RESULTS).into()]))
+    }
+
+    /// Starts the process of a run that shares nothing.
+    fn start(&self, run: &PlannedRun, folder: &Path) -> Result<Pid, Failure> {
+        let create = |name| {
+            let path = folder.join(name);
+            File::create(&path).map_err(|source| Failure::Write { path, source })
+        };
+        let mut command = Command::new(std::env::current_exe().map_err(Failure::Worker)?);
+        command.args(self.arguments(run, folder));
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(ERRORS)?);
+        if self.loaded.experiment.engine == Engine::Testbed {
+            command.stdout(create(testbed::OUTPUT)?);
+        }
         // Ctrl-C reaches this process alone, which passes it on once.
         command.process_group(0);
-        let child = command.spawn().map_err(Failure::Worker)?;
-        Ok(Running { run, child, folder, begun: Instant::now(), alone: false })
+        command.spawn().map(|child| Pid::from_child(&child)).map_err(Failure::Worker)
+    }
+
+    /// Returns the status of a run that has ended.
+    fn try_wait(
+        &self,
+        one: &mut Running<'_>,
+        trunks: &mut Trunks<'_>,
+    ) -> Result<Option<ExitStatus>, Failure> {
+        if matches!(one.process, Process::Requested)
+            && let Poll::Ready(branch) = trunks.answer(one.run)
+        {
+            let is_interrupted = self.signals.interrupt.is_requested();
+            one.process = match branch {
+                Some(process) => Process::Live(process),
+                None if is_interrupted => return Ok(Some(ExitStatus::from_raw(libc::SIGTERM))),
+                None => Process::Live(self.start(one.run, &one.folder)?),
+            };
+            if is_interrupted {
+                one.terminate();
+            }
+        }
+        let Process::Live(process) = one.process else { return Ok(None) };
+        let ended =
+            waitpid(Some(process), WaitOptions::NOHANG).map_err(|error| Failure::Worker(error.into()))?;
+        let Some((_, status)) = ended else { return Ok(None) };
+        one.process = Process::Ended;
+        Ok(Some(ExitStatus::from_raw(status.as_raw())))
     }
 
     fn finish(&self, ended: &Running<'_>, status: ExitStatus) -> Result<RunRecord, Failure> {

@@ -71,10 +71,11 @@ pub fn verify(verify: &VerifyArgs) -> Result<ExitCode, Failure> {
         loaded: &loaded,
         jobs,
         shares: false,
+        from_start: true,
         show_progress: !verify.no_progress,
         signals: &signals,
     };
-    if runner.carry_out(&chosen)?.was_interrupted {
+    if runner.carry_out(&chosen, || Ok(Vec::new()))?.was_interrupted {
         return Ok(ExitCode::from(STATUS_INTERRUPTED));
     }
     let now = loaded.report()?;

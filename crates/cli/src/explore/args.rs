@@ -9,7 +9,6 @@ use splay_protocol::quantity::positive_duration;
 use super::shared::MAX_DEPTH;
 use crate::failure::Failure;
 use crate::hunt::monitor::Judgement;
-use crate::input::run_args::OutputArgs;
 use crate::sim::args::{SimArgs, WorldArgs};
 
 const EXAMPLES: &str = "\
@@ -73,18 +72,7 @@ pub struct ExploreArgs {
 impl ExploreArgs {
     /// The arguments of one run. `schedule`: the file with its decisions.
     pub fn simulation(&self, schedule: Option<PathBuf>) -> SimArgs {
-        SimArgs {
-            world: self.world.clone(),
-            time_limit: self.time_limit,
-            schedule,
-            record: None,
-            trace: None,
-            pcap: None,
-            page: None,
-            verify: false,
-            seeds: None,
-            output: OutputArgs { quiet: true, ..OutputArgs::default() },
-        }
+        SimArgs { schedule, ..SimArgs::quiet(self.world.clone(), self.time_limit) }
     }
 
     /// What counts as a violation.

@@ -31,10 +31,11 @@ use crate::report::event::rounded_seconds;
 use crate::report::options::{Options, shell_line};
 use crate::report::progress;
 use crate::report::results::Results;
-use crate::sim::TemporaryFolder;
-use crate::sim::options::{self, InstanceFolders};
+use crate::sim::folders::InstanceFolders;
+use crate::sim::fork::leave;
+use crate::sim::options;
 use args::ExploreArgs;
-use search::{Exploration, fork, leave};
+use search::{Exploration, fork};
 use shared::Shared;
 
 const SCHEDULE: &str = "found.schedule";
@@ -54,8 +55,8 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     args.check()?;
     let options = Options::simulated(&args.simulation(None))?;
     let program = Arc::new(Program::load(&options.app)?);
-    let scratch = TemporaryFolder::create("explore")?;
-    let config = configuration(&options, program, scratch.path())?;
+    let files = InstanceFolders::temporary("explore", true)?;
+    let config = configuration(&options, program, &files)?;
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u16);
     let shared = Shared::create().map_err(Failure::Worker)?;
     let exploration = Exploration {
@@ -73,7 +74,7 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     let id = format!("{:04x}", rand::random::<u16>());
     let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
     let end = watch(args, shared, searcher)?;
-    if writes_files(scratch.path()) {
+    if writes_files(&files.path()) {
         return Err(Failure::Usage(format!(
             "{}: the program writes files, which the branches of an exploration would share; use `splay hunt`",
             options.app.display()
@@ -95,11 +96,10 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
 fn configuration(
     options: &Options,
     program: Arc<Program>,
-    folder: &Path,
+    files: &InstanceFolders,
 ) -> Result<SimulationConfig, Failure> {
-    let files = InstanceFolders { folder: folder.to_owned(), always: true };
     let (network, scenario) = (options::network(options)?, options::scenario(options)?);
-    let config = options::configuration(options, &scenario, program, network, &files)?;
+    let config = options::configuration(options, &scenario, program, network, files)?;
     // A process with a watching thread could not be copied.
     Ok(SimulationConfig { slice: None, ..config })
 }

@@ -15,6 +15,7 @@ use splay_simulator::simulation::choices::{Moment, Move};
 use super::shared::Shared;
 use crate::failure::Failure;
 use crate::hunt::monitor::{Judgement, observe};
+use crate::sim::fork::leave;
 
 /// Depths grow by this number.
 const STEP: u32 = 2;
@@ -30,25 +31,13 @@ pub struct Exploration {
     pub processes: u16,
 }
 
-/// Forks this process, which must have a single thread. Returns `None` in the new one.
+/// Forks this process. An exploration that is killed leaves no copy behind.
 pub fn fork() -> io::Result<Option<Pid>> {
-    // SAFETY: there is no other thread that could hold a lock.
-    let number = unsafe { libc::fork() };
-    if number < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    let parent = Pid::from_raw(number);
-    if parent.is_none() {
-        // An exploration that is killed leaves no process behind.
+    let copy = crate::sim::fork::fork()?;
+    if copy.is_none() {
         set_parent_process_death_signal(Some(Signal::KILL))?;
     }
-    Ok(parent)
-}
-
-/// Ends a copy of this process at once: what it has in memory belongs to the original.
-pub fn leave(status: i32) -> ! {
-    // SAFETY: nothing follows.
-    unsafe { libc::_exit(status) }
+    Ok(copy)
 }
 
 /// Waits for a copy. Returns whether it ended well.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use splay_protocol::quantity::positive_duration;
 
-use super::generate::FaultKind;
+use super::kind::FaultKind;
 use super::limits::{MostNodes, SparedNodes};
-use crate::input::run_args::OutputArgs;
 use crate::sim::args::{SimArgs, WorldArgs};
 
 /// Runs of a hunt without `--seeds` and `--budget`.
@@ -32,13 +31,15 @@ Examples:
       a failed instance counts as a violation too
 
 The runs are those of `splay sim`. The application only needs checks (splay doc splay.check). Runs that
-reach new states are varied further. Unless --latency, --jitter or --topology is given, most runs have random
+reach new states are varied further. Faults begin at random times, and at moments that earlier runs have shown,
+such as between a message and a write. Unless --latency, --jitter or --topology is given, most runs have random
 latencies, so that messages overtake each other. The first violation ends the search. Then instances, faults, lost
 messages and time are removed as long as the same check is violated. The same command finds the same
 violation on any number of cores.
 
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
+  found.html         the page of that run, to watch in a browser
   found.svg          the last messages before the violation, as a space-time diagram
   hunt.json          figures of the search, and the violation
   coverage.html      what the runs reached, and in which run first
@@ -94,6 +95,9 @@ pub struct HuntArgs {
     /// Processes that run simulations [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
+    /// Make every run from its start, also if an earlier one had the same beginning. The results are the same.
+    #[arg(long)]
+    pub from_start: bool,
     /// Print the result as JSON.
     #[arg(long)]
     pub json: bool,
@@ -107,17 +111,6 @@ impl HuntArgs {
     pub fn simulation(&self) -> SimArgs {
         let mut world = self.world.clone();
         world.scenario.faults = None;
-        SimArgs {
-            world,
-            time_limit: self.time_limit,
-            schedule: None,
-            record: None,
-            trace: None,
-            pcap: None,
-            page: None,
-            verify: false,
-            seeds: None,
-            output: OutputArgs { quiet: true, ..OutputArgs::default() },
-        }
+        SimArgs::quiet(world, self.time_limit)
     }
 }

@@ -90,6 +90,7 @@ mod tests {
             limit: Duration::from_secs(9),
             script: Script::default(),
             latency: None,
+            aims: Vec::new(),
         };
         let case = TestCase {
             seed: 17,

@@ -4,66 +4,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use splay_protocol::faults::{CrashMode, Fault, LinkSet};
 use splay_protocol::scenario::RESTART_INTERVAL;
-use splay_protocol::script::{FaultRule, NodeSelector, RuleTime, Script, SourceSpan};
+use splay_protocol::script::{FaultRule, NodeSelector, RuleTime, Script};
 use splay_protocol::seed::SplitMix64;
 
+use super::kind::FaultKind;
 use super::limits::FaultLimits;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum FaultKind {
-    /// Cut some nodes off from the others.
-    Partition,
-    /// Drop all packets from one node to another.
-    Drop,
-    /// Lose packets.
-    Loss,
-    /// Delay packets by random times.
-    Delay,
-    /// Deliver datagrams twice.
-    Duplicate,
-    /// Hold packets back, so that later ones overtake them.
-    Reorder,
-    /// Pause a node.
-    Pause,
-    /// Stop a node for a while.
-    Crash,
-    /// Restart a node at once.
-    Restart,
-    /// Break connections.
-    Reset,
-    /// Set a clock wrong.
-    Clock,
-    /// Restart a node with an empty disk.
-    Wipe,
-    /// Change a byte of a datagram.
-    Corrupt,
-    /// Let reading and writing files fail.
-    Disk,
-}
-
-/// Faults that most protocols promise to tolerate. Most do not promise that for an empty disk, changed bytes
-/// and a failing disk.
-pub const DEFAULT_KINDS: [FaultKind; 11] = [
-    FaultKind::Partition,
-    FaultKind::Drop,
-    FaultKind::Loss,
-    FaultKind::Delay,
-    FaultKind::Duplicate,
-    FaultKind::Reorder,
-    FaultKind::Pause,
-    FaultKind::Crash,
-    FaultKind::Restart,
-    FaultKind::Reset,
-    FaultKind::Clock,
-];
-
-/// Faults that change only the order of packets.
-pub const REORDERING_KINDS: [FaultKind; 2] = [FaultKind::Delay, FaultKind::Reorder];
-
 const MAX_RULES: u32 = 8;
+
+/// Longest delay of a packet. Applications have to keep their deadlines under delays.
+pub const MAX_DELAY: Duration = Duration::from_secs(2);
 
 const MIN_SECONDS: f64 = 0.02;
 
@@ -78,7 +31,7 @@ const MIN_SHIFT_SECONDS: f64 = 0.002;
 const ATTEMPTS: u32 = 8;
 
 /// Generates faults for runs of a fixed number of nodes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FaultGenerator {
     pub nodes: u32,
     /// End of the last fault.
@@ -118,7 +71,7 @@ impl FaultGenerator {
                 }
                 _ if rules > 0 => {
                     let rule = &mut script.faults[random.below(rules) as usize];
-                    rule.when = self.shift_time(rule.when, random);
+                    (rule.when, rule.before_step) = (self.shift_time(rule.when, random), None);
                 }
                 _ => self.add_rule(&mut script, Duration::ZERO, f64::MAX, random),
             }
@@ -199,7 +152,7 @@ impl FaultGenerator {
             true => RuleTime::At(round_to_millis(from)),
             false => RuleTime::During(round_to_millis(from), round_to_millis(from + lasts)),
         };
-        FaultRule { when, repeat: None, fault, span: SourceSpan::default() }
+        FaultRule::new(when, fault)
     }
 
     fn fault(&self, kind: FaultKind, random: &mut SplitMix64) -> Fault<NodeSelector> {
@@ -226,7 +179,7 @@ impl FaultGenerator {
                 Fault::Drop(LinkSet { from: one, to: node_set([node(random)]), both_ways: false })
             }
             FaultKind::Loss => Fault::Loss(some, share(random)),
-            FaultKind::Delay => Fault::Delay(some, Duration::ZERO, time(random, 2.0)),
+            FaultKind::Delay => Fault::Delay(some, Duration::ZERO, time(random, MAX_DELAY.as_secs_f64())),
             FaultKind::Duplicate => Fault::Duplicate(some, share(random)),
             FaultKind::Reorder => Fault::Reorder(some, share(random), time(random, 1.0)),
             FaultKind::Pause => Fault::Pause(one),
@@ -256,9 +209,12 @@ impl FaultGenerator {
         (self.nodes.saturating_sub(1) / 2).max(1)
     }
 
-    /// Whether the rules keep to the limits, and a majority of the nodes is up at any time.
-    fn allows(&self, rules: &[FaultRule]) -> bool {
-        self.limits.allow(rules) && self.keeps_majority(rules)
+    /// Whether the last rule names existing nodes, all rules keep to the limits, and a majority of the nodes is up at any time.
+    pub fn allows(&self, rules: &[FaultRule]) -> bool {
+        let exist = |set: &&NodeSelector| listed_nodes(set).iter().all(|&node| node <= self.nodes);
+        rules.last().is_none_or(|rule| rule.fault.targets().iter().all(exist))
+            && self.limits.allow(rules)
+            && self.keeps_majority(rules)
     }
 
     fn keeps_majority(&self, rules: &[FaultRule]) -> bool {
@@ -273,7 +229,7 @@ impl FaultGenerator {
 }
 
 /// Rounds to milliseconds, for scripts that people read.
-fn round_to_millis(seconds: f64) -> Duration {
+pub fn round_to_millis(seconds: f64) -> Duration {
     Duration::from_millis((seconds * 1000.0).round().max(1.0) as u64)
 }
 
@@ -290,7 +246,7 @@ pub fn listed_nodes(set: &NodeSelector) -> Vec<u32> {
 }
 
 /// Start and end of each time that a fault is active; `None`: the end of the run. A momentary fault, such as
-/// a restart, ends [`RETURN`] later.
+/// a restart, ends [`RESTART_INTERVAL`] later.
 pub fn active_periods(rule: &FaultRule) -> impl Iterator<Item = (Duration, Option<Duration>)> {
     let momentary = rule.fault.is_momentary();
     rule.times().map(move |(from, to)| (from, if momentary { Some(from + RESTART_INTERVAL) } else { to }))
@@ -314,9 +270,11 @@ pub fn only_reorders(fault: &Fault<NodeSelector>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use clap::ValueEnum;
     use splay_protocol::scenario::FaultPlan;
 
     use super::*;
+    use crate::hunt::kind::REORDERING_KINDS;
 
     #[test]
     fn generated_scripts_are_valid() {

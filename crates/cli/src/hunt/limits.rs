@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use splay_protocol::faults::Fault;
 use splay_protocol::script::{FaultRule, NodeSelector};
 
-use super::generate::{FaultKind, listed_nodes};
+use super::generate::listed_nodes;
+use super::kind::FaultKind;
 use crate::input::instance_set::InstanceSet;
 
 /// Which nodes faults may strike.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct FaultLimits {
     /// Nodes that are never struck.
     pub spared: Vec<SparedNodes>,
@@ -20,14 +22,14 @@ pub struct FaultLimits {
 }
 
 /// Nodes that no fault strikes: `1-3`, or none of one kind: `crash:1`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SparedNodes {
     kind: Option<FaultKind>,
     nodes: InstanceSet,
 }
 
 /// `disk:1`: faults of this kind strike no more nodes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct MostNodes {
     kind: FaultKind,
     nodes: usize,

@@ -1,12 +1,17 @@
 //! Requests for a runner and its answers, each one line of JSON.
 
+use std::io::{self, Write};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::aim::Aim;
+use super::checkpoint::Checkpoint;
+use super::generate::FaultGenerator;
+use super::moments::MomentKind;
 use crate::report::check_results::Undecided;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunRequest {
     pub seed: u64,
     pub instances: u32,
@@ -18,6 +23,13 @@ pub struct RunRequest {
     pub latency: Option<String>,
     /// Whether the answer includes packets and faults.
     pub detailed: bool,
+    pub aims: Vec<Aim>,
+    /// Decides which faults the aims may add.
+    pub generator: FaultGenerator,
+    /// An earlier run that equals this one up to there.
+    pub resume: Option<Checkpoint>,
+    /// Whether the run leaves checkpoints.
+    pub keeps_checkpoints: bool,
 }
 
 /// A violated check.
@@ -73,6 +85,15 @@ pub struct RunOutcome {
     pub longest_wait: Option<Duration>,
     /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
     pub seen: Vec<String>,
+    /// The kinds of moments in the time of faults, and the number of each.
+    pub moments: Vec<(MomentKind, u32)>,
+    /// The aims that have struck, and their rules.
+    pub strikes: Vec<(Aim, String)>,
+    /// A sentence for each fault that began at a step.
+    pub struck_moments: Vec<String>,
+    pub checkpoints: Vec<Checkpoint>,
+    /// Virtual time that the run has taken over from a checkpoint.
+    pub shared: Duration,
     /// Present if the request asked for it.
     pub detail: Option<RunDetail>,
 }
@@ -116,4 +137,11 @@ pub struct FaultPeriod {
     /// `None`: the fault was momentary, or lasted until the end of the run.
     pub to: Option<Duration>,
     pub fault: String,
+}
+
+/// Writes a request or an answer.
+pub fn write_line(mut to: impl Write, message: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    to.write_all(&line).and_then(|()| to.flush())
 }

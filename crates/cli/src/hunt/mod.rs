@@ -1,15 +1,20 @@
 //! `splay hunt`: runs many simulations with different seeds and faults until one violates a check, then
-//! shrinks that run. `search.rs` chooses the runs, `shrink.rs` shrinks the failing one, `runner.rs` executes
+//! shrinks that run. `search.rs` chooses the runs, `aim.rs` the moments of their faults, `shrink.rs` shrinks the failing one, `runner.rs` executes
 //! runs in processes of their own.
 
+mod aim;
 pub mod args;
+mod beginnings;
+mod checkpoint;
 mod corpus;
 mod coverage;
 mod coverage_page;
 pub mod diagram;
 mod generate;
+mod kind;
 mod limits;
 pub mod messages;
+mod moments;
 pub mod monitor;
 mod pool;
 pub mod report;
@@ -33,10 +38,14 @@ use crate::report::options::Options;
 use crate::report::progress;
 use crate::report::results::Results;
 use crate::sim;
+use aim::Aim;
 use args::{DEFAULT_RUNS, HuntArgs};
+use beginnings::Beginnings;
 use corpus::Corpus;
-use generate::{DEFAULT_KINDS, FaultGenerator, REORDERING_KINDS};
+use generate::FaultGenerator;
+use kind::{DEFAULT_KINDS, REORDERING_KINDS};
 use limits::FaultLimits;
+use messages::RunOutcome;
 use pool::RunnerPool;
 use report::HuntReport;
 use search::{Search, SearchStats};
@@ -56,6 +65,8 @@ pub struct TestCase {
     pub script: Script,
     /// Latency of its network, as `--latency` takes it; `None`: that of the command line.
     pub latency: Option<&'static str>,
+    /// More faults, whose times the run finds.
+    pub aims: Vec<Aim>,
 }
 
 /// Shared by search and shrinking: the progress line, and whether the user pressed Ctrl-C.
@@ -95,9 +106,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let interrupt = Interrupt::default();
     interrupt.listen(|| {}).map_err(Failure::Worker)?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut pool =
-        RunnerPool::start(args.jobs.map_or(cores, usize::from), || runner_command(args, &options))?;
-
     let user_faults = own.is_some();
     let kinds = match (&args.kinds[..], user_faults) {
         ([], true) => REORDERING_KINDS.to_vec(),
@@ -113,10 +121,19 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         limit: args.time_limit,
         script: own.unwrap_or_default(),
         latency: None,
+        aims: Vec::new(),
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
     let mut stats = SearchStats::default();
-    let generator = leave_quiet_time(generator, &start, &mut pool, &mut stats, &interrupt)?;
+    let mut pool = RunnerPool::start(args.jobs.map_or(cores, usize::from), generator, || {
+        runner_command(args, &options)
+    })?;
+    let first = first_run(&start, &mut pool, &interrupt)?;
+    // The search makes this run again, and a runner tells things once.
+    stats.add_seen(1, &first.seen);
+    pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
+    pool.beginnings = (!args.from_start).then(Beginnings::new);
+    let generator = pool.generator.clone();
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
     let control = SearchControl { interrupt: &interrupt, bar: bar.as_ref() };
     let runs = args.seeds.unwrap_or(if args.budget.is_some() { u64::MAX } else { DEFAULT_RUNS });
@@ -126,6 +143,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         generator: &generator,
         runs,
         budget: args.budget,
+        moments: &first.moments,
         varies_latency: args.world.network.has_default_latency(),
         varies_size: !user_faults && options.churn.is_none(),
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
@@ -150,7 +168,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         };
         let before = shrinker.run_detailed(&failing.case)?;
         shrinker.events = before.as_ref().map_or(u32::MAX, |outcome| outcome.events.all());
-        let smallest = shrinker.shrink(failing.case.clone())?;
+        let smallest = shrinker.shrink(failing.case.clone(), &failing.aims)?;
         let after = shrinker.run_detailed(&smallest)?;
         let runs = shrinker.runs;
         if let Some(corpus) = &corpus {
@@ -161,6 +179,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if let Some(bar) = &bar {
         bar.finish_and_clear();
     }
+    report.stats.shared = pool.shared;
     drop(pool);
     report.print()?;
     Ok(ExitCode::from(match () {
@@ -171,38 +190,31 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     }))
 }
 
-/// Lets the faults end early enough for the conditions of `check.eventually`, which count only without faults. A run
-/// without faults tells how long they take.
-fn leave_quiet_time(
-    generator: FaultGenerator,
-    start: &TestCase,
-    pool: &mut RunnerPool,
-    stats: &mut SearchStats,
-    interrupt: &Interrupt,
-) -> Result<FaultGenerator, Failure> {
-    pool.submit(&start.request(false))?;
-    let outcome = loop {
-        if interrupt.is_requested() {
-            return Ok(generator);
+/// Makes the run without generated faults, which shows the moments and the deadlines of the application.
+fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
+    pool.submit(start.clone(), false)?;
+    while !interrupt.is_requested() {
+        if let Some(run) = pool.next_outcome(ANSWER_INTERVAL)? {
+            return Ok(run.outcome);
         }
-        if let Some((_, outcome)) = pool.next_outcome(ANSWER_INTERVAL)? {
-            break outcome;
-        }
-    };
-    // It is the same run as the first one, and a runner tells things once.
-    stats.add_seen(1, &outcome.seen);
-    let Some(wait) = outcome.longest_wait else { return Ok(generator) };
-    let latest = start.limit.saturating_sub(wait + QUIET_MARGIN);
+    }
+    Ok(RunOutcome::default())
+}
+
+/// The latest end of faults that leaves time for the conditions of `check.eventually`, which count only without faults.
+fn latest_fault(run_time: Duration, longest_wait: Option<Duration>) -> Duration {
+    let Some(wait) = longest_wait else { return run_time };
+    let latest = run_time.saturating_sub(wait + QUIET_MARGIN);
     if latest.is_zero() {
-        let (limit, needed) = (duration_text(start.limit), duration_text(2 * (wait + QUIET_MARGIN)));
+        let (limit, needed) = (duration_text(run_time), duration_text(2 * (wait + QUIET_MARGIN)));
         note(&format!(
             "a condition has {} to become true, and runs are {limit} long: it is never judged after a \
             fault; try --for {needed}",
             duration_text(wait)
         ));
-        return Ok(generator);
+        return run_time;
     }
-    Ok(FaultGenerator { until: generator.until.min(latest), ..generator })
+    latest
 }
 
 /// Interval between two looks at what the user wants.

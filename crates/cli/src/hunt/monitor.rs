@@ -40,50 +40,81 @@ pub fn observe(
     detailed: bool,
     prepare: impl FnOnce(&mut Simulation),
 ) -> Result<RunOutcome, Failure> {
-    let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
-    let observed = coverage.clone();
-    let mut recorder = Recorder::new();
-    recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
-    let reports = Rc::new(RefCell::new(VecDeque::new()));
-    let sink = reports.clone();
-    let mut simulation =
-        Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
-    prepare(&mut simulation);
+    let mut run = ObservedRun::new(config, judgement, detailed)?;
+    prepare(&mut run.simulation);
+    while run.advance(limit)? {}
+    Ok(run.finish())
+}
 
-    let mut monitor = RunMonitor { failures: judgement.failures, ..RunMonitor::default() };
-    let mut over = false;
-    while simulation.unstarted() > 0 && !over {
-        simulation.start_next();
-        over = monitor.take_reports(&mut simulation, &reports);
+/// A run that is under way.
+pub struct ObservedRun {
+    pub simulation: Simulation,
+    coverage: Rc<RefCell<RunObserver>>,
+    reports: Rc<RefCell<VecDeque<Report>>>,
+    monitor: RunMonitor,
+    check_time: Duration,
+}
+
+impl ObservedRun {
+    /// See [`observe`].
+    pub fn new(
+        config: SimulationConfig,
+        judgement: Judgement,
+        detailed: bool,
+    ) -> Result<ObservedRun, Failure> {
+        let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
+        let observed = coverage.clone();
+        let mut recorder = Recorder::new();
+        recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
+        let reports = Rc::new(RefCell::new(VecDeque::new()));
+        let sink = reports.clone();
+        let simulation =
+            Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
+        let monitor = RunMonitor { failures: judgement.failures, ..RunMonitor::default() };
+        Ok(ObservedRun { simulation, coverage, reports, monitor, check_time: judgement.check_time })
     }
-    while !over {
-        let progress = simulation.steps(limit, STEPS_PER_CHECK).map_err(Failure::Worker)?;
-        over = monitor.take_reports(&mut simulation, &reports) || progress != Progress::Going;
-        over |= simulation.now() >= limit;
+
+    /// Advances the run a little. Returns whether it goes on.
+    pub fn advance(&mut self, limit: Duration) -> Result<bool, Failure> {
+        let simulation = &mut self.simulation;
+        let progress = if simulation.unstarted() > 0 {
+            simulation.start_next();
+            Progress::Going
+        } else {
+            simulation.steps(limit, STEPS_PER_CHECK).map_err(Failure::Worker)?
+        };
+        let is_violated = self.monitor.take_reports(simulation, &self.reports);
+        Ok(!is_violated && progress == Progress::Going && simulation.now() < limit)
     }
-    simulation.stop();
-    monitor.take_reports(&mut simulation, &reports);
-    monitor.conclude(simulation.now(), judgement.check_time);
-    let events = FaultEvents { strikes: monitor.strikes, messages: coverage.borrow().affected };
-    let concerned = monitor.found.as_ref().map_or(&[][..], |found| &found.concerned);
-    let (states, mut detail) = coverage.borrow_mut().finish(concerned);
-    if let Some(detail) = &mut detail {
-        detail.faults = monitor.faults;
+
+    /// Stops the instances and judges the run.
+    pub fn finish(self) -> RunOutcome {
+        let ObservedRun { mut simulation, coverage, reports, mut monitor, check_time } = self;
+        simulation.stop();
+        monitor.take_reports(&mut simulation, &reports);
+        monitor.conclude(simulation.now(), check_time);
+        let events = FaultEvents { strikes: monitor.strikes, messages: coverage.borrow().affected };
+        let concerned = monitor.found.as_ref().map_or(&[][..], |found| &found.concerned);
+        let (states, mut detail) = coverage.borrow_mut().finish(concerned);
+        if let Some(detail) = &mut detail {
+            detail.faults = monitor.faults;
+        }
+        RunOutcome {
+            found: monitor.found,
+            events,
+            now: simulation.now(),
+            recording: format!("{:032x}", simulation.fingerprint().1),
+            states,
+            goals: monitor.goals.into_iter().collect(),
+            checks: simulation.has_checks() || monitor.checked,
+            histories: monitor.histories.into_iter().collect(),
+            undecided: monitor.check_results.undecided().to_vec(),
+            longest_wait: monitor.longest_wait,
+            seen: coverage.borrow_mut().take_labels(),
+            detail,
+            ..RunOutcome::default()
+        }
     }
-    Ok(RunOutcome {
-        found: monitor.found,
-        events,
-        now: simulation.now(),
-        recording: format!("{:032x}", simulation.fingerprint().1),
-        states,
-        goals: monitor.goals.into_iter().collect(),
-        checks: simulation.has_checks() || monitor.checked,
-        histories: monitor.histories.into_iter().collect(),
-        undecided: monitor.check_results.undecided().to_vec(),
-        longest_wait: monitor.longest_wait,
-        seen: coverage.borrow_mut().take_labels(),
-        detail,
-    })
 }
 
 /// Collects violations and faults of a run.

@@ -32,7 +32,7 @@ pub struct HuntReport<'a> {
     args: &'a HuntArgs,
     options: &'a Options,
     results: &'a Results,
-    stats: SearchStats,
+    pub stats: SearchStats,
     violation: Option<ViolationReport>,
 }
 
@@ -43,6 +43,10 @@ struct RunSize {
     instances: u32,
     virtual_seconds: f64,
     events: FaultEvents,
+    /// The moments at which faults began.
+    moments: Vec<String>,
+    /// Hash of the recording.
+    recording: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -76,6 +80,8 @@ impl RunSize {
             instances: case.instances,
             virtual_seconds: rounded_seconds(outcome.map_or(case.limit, |outcome| outcome.now)),
             events: outcome.map_or(FaultEvents::default(), |outcome| outcome.events),
+            moments: outcome.map_or(Vec::new(), |outcome| outcome.struck_moments.clone()),
+            recording: outcome.map(|outcome| outcome.recording.clone()),
         }
     }
 }
@@ -174,6 +180,7 @@ impl<'a> HuntReport<'a> {
         let all = json!({
             "runs": self.stats.runs,
             "virtual_seconds": rounded_seconds(self.stats.virtual_time),
+            "shared_virtual_seconds": rounded_seconds(self.stats.shared),
             "states": self.stats.states.len(),
             "never_reached": unreached,
             "violation": self.violation,
@@ -206,6 +213,7 @@ impl<'a> HuntReport<'a> {
         let ViolationReport { name, message, before, after, .. } = violation;
         complain(&done);
         complain(&format!("violated: {name}: {message}"));
+        after.moments.iter().for_each(|moment| complain(moment));
         if !violation.messages.is_empty() {
             complain(&format!("messages before it:\n{}", violation.messages.join("\n")));
         }

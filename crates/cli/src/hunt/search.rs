@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 use splay_protocol::script::Script;
 use splay_protocol::seed::SplitMix64;
 
+use super::aim::{Aim, Targets};
 use super::generate::{FaultGenerator, active_periods, only_reorders};
-use super::messages::{FoundViolation, RunOutcome, RunRequest};
-use super::pool::{RunId, RunnerPool};
+use super::messages::{FoundViolation, RunOutcome};
+use super::moments::MomentKind;
+use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::{SearchControl, TestCase, note};
 use crate::failure::Failure;
 
@@ -22,6 +24,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Share of the runs that vary an earlier run.
 const MUTATION_SHARE: f64 = 0.6;
+
+/// The first runs have only faults at random times, which suffice for plain mistakes.
+const RUNS_WITHOUT_AIMS: u64 = 8;
 
 pub struct Search<'a> {
     /// The run without generated faults; its seed is the first one.
@@ -39,6 +44,8 @@ pub struct Search<'a> {
     pub varies_size: bool,
     /// Runs of earlier hunts, which come first.
     pub kept: &'a [TestCase],
+    /// The moments of the first run.
+    pub moments: &'a [(MomentKind, u32)],
 }
 
 /// Protocols that agree need three nodes.
@@ -68,6 +75,8 @@ pub struct SearchStats {
     pub seen: BTreeMap<String, u64>,
     /// Number of runs, and of states that they had reached, each time that it grew.
     pub growth: Vec<(u64, usize)>,
+    /// Virtual time that runs have taken over from earlier ones, also while shrinking.
+    pub shared: Duration,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
 }
@@ -79,6 +88,8 @@ pub struct FailingRun {
     pub run: u64,
     pub case: TestCase,
     pub found: FoundViolation,
+    /// The aims that have struck in it.
+    pub aims: Vec<Aim>,
 }
 
 /// Runs that reached new states, and all states reached so far.
@@ -104,7 +115,7 @@ impl Search<'_> {
         counts_as_violation(found, script, self.user_faults)
     }
 
-    fn case(&self, number: u64, corpus: &Corpus) -> TestCase {
+    fn case(&self, number: u64, corpus: &Corpus, targets: &mut Targets<'_>) -> TestCase {
         let first = &self.start;
         if number == 0 {
             return first.clone();
@@ -113,20 +124,39 @@ impl Search<'_> {
             return kept.clone();
         }
         let mut random = SplitMix64::stream(first.seed, number);
+        let plain = self.random_case(number, corpus, &mut random);
+        if number < RUNS_WITHOUT_AIMS {
+            return plain;
+        }
+        let aimed = match random.below(8) {
+            0..4 => {
+                let (seed, script) = (first.seed.wrapping_add(number), first.script.clone());
+                Some(TestCase { seed, script, aims: targets.usual_aims(&mut random), ..plain.clone() })
+            }
+            4 => Some(TestCase { aims: targets.usual_aims(&mut random), ..plain.clone() }),
+            5 => targets.rare_case(&mut random),
+            _ => None,
+        };
+        aimed.filter(|case| !case.aims.is_empty()).unwrap_or(plain)
+    }
+
+    /// A run with new faults at random times, or a variation of an earlier run.
+    fn random_case(&self, number: u64, corpus: &Corpus, random: &mut SplitMix64) -> TestCase {
+        let first = &self.start;
         let seed = first.seed.wrapping_add(number);
         let latency =
             if self.varies_latency { LATENCIES[random.below(LATENCIES.len() as u32) as usize] } else { None };
         if corpus.cases.is_empty() || random.unit() >= MUTATION_SHARE {
-            let instances = self.cluster_size(&mut random);
+            let instances = self.cluster_size(random);
             let generator = FaultGenerator { nodes: instances, ..self.generator.clone() };
-            let script = generator.add_rules(&first.script, &mut random);
+            let script = generator.add_rules(&first.script, random);
             return TestCase { seed, instances, script, latency, ..first.clone() };
         }
         // Prefer recent runs: they reached states that need more steps.
         let back = (random.unit().powi(2) * corpus.cases.len() as f64) as usize;
         let like = &corpus.cases[corpus.cases.len() - 1 - back];
         let generator = FaultGenerator { nodes: like.instances, ..self.generator.clone() };
-        let script = generator.mutate(&like.script, first.script.faults.len(), &mut random);
+        let script = generator.mutate(&like.script, first.script.faults.len(), random);
         let seed = if random.below(3) == 0 { seed } else { like.seed };
         TestCase { seed, script, ..like.clone() }
     }
@@ -150,8 +180,9 @@ impl Search<'_> {
     ) -> Result<Option<FailingRun>, Failure> {
         let begun = Instant::now();
         let mut corpus = Corpus::default();
+        let mut targets = Targets::new(self.generator, &self.start, self.moments);
         let (mut next, mut learned, mut last) = (0, 0, self.runs);
-        let mut in_progress: BTreeMap<RunId, (u64, TestCase)> = BTreeMap::new();
+        let mut in_progress: BTreeMap<RunId, u64> = BTreeMap::new();
         let mut made: BTreeMap<u64, (TestCase, RunOutcome)> = BTreeMap::new();
         let mut failing: Option<FailingRun> = None;
         loop {
@@ -159,21 +190,22 @@ impl Search<'_> {
                 while learned + LEARNING_DELAY <= next
                     && let Some((case, outcome)) = made.remove(&learned)
                 {
+                    targets.learn(&case, &outcome.moments);
                     corpus.learn(case, &outcome);
                     learned += 1;
                 }
                 if learned + LEARNING_DELAY <= next {
                     break;
                 }
-                let case = self.case(next, &corpus);
-                in_progress.insert(pool.submit(&case.request(false))?, (next, case));
+                let case = self.case(next, &corpus, &mut targets);
+                in_progress.insert(pool.submit(case, false)?, next);
                 next += 1;
             }
             // An earlier run that is still under way may violate a check too; the first one counts.
             if self.budget.is_some_and(|budget| begun.elapsed() >= budget) {
                 last = last.min(next);
             }
-            if control.is_interrupted() || !in_progress.values().any(|(number, _)| *number < last) {
+            if control.is_interrupted() || !in_progress.values().any(|number| *number < last) {
                 while let Some((case, outcome)) = made.remove(&learned) {
                     corpus.learn(case, &outcome);
                     learned += 1;
@@ -181,8 +213,8 @@ impl Search<'_> {
                 stats.productive = corpus.cases;
                 return Ok(failing);
             }
-            if let Some((run_id, outcome)) = pool.next_outcome(PROGRESS_INTERVAL)?
-                && let Some((number, case)) = in_progress.remove(&run_id)
+            if let Some(FinishedRun { id, case, outcome }) = pool.next_outcome(PROGRESS_INTERVAL)?
+                && let Some(number) = in_progress.remove(&id)
             {
                 stats.add(number + 1, &outcome);
                 if let Some(found) =
@@ -190,7 +222,9 @@ impl Search<'_> {
                     && number < last
                 {
                     last = number;
-                    failing = Some(FailingRun { run: number + 1, case: case.clone(), found: found.clone() });
+                    let aims = outcome.strikes.iter().map(|(aim, _)| *aim).collect();
+                    failing =
+                        Some(FailingRun { run: number + 1, case: case.clone(), found: found.clone(), aims });
                 }
                 made.insert(number, (case, outcome));
             }
@@ -254,21 +288,6 @@ impl SearchStats {
             self.states.len(),
             self.runs as f64 / taken.as_secs_f64().max(1e-6)
         )
-    }
-}
-
-impl TestCase {
-    /// The request for a runner. `detailed` asks for the packets too.
-    pub fn request(&self, detailed: bool) -> RunRequest {
-        let TestCase { seed, instances, limit, script, latency } = self;
-        RunRequest {
-            seed: *seed,
-            instances: *instances,
-            limit: *limit,
-            faults: script.to_string(),
-            latency: latency.map(str::to_owned),
-            detailed,
-        }
     }
 }
 

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_protocol::faults::{Fault, LinkSet};
-use splay_protocol::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script, SourceSpan};
+use splay_protocol::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_protocol::seed::SplitMix64;
 
+use super::aim::Aim;
 use super::generate::{FaultGenerator, listed_nodes, node_set};
 use super::messages::{FoundViolation, LostPacket, RunOutcome};
-use super::pool::{RunId, RunnerPool};
+use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::counts_as_violation;
 use super::{SearchControl, TestCase};
 use crate::failure::Failure;
@@ -26,6 +27,9 @@ const MAX_IDLE_RUNS: u32 = 150;
 
 /// Random runs per batch.
 const BATCH_RUNS: u32 = 50;
+
+/// Numbers of moments that pass before a single aim strikes.
+const EARLY_MOMENTS: [u32; 8] = [0, 1, 2, 3, 4, 6, 9, 14];
 
 const MAX_ROUNDS: u32 = 3;
 
@@ -58,9 +62,10 @@ pub struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Returns the smallest failing run that was found.
-    pub fn shrink(&mut self, case: TestCase) -> Result<TestCase, Failure> {
+    /// Returns the smallest failing run that was found. `aims` have struck in the given one.
+    pub fn shrink(&mut self, case: TestCase, aims: &[Aim]) -> Result<TestCase, Failure> {
         let max_limit = case.limit;
+        let case = self.aim_alone(case, aims)?;
         let case = self.resolve_nodes(case)?;
         let plain = TestCase { latency: None, ..case.clone() };
         let case = if plain == case { case } else { self.try_cases(case, vec![plain])?.0 };
@@ -83,6 +88,22 @@ impl Shrinker<'_> {
         self.shorten_run(case)
     }
 
+    /// Tries each aim without all other faults, the last one first. To remove rules does not find these runs, because the
+    /// moment then comes at another time.
+    fn aim_alone(&mut self, case: TestCase, aims: &[Aim]) -> Result<TestCase, Failure> {
+        let mut candidates = Vec::new();
+let mut aims = aims.to_vec();
+aims.dedup();
+        for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_MOMENTS) {
+            candidates.extend(aims.iter().rev().copied().map(|mut aim| {
+                aim.skip = skip;
+                let seed = case.seed.wrapping_add(skip.into());
+                TestCase { seed, latency, script: Script::default(), aims: vec![aim], ..case.clone() }
+            }));
+        }
+        Ok(self.try_cases(case, candidates)?.0)
+    }
+
     /// Executes these runs. Returns the first in their order that violates the same check with at most `most`
     /// fault events.
     fn first_failing(
@@ -96,7 +117,7 @@ impl Shrinker<'_> {
         let mut found = None;
         loop {
             while next < best && self.pool.has_idle() {
-                in_progress.insert(self.pool.submit(&cases[next].request(false))?, next);
+                in_progress.insert(self.pool.submit(cases[next].clone(), false)?, next);
                 next += 1;
             }
             if self.control.is_interrupted() || !in_progress.values().any(|number| *number < best) {
@@ -104,14 +125,14 @@ impl Shrinker<'_> {
                 self.runs += cases.len().min(best + 1) as u32;
                 return Ok(found);
             }
-            if let Some((run_id, outcome)) = self.pool.next_outcome(PROGRESS_INTERVAL)?
-                && let Some(number) = in_progress.remove(&run_id)
+            if let Some(FinishedRun { id, case, outcome }) = self.pool.next_outcome(PROGRESS_INTERVAL)?
+                && let Some(number) = in_progress.remove(&id)
                 && number < best
                 && outcome.events.all() <= most
-                && let Some(same) = outcome.found.filter(|found| self.is_same(found, &cases[number].script))
+                && let Some(same) = outcome.found.filter(|found| self.is_same(found, &case.script))
             {
                 best = number;
-                found = Some((cases[number].clone(), same, outcome.events.all()));
+                found = Some((case, same, outcome.events.all()));
             }
             self.control
                 .show_progress(|| format!("shrinking: {} runs, {} fault events", self.runs, self.events));
@@ -172,11 +193,11 @@ impl Shrinker<'_> {
         let mut run_id = None;
         while !self.control.is_interrupted() {
             if run_id.is_none() && self.pool.has_idle() {
-                run_id = Some(self.pool.submit(&case.request(true))?);
+                run_id = Some(self.pool.submit(case.clone(), true)?);
                 self.runs += 1;
             }
-            if let Some((answered, outcome)) = self.pool.next_outcome(PROGRESS_INTERVAL)?
-                && Some(answered) == run_id
+            if let Some(FinishedRun { id, outcome, .. }) = self.pool.next_outcome(PROGRESS_INTERVAL)?
+                && Some(id) == run_id
             {
                 return Ok(Some(outcome));
             }
@@ -187,6 +208,9 @@ impl Shrinker<'_> {
     /// Replaces random sets by the nodes that were drawn, and a repeated rule by one rule for each
     /// repetition.
     fn resolve_nodes(&mut self, case: TestCase) -> Result<TestCase, Failure> {
+        if !self.user_faults {
+            return Ok(case);
+        }
         let Some(detail) = self.run_detailed(&case)?.and_then(|outcome| outcome.detail) else {
             return Ok(case);
         };
@@ -266,7 +290,7 @@ impl Shrinker<'_> {
                 seed: case.seed.wrapping_add(more),
                 script: script.clone(),
                 limit: case.limit * 2,
-                latency: case.latency,
+                ..case.clone()
             })
         });
         let candidates = candidates.collect();
@@ -353,7 +377,7 @@ impl Shrinker<'_> {
             let whole = times.reduce(|whole, one| (whole.0.min(one.0), whole.1.max(one.1)));
             if let Some((from, to)) = whole.filter(|_| drops.len() > 1) {
                 let fault = Fault::Partition(vec![node_set([node]), NodeSelector::Rest]);
-                faults.push(FaultRule { when: RuleTime::During(from, to), fault, ..drops[0].clone() });
+                faults.push(FaultRule::new(RuleTime::During(from, to), fault));
                 let script = Script { faults, ..case.script.clone() };
                 let most = self.events.saturating_mul(2);
                 case = self.try_within(case.clone(), vec![TestCase { script, ..case }], most)?.0;
@@ -371,13 +395,17 @@ impl Shrinker<'_> {
                 let quarter = Duration::from_millis((to - from).as_millis() as u64 / 4);
                 let (early, late) = (from + quarter, to - quarter);
                 let parts = [(from, from + 2 * quarter), (from + 2 * quarter, to), (early, to), (from, late)];
+                // A fault at a step keeps its beginning.
+                let can_move = case.script.faults[index].before_step.is_none();
+                let parts = parts.into_iter().filter(|(begin, _)| can_move || *begin == from);
                 let parts = parts.map(|(from, to)| RuleTime::During(from, to));
                 let candidates = parts.map(|when| {
                     let mut other = case.clone();
                     other.script.faults[index].when = when;
                     other
                 });
-                let (smaller, better) = self.try_cases(case, candidates.to_vec())?;
+                let candidates = candidates.collect();
+                let (smaller, better) = self.try_cases(case, candidates)?;
                 case = smaller;
                 if !better {
                     break;
@@ -397,12 +425,10 @@ pub fn drops_single_message(rule: &FaultRule) -> bool {
 fn drop_rule(lost: &LostPacket) -> FaultRule {
     let micros = Duration::from_micros(lost.left.as_micros() as u64);
     let between = LinkSet { from: node_set([lost.from]), to: node_set([lost.to]), both_ways: false };
-    FaultRule {
-        when: RuleTime::During(micros.saturating_sub(DROP_MARGIN), micros + DROP_MARGIN),
-        repeat: None,
-        fault: Fault::Drop(between),
-        span: SourceSpan::default(),
-    }
+    FaultRule::new(
+        RuleTime::During(micros.saturating_sub(DROP_MARGIN), micros + DROP_MARGIN),
+        Fault::Drop(between),
+    )
 }
 
 /// The script without nodes above `instances`.

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_protocol::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
+use splay_protocol::faults::Fault;
 use splay_protocol::quantity::duration;
 use splay_protocol::scenario::FaultPlan;
 use splay_protocol::script::Script;
+use splay_runtime::vm::compile_in_new_state;
 
 use crate::failure::Failure;
 use crate::input::churn::{self, ExpandedChurn};
@@ -130,15 +132,27 @@ impl Scenario {
     /// The faults of a run of `instances` nodes. Random choices use the script's seed, or else `seed`.
     pub fn fault_plan(&self, instances: u32, seed: u64) -> Result<Option<FaultPlan>, Failure> {
         let Some((path, script)) = &self.faults else { return Ok(None) };
+        for rule in &script.faults {
+            if let Fault::Call(_, code) = &rule.fault
+                && let Err(message) = compile_in_new_state("=call", code.as_bytes())
+            {
+                return Err(Failure::Source { path: path.clone(), error: rule.span.error(message) });
+            }
+        }
         let plan = FaultPlan::new(script, instances, Some(script.seed.unwrap_or(seed)));
         plan.map(Some).map_err(|error| Failure::Source { path: path.clone(), error })
+    }
+
+    /// As [`Scenario::fault_plan`], also without faults.
+    pub fn plan_or_empty(&self, instances: u32, seed: u64) -> Result<FaultPlan, Failure> {
+        Ok(self.fault_plan(instances, seed)?.unwrap_or_else(|| FaultPlan::empty(instances, seed)))
     }
 
     /// Refuses faults that only a simulation supports.
     pub fn check_real(&self, sandbox: bool) -> Result<(), Failure> {
         let Some((path, script)) = &self.faults else { return Ok(()) };
         let refused =
-            script.faults.iter().find_map(|rule| Some((rule, rule.fault.unsupported_in_real_run(sandbox)?)));
+            script.faults.iter().find_map(|rule| Some((rule, rule.unsupported_in_real_run(sandbox)?)));
         let Some((rule, why)) = refused else { return Ok(()) };
         let error = rule.span.error(format!("{}: {why}", rule.fault.name()));
         Err(Failure::Source { path: path.clone(), error })

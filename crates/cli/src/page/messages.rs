@@ -3,10 +3,12 @@
 use std::collections::{HashMap, VecDeque};
 
 use serde::Serialize;
-use splay_runtime::codec::benc::{Items, Reader, Value};
+use splay_runtime::codec::benc::Items;
 use splay_simulator::Time;
+use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::Packet;
 
+use crate::report::calls::{Calls, Meaning, first_word};
 use crate::report::payload::{payload, show_value};
 
 /// Above this number, a page shows a span of the run. More would make it slow to open and to send.
@@ -26,6 +28,8 @@ pub fn microseconds(at: Time) -> u64 {
 /// A message between two instances.
 #[derive(Debug, Clone)]
 pub struct Message {
+    packet: PacketNumber,
+    cause: Option<PacketNumber>,
     sent: u64,
     /// `None`: it is lost.
     arrives: Option<u64>,
@@ -46,9 +50,8 @@ pub struct Messages {
     first: Vec<Message>,
     last: VecDeque<Message>,
     dropped: bool,
-    /// Functions of calls that have no answer yet, by the key of the call.
-    open_calls: HashMap<Vec<u8>, (Box<str>, u32)>,
-    calls: u32,
+    calls: Calls,
+    pub causes: Causes,
 }
 
 /// What a payload says.
@@ -70,6 +73,8 @@ pub struct Columns {
     what: Vec<u32>,
     text: Vec<u32>,
     call: Vec<i64>,
+    /// The cause of a message is so many before it; 0: no message is; -1: one that the page lacks.
+    cause: Vec<i64>,
     whats: Vec<String>,
     texts: Vec<String>,
 }
@@ -78,10 +83,11 @@ impl Messages {
     /// Adds a packet. Parts of streams are messages only if they are remote calls; [`super::connections`] has the
     /// others.
     pub fn add(&mut self, packet: &Packet<'_>) {
+        let (number, cause) = self.causes.packet(packet);
         if packet.from == 0 || packet.to == 0 {
             return;
         }
-        let content = match self.call_content(packet.bytes) {
+        let content = match self.call_content(packet) {
             Some(content) => content,
             None if packet.stream => return,
             None => Content {
@@ -92,6 +98,8 @@ impl Messages {
             },
         };
         let message = Message {
+            packet: number,
+            cause,
             sent: microseconds(packet.left),
             arrives: packet.arrives.map(microseconds),
             from: packet.from,
@@ -113,42 +121,15 @@ impl Messages {
     }
 
     /// Reads a remote call or its answer; `None`: the payload is neither.
-    fn call_content(&mut self, bytes: &[u8]) -> Option<Content> {
-        // On a stream, the length stands before a call.
-        let begin = bytes.iter().position(|byte| !byte.is_ascii_digit())?;
-        let block = if bytes[begin] == b'\n' { &bytes[begin + 1..] } else { bytes };
-        let fields = Reader::new(block).ok()?;
-        let field = |name: &[u8]| fields.find(name).ok().flatten();
-        let is_true = |name: &[u8]| field(name).and_then(Value::as_bool) == Some(true);
-        let key = field(b"key").map(|key| key.raw().to_vec());
-        let own = |name: &str| {
-            Some(Content { function: name.into(), answer: false, text: String::new(), call: None })
+    fn call_content(&mut self, packet: &Packet<'_>) -> Option<Content> {
+        let (name, answer, text, call) = match self.calls.read(packet.from, packet.to, packet.bytes)? {
+            Meaning::Free => ("free", false, String::new(), None),
+            Meaning::Ping => ("ping", false, String::new(), None),
+            Meaning::Call(call, arguments) => ("?", false, listed(arguments), Some(call)),
+            Meaning::Answer(call, results) => ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call),
         };
-        if is_true(b"free") {
-            return own("free");
-        }
-        let kind = field(b"type").and_then(Value::as_bytes);
-        if kind == Some(b"ping") {
-            return own("ping");
-        }
-        let mut items = Items::new(field(b"call").or_else(|| field(b"reply"))?.raw()).ok()?;
-        if is_true(b"reply") || field(b"call").is_none() {
-            let known = key.as_ref().and_then(|key| self.open_calls.get(key));
-            let (function, call) =
-                known.map_or(("?".into(), None), |(name, call)| (name.clone(), Some(*call)));
-            return Some(Content { function, answer: true, text: listed(items), call });
-        }
-        let function: Box<str> = match items.next_item().ok()?? {
-            name if name.is_table() => "?".into(),
-            name => name.as_bytes()?.escape_ascii().to_string().into(),
-        };
-        let call = key.map(|key| {
-            let next = self.calls;
-            let (_, number) = self.open_calls.entry(key).or_insert_with(|| (function.clone(), next));
-            self.calls += u32::from(*number == next);
-            *number
-        });
-        Some(Content { function, answer: false, text: listed(items), call })
+        let function = call.as_ref().map_or(name, |call| &call.function).into();
+        Some(Content { function, answer, text, call: call.map(|call| call.number) })
     }
 
     /// The span of time that the page shows, in microseconds; `None`: the whole run. `at_end`: its end is what matters.
@@ -179,7 +160,12 @@ impl Messages {
         let mut chosen: Vec<&Message> = self.chosen(at_end).collect();
         // Queues of limited links send some of them later.
         chosen.sort_by_key(|message| message.sent);
-        for message in chosen {
+        let places: HashMap<PacketNumber, i64> =
+            chosen.iter().map(|message| message.packet).zip(0..).collect();
+        for (message, place) in chosen.into_iter().zip(0..) {
+            columns.cause.push(
+                message.cause.map_or(0, |cause| places.get(&cause).map_or(-1, |earlier| place - earlier)),
+            );
             let what = format!("{}{}", message.function, if message.answer { " →" } else { "" });
             columns.sent.push(message.sent - last);
             last = message.sent;
@@ -214,10 +200,19 @@ fn listed(mut items: Items<'_>) -> String {
     text
 }
 
-/// The first word of a text protocol, such as `GET`.
-fn first_word(bytes: &[u8]) -> String {
-    let word: Vec<u8> = bytes.iter().copied().take_while(u8::is_ascii_alphabetic).take(16).collect();
-    if word.len() < 2 { "data".to_owned() } else { String::from_utf8_lossy(&word).into_owned() }
+/// Results that are a dictionary from position to value, separated by commas.
+fn with_holes(results: &[u8]) -> String {
+    // As a list, it has positions and values in turn.
+    let list = [b"l", &results[1..]].concat();
+    let mut values = Vec::new();
+    let Ok(mut items) = Items::new(&list) else { return String::new() };
+    while let (Ok(Some(position)), Ok(Some(value))) = (items.next_item(), items.next_item()) {
+        let position = (position.as_number().unwrap_or_default() as usize).clamp(1, MAX_TEXT_CHARS);
+        values.resize(values.len().max(position), "nil".to_owned());
+        values[position - 1].clear();
+        show_value(value, &mut values[position - 1]);
+    }
+    values.join(", ")
 }
 
 fn cut(text: String) -> String {
@@ -247,7 +242,7 @@ mod tests {
     fn answers_belong_to_their_calls() {
         let mut messages = Messages::default();
         messages.add(&packet(1_000_000, b"d4:calll4:votei3ee3:key2:ab4:type4:calle"));
-        messages.add(&packet(2_000_000, b"d4:calllte3:key2:ab5:replyte"));
+        messages.add(&Packet { from: 2, to: 1, ..packet(2_000_000, b"d4:calllte3:key2:ab5:replyte") });
         messages.add(&Packet { arrives: None, ..packet(3_000_000, b"hello world") });
         // Other parts of streams are no messages.
         messages.add(&Packet { stream: true, ..packet(4_000_000, b"HTTP/1.1 200 OK") });
@@ -260,6 +255,7 @@ mod tests {
         let text: Vec<&str> = columns.text.iter().map(|&text| &columns.texts[text as usize][..]).collect();
         assert_eq!(text, ["3", "true", "\"hello world\""]);
         assert_eq!(messages.span(false), None);
+assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
     }
 
     #[test]

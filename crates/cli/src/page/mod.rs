@@ -10,6 +10,8 @@ mod recorder;
 mod repeat;
 pub mod server;
 mod states;
+mod watcher;
 
 pub use recorder::{PageEvents, PageHead, PageRecorder};
 pub use repeat::{repeat_run, write_page};
+pub use watcher::watch;

@@ -10,15 +10,14 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use splay_plot::{InstanceView, Overlay, ring_positions};
 use splay_protocol::view::View;
-use splay_runtime::worker::WatchedState;
-use splay_simulator::Simulation;
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::{nodes, position};
 
 use super::connections::Connections;
-use super::messages::{Columns, Messages, microseconds};
-use super::states::{States, plain_json, state_of};
+use super::messages::{Columns, Messages};
+use super::states::{State, States};
+use super::watcher::Shown;
 use crate::failure::{Failure, complain};
 use crate::input::shipped::without_folder;
 use crate::report::event::{Ending, Event, EventKind};
@@ -29,9 +28,6 @@ use crate::sim::listing::address;
 
 /// Further lines of output are left out.
 const MAX_LINES: usize = 5_000;
-
-/// Instances that are asked for `view.words` before none is expected.
-const WORDS_ATTEMPTS: u32 = 64;
 
 /// Everything that a page needs of a run.
 #[derive(Default)]
@@ -49,7 +45,6 @@ struct Collected {
     events: Vec<Event>,
     lines: usize,
     words: Option<Json>,
-    asked_for_words: u32,
     /// The run is being stopped: later ends are not part of the story.
     is_stopping: bool,
     violated: Option<u64>,
@@ -149,10 +144,13 @@ impl PageRecorder {
         PageEvents(self.clone())
     }
 
-    /// Watches the states of the instances. Called before they start.
-    pub fn watch(&self, simulation: &mut Simulation) {
-        let page = self.clone();
-        simulation.worker().watch_states(move |state| page.lock().watch(&state));
+    /// Adds what an instance shows from a time on, and the change of its state.
+    pub(super) fn add_state(&self, at: Duration, number: u32, shown: Shown, change: State) {
+        let mut page = self.lock();
+        page.words = page.words.take().or(shown.words);
+        page.places.extend(shown.place.map(|place| (number, place)));
+        page.links.extend(shown.links);
+        page.states.entry(number).or_default().add(at.as_micros() as u64, change);
     }
 
     /// Returns the data of a run with this hash that ended at this time, as JSON.
@@ -199,6 +197,7 @@ impl Collected {
     fn observe(&mut self, observation: Observation<'_>) {
         match observation {
             Observation::Packet(packet) => self.messages.add(&packet),
+            Observation::Step(step) => self.messages.causes.step(step),
             Observation::Closed { at, from, to, .. } => self.connections.close(at, (from, to)),
             Observation::Entry { at, kind: EntryKind::Connection, parts: [b"c", ends, ..], .. } => {
                 let (from, rest) = address(ends);
@@ -214,27 +213,6 @@ impl Collected {
             }
             Observation::Entry { .. } | Observation::Exposed(_) => {}
         }
-    }
-
-    fn watch(&mut self, state: &WatchedState<'_>) {
-        let view = state.view();
-        if self.words.is_none() && self.asked_for_words < WORDS_ATTEMPTS {
-            self.asked_for_words += 1;
-            self.words = state.view_words().map(|words| plain_json(&words));
-        }
-        if let Some(View { id: Some(id), size, bits, .. }) = &view {
-            let place = View { id: Some(id.clone()), size: *size, bits: *bits, ..View::default() };
-            self.places.insert(state.number, place);
-        }
-        let kinds = view.iter().flat_map(|view| view.links.iter().flatten());
-        for kind in kinds.map(|link| link.kind.as_deref().unwrap_or("links")) {
-            if !self.links.contains(kind) {
-                self.links.insert(kind.to_owned());
-            }
-        }
-        let at = microseconds(state.at.as_nanos() as u64);
-        let states = self.states.entry(state.number).or_default();
-        states.add(at, state_of(view.as_ref(), state.exposed));
     }
 
     fn ring(&self, options: &Options) -> Option<Vec<Option<f64>>> {

@@ -22,9 +22,9 @@ use crate::report::options::Options;
 use crate::report::reporter::Reporter;
 use crate::report::run_state::RunState;
 use crate::report::source_errors::ProgramSources;
-use crate::sim::TemporaryFolder;
 use crate::sim::compare::describe_difference;
-use crate::sim::options::{InstanceFolders, configuration, network, scenario};
+use crate::sim::folders::InstanceFolders;
+use crate::sim::options::{configuration, network, scenario};
 
 /// Simulation steps between two looks at the reports.
 const STEPS: u32 = 64;
@@ -41,19 +41,18 @@ pub struct RepeatedRun {
 pub struct StartedRun {
     pub simulation: Simulation,
     reports: Rc<RefCell<VecDeque<Report>>>,
-    _files: TemporaryFolder,
+    _files: InstanceFolders,
 }
 
 impl StartedRun {
     pub fn new(options: &Options, program: &Arc<Program>, recorder: Recorder) -> Result<StartedRun, Failure> {
-        let temporary = TemporaryFolder::create("page")?;
-        let files = InstanceFolders { folder: temporary.path().to_owned(), always: false };
+        let files = InstanceFolders::temporary("page", false)?;
         let config = configuration(options, &scenario(options)?, program.clone(), network(options)?, &files)?;
         let reports = Rc::new(RefCell::new(VecDeque::new()));
         let added = reports.clone();
         let simulation =
             Simulation::new(config, recorder, move |report| added.borrow_mut().push_back(report))?;
-        Ok(StartedRun { simulation, reports, _files: temporary })
+        Ok(StartedRun { simulation, reports, _files: files })
     }
 
     /// Advances the run to a time. Returns whether it can continue.
@@ -86,7 +85,7 @@ pub fn repeat_run(
     let page = PageRecorder::default();
     recorder.set_observer(page.observer());
     let mut run = StartedRun::new(head.options, program, recorder)?;
-    page.watch(&mut run.simulation);
+    super::watch(&mut run.simulation, Some(&page));
     let (sources, mut state) = (ProgramSources::of(program), RunState::new(head.options.instances));
     let mut events = page.events();
     let mut publish = |event: Event, state: &mut RunState| {
@@ -104,7 +103,7 @@ pub fn repeat_run(
             violated |= publish(event, &mut state);
         }
     }
-    let (end, (_, hash)) = (run.simulation.now(), run.simulation.fingerprint());
+    let end = run.simulation.now();
     let cause = if violated { StopCause::Violated } else { StopCause::TimeLimit };
     if run.simulation.live() > 0 {
         publish(Event { at: end, what: EventKind::Stopping { cause } }, &mut state);
@@ -122,7 +121,7 @@ pub fn repeat_run(
     let recorder = recorder.borrow();
     let difference =
         recorder.difference().map(|difference| describe_difference(difference, ["recorded", "now"]));
-    Ok(RepeatedRun { data: page.data(head, (hash, end)), difference })
+    Ok(RepeatedRun { data: page.data(head, (recorder.hash(), end)), difference })
 }
 
 /// Writes the page of a run, given its data.

@@ -4,8 +4,10 @@
 //! so its address has a secret, and it refuses requests of other pages. It ends with the last page.
 
 use std::convert::Infallible;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -21,11 +23,14 @@ use futures_util::stream::unfold;
 use serde::{Deserialize, Serialize};
 use splay_runtime::host::EvaluationOutcome;
 use splay_runtime::program::Program;
+use splay_runtime::vm::Instance;
+use splay_runtime::worker::StateWatcher;
 use splay_simulator::recording::Recorder;
 
 use super::document;
 use super::recorder::PageHead;
 use super::repeat::{StartedRun, repeat_run};
+use super::watcher::exact_looks;
 use crate::failure::{Failure, complain};
 use crate::input::shipped::without_folder;
 use crate::report::options::Options;
@@ -41,9 +46,6 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// Name of the temporary file with the faults of a run.
 const SCRIPT: &str = "branch.faults";
-
-/// Changes of a watched expression beyond this number are left out.
-const MAX_WATCHED: usize = 10_000;
 
 /// A run that the page shows: the recorded one, or one that branches off.
 #[derive(Clone)]
@@ -269,6 +271,28 @@ fn evaluated(simulation: &mut splay_simulator::Simulation, instance: u32, number
     lines.join("\n")
 }
 
+struct ExpressionWatcher {
+    code: String,
+    values: Sender<io::Result<(u64, String)>>,
+}
+
+// The receiver of the values outlives the run.
+impl StateWatcher for ExpressionWatcher {
+    fn read(&mut self, instance: &Instance) -> Vec<u8> {
+        instance.value_of(&self.code).into_bytes()
+    }
+
+    fn receive(&mut self, at: Duration, _: u32, value: &[u8]) {
+        let _ = self
+            .values
+            .send(Ok((at.as_micros() as u64, without_folder(String::from_utf8_lossy(value).into()))));
+    }
+
+    fn fail(&mut self, error: io::Error) {
+        let _ = self.values.send(Err(error));
+    }
+}
+
 /// Returns the values of an expression over the whole run: the time of each change in microseconds, and the value.
 async fn watch(
     State(site): State<Arc<Site>>,
@@ -279,28 +303,14 @@ async fn watch(
     let watched = move |program: &Arc<Program>| {
         let (options, _folder) = with_faults(&run)?;
         let mut started = StartedRun::new(&options, program, Recorder::new())?;
-        let has_run = std::rc::Rc::new(std::cell::Cell::new(false));
-        let noted = has_run.clone();
-        started
-            .simulation
-            .worker()
-            .watch_states(move |state| noted.set(noted.get() || state.number == instance));
-        let limit = options.time_limit.unwrap_or(Duration::MAX);
-        let (mut values, mut number) = (Vec::<(u64, String)>::new(), 0);
-        while values.len() < MAX_WATCHED && started.simulation.now() < limit {
-            let progress = started.simulation.step(limit).map_err(Failure::Worker)?;
-            if has_run.take() && started.simulation.worker().is_live(instance) {
-                number += 1;
-                let at = started.simulation.now().as_micros() as u64;
-                let value = evaluated(&mut started.simulation, instance, number, &question.code);
-                if values.last().is_none_or(|(_, last)| *last != value) {
-                    values.push((at, without_folder(value)));
-                }
-            }
-            if progress != splay_simulator::simulation::Progress::Going {
-                break;
-            }
-        }
+        let (values, received) = channel();
+        let watcher = Box::new(ExpressionWatcher { code: question.code, values });
+        let looks = exact_looks(&started.simulation);
+        started.simulation.worker().watch_states(watcher, Some(instance), looks);
+        started.run_to(options.time_limit.unwrap_or(Duration::MAX))?;
+        started.simulation.stop();
+        let mut values = received.try_iter().collect::<io::Result<Vec<_>>>().map_err(Failure::Worker)?;
+        values.dedup_by(|later, earlier| later.1 == earlier.1);
         Ok(values)
     };
     site.simulate(watched).await.map(Json)

@@ -10,22 +10,24 @@ use splay_runtime::codec::benc::{Items, Reader, Value};
 use splay_simulator::simulation::position;
 
 /// Named values. A list is a text with its values, separated by spaces.
-type State = BTreeMap<String, Json>;
+pub type State = BTreeMap<String, Json>;
 
 /// The states of one instance: a time, and the fields that changed. `null`: the field has gone.
 #[derive(Debug, Default)]
 pub struct States {
-    last: State,
     changes: Vec<(u64, State)>,
 }
 
+/// The fields in which a state differs from the one before.
+pub fn difference(before: &State, state: &State) -> State {
+    let changed = state.iter().filter(|(name, value)| before.get(*name) != Some(value));
+    let gone = before.keys().filter(|name| !state.contains_key(*name)).map(|name| (name, &Json::Null));
+    changed.chain(gone).map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
 impl States {
-    /// Adds the state at a time.
-    pub fn add(&mut self, at: u64, state: State) {
-        let changed = state.iter().filter(|(name, value)| self.last.get(*name) != Some(value));
-        let mut change: State = changed.map(|(name, value)| (name.clone(), value.clone())).collect();
-        let gone = self.last.keys().filter(|name| !state.contains_key(*name));
-        change.extend(gone.map(|name| (name.clone(), Json::Null)));
+    /// Adds a [`difference`].
+    pub fn add(&mut self, at: u64, change: State) {
         if change.is_empty() {
             return;
         }
@@ -33,7 +35,6 @@ impl States {
             Some((time, before)) if *time == at => before.extend(change),
             _ => self.changes.push((at, change)),
         }
-        self.last = state;
     }
 
     /// Returns the changes of a span of time, the first of which is the whole state at its beginning.
@@ -174,11 +175,13 @@ mod tests {
             state_of(None, Some(format!("d4:role1:{role}4:termi{term}ee").as_bytes()))
         };
         let mut states = States::default();
-        states.add(0, state("f", 1));
-        states.add(5, state("f", 1));
-        states.add(9, state("c", 2));
-        states.add(9, state("l", 2));
-        states.add(12, State::from([("role".to_owned(), "l".into())]));
+        let (mut before, last) = (State::new(), State::from([("role".to_owned(), "l".into())]));
+        for (at, state) in
+            [(0, state("f", 1)), (5, state("f", 1)), (9, state("c", 2)), (9, state("l", 2)), (12, last)]
+        {
+            states.add(at, difference(&before, &state));
+            before = state;
+        }
         let all = serde_json::to_string(&states.between((0, u64::MAX))).unwrap();
         assert_eq!(all, r#"[[0,{"role":"f","term":1}],[9,{"role":"l","term":2}],[12,{"term":null}]]"#);
         let later = serde_json::to_string(&states.between((10, u64::MAX))).unwrap();

@@ -1,6 +1,7 @@
 //! Reports on runs: events, the state computed from them, and the reporters that print and store them.
 
 pub mod attached;
+pub mod calls;
 pub mod check_results;
 pub mod counters;
 pub mod draw;

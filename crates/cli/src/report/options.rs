@@ -89,6 +89,9 @@ pub struct Simulated {
     #[serde(rename = "resume_cost_seconds")]
     #[serde(serialize_with = "seconds")]
     pub resume_cost: Duration,
+    /// See `--garbage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub garbage_percent: Option<u32>,
     /// File with the order of messages and timers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PathBuf>,

@@ -1,12 +1,13 @@
 //! The arguments of `splay sim`, and those that commands with simulations share.
 
 use std::collections::HashSet;
+use std::ffi::OsStr;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Args, ValueHint};
+use clap::{Args, Parser, ValueHint};
 use splay_protocol::quantity::positive_duration;
 use splay_simulator::simulation::MAX_INSTANCES;
 
@@ -92,6 +93,10 @@ pub struct WorldArgs {
     /// Virtual time that computing takes: `off`, or resume=TIME for each resumed thread.
     #[arg(long, value_name = "MODEL", default_value = "off")]
     pub cpu_model: Option<CpuModel>,
+    /// Garbage at which a large simulation collects it, relative to its live data: more takes memory and saves time
+    /// [default: 500%; from 5000 instances on 40%].
+    #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]
+    pub garbage: Option<u32>,
     #[command(flatten)]
     pub instance: InstanceArgs,
     #[command(flatten)]
@@ -132,8 +137,46 @@ pub struct SimArgs {
     /// Run once for each of these seeds, as many at a time as there are processor cores: 1-20 or 3,7.
     #[arg(long, value_name = "LIST", conflicts_with = "seed")]
     pub seeds: Option<Seeds>,
+    /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
+    #[arg(long, hide = true)]
+    pub trunk: bool,
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+impl SimArgs {
+    /// A run that prints and writes nothing beyond its results.
+    pub fn quiet(world: WorldArgs, time_limit: Duration) -> SimArgs {
+        SimArgs {
+            world,
+            time_limit,
+            schedule: None,
+            record: None,
+            trace: None,
+            pcap: None,
+            page: None,
+            verify: false,
+            seeds: None,
+            trunk: false,
+            output: OutputArgs { quiet: true, ..OutputArgs::default() },
+        }
+    }
+
+    /// Parses the words behind `splay sim`.
+    pub fn from_words(words: &[impl AsRef<OsStr>]) -> Result<SimArgs, clap::Error> {
+        #[derive(Parser)]
+        #[command(no_binary_name = true)]
+        struct Line {
+            #[command(flatten)]
+            sim: SimArgs,
+        }
+        Line::try_parse_from(words.iter().map(AsRef::as_ref)).map(|line| line.sim)
+    }
+}
+
+fn garbage_percent(text: &str) -> Result<u32, &'static str> {
+    let percent = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
+    percent.filter(|percent| (10..=2000).contains(percent)).ok_or("must be from 10% to 2000%")
 }
 
 /// The value of `--cpu-model`.

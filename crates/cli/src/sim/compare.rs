@@ -101,7 +101,7 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
     let compare = |results: bool| {
         let read = |name: &str| Ok::<_, Failure>(recording::open(&file(name))?.0);
         let wanted = move |entry: &io::Result<Entry>| match entry {
-            Ok(entry) => entry.is_result() == results,
+            Ok(entry) => entry.is_result() == results && !entry.is_note(),
             Err(_) => true,
         };
         between(read("first")?.filter(wanted), read("second")?.filter(wanted)).map_err(unreadable)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use splay_simulator::recording::{Entry, EntryKind, hash};
+use splay_simulator::recording::{Entry, EntryKind, PacketNote, hash};
 use splay_simulator::simulation::position;
 
 use super::notable::{Message, notable};
@@ -16,11 +16,28 @@ pub fn format_entry(entry: &Entry) -> String {
 
 /// Formats an entry with all of its bytes.
 pub fn format_whole_entry(entry: &Entry) -> String {
+    line(entry, &what(entry))
+}
+
+/// Formats the note about the packet with this number.
+pub fn format_packet_note(entry: &Entry, number: u64) -> String {
+    let Some(PacketNote { to, delay, cause_distance }) = PacketNote::decode(&entry.bytes) else {
+        return format_whole_entry(entry);
+    };
+    let arrival = |delay: u64| format!("arrives at {:.6}", entry.at.saturating_add(delay) as f64 / 1e9);
+    let mut text = format!("packet   {number} to {to} {}", delay.map_or("is lost".to_owned(), arrival));
+    if cause_distance > 0 {
+        text += &format!(", because of packet {}", number.saturating_sub(cause_distance));
+    }
+    line(entry, &text)
+}
+
+fn line(entry: &Entry, text: &str) -> String {
     let who = match entry.instance {
         0 => "[  -]".to_owned(),
         instance => format!("[{instance:3}]"),
     };
-    format!("{:13.6} {who} {}", entry.at as f64 / 1e9, what(entry))
+    format!("{:13.6} {who} {text}", entry.at as f64 / 1e9)
 }
 
 /// Returns up to `most` entries that may explain a violation: messages of the instances that it concerns, and
@@ -77,7 +94,8 @@ fn what(entry: &Entry) -> String {
             format!("measured {name} {} {key}", f64::from_le_bytes(*value)).trim_end().to_owned()
         }
         Some(EntryKind::Drawn) => format!("other numbers of math.random ({})", hex(bytes)),
-        None => format!("kind {} ({} bytes)", entry.kind, bytes.len()),
+        Some(EntryKind::State) => format!("state    {}", String::from_utf8_lossy(bytes)),
+        Some(EntryKind::Packet) | None => format!("kind {} ({} bytes)", entry.kind, bytes.len()),
     }
 }
 

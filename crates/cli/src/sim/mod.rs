@@ -6,6 +6,8 @@ pub mod capture;
 pub mod compare;
 mod console;
 pub mod evaluate;
+pub mod folders;
+pub mod fork;
 pub mod inspect;
 pub mod listing;
 pub mod notable;
@@ -16,6 +18,7 @@ mod rerun;
 pub mod run;
 mod run_reporter;
 pub mod seeds;
+pub mod trunk;
 
 pub use compare::{TemporaryFolder, command, with_arguments};
 
@@ -40,5 +43,5 @@ pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
     if args.verify {
         return compare::verify(&args);
     }
-    run::run(&args)
+    if args.trunk { trunk::serve(&args) } else { run::run(&args, None) }
 }

@@ -9,10 +9,11 @@ use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::simulation::choices::Move;
-use splay_simulator::simulation::{Modes, SimulationConfig};
+use splay_simulator::simulation::{MANY_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
 use super::args::SimArgs;
+use super::folders::InstanceFolders;
 use crate::failure::Failure;
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
@@ -44,6 +45,14 @@ impl Options {
         let instances = loaded.churn.as_ref().map_or(world.instances, |churn| churn.trace.nodes());
         check_only(args.output.only.as_ref(), instances)?;
         loaded.fault_plan(instances, world.seed)?;
+        let shares_state =
+            instances > MANY_INSTANCES && !world.instance.sandbox && world.instance.memory.is_none();
+        if world.garbage.is_some() && !shares_state {
+            let text = format!(
+                "--garbage needs more than {MANY_INSTANCES} instances, without --sandbox and --memory"
+            );
+            return Err(Failure::Usage(text));
+        }
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
             version: env!("CARGO_PKG_VERSION"),
@@ -79,6 +88,7 @@ impl Options {
                 network: world.network.with_defaults(),
                 resume_cost: world.cpu_model.unwrap_or_default().resume,
                 schedule: args.schedule.clone(),
+                garbage_percent: world.garbage,
             }),
         };
         options.command_line = words(&options);
@@ -89,11 +99,12 @@ impl Options {
 /// The command line that repeats the run.
 pub fn words(options: &Options) -> Vec<String> {
     let mut own = vec![("--port", options.first_port.to_string())];
-    if let Some(Simulated { network, resume_cost, schedule }) = &options.simulation {
+    if let Some(Simulated { network, resume_cost, schedule, garbage_percent }) = &options.simulation {
         match schedule {
             Some(schedule) => own.push(("--schedule", schedule.display().to_string())),
             None => own.extend(network.command_line()),
         }
+        own.extend(garbage_percent.map(|percent| ("--garbage", format!("{percent}%"))));
         if !resume_cost.is_zero() {
             own.push(("--cpu-model", format!("resume={}", duration_text(*resume_cost))));
         }
@@ -126,30 +137,6 @@ fn schedule(path: &Path) -> Result<Vec<Move>, Failure> {
         text.parse().map_err(|message| Failure::Options { path: path.to_owned(), line, message })
     };
     lines.map(read).collect()
-}
-
-/// Folder of the files that the instances of a simulation write.
-pub struct InstanceFolders {
-    pub folder: PathBuf,
-    /// A single instance does not write to the current folder either.
-    pub always: bool,
-}
-
-impl InstanceFolders {
-    /// Creates the folder of an instance.
-    fn create(&self, instance: u32) -> Result<PathBuf, Failure> {
-        let path = self.folder.join(instance.to_string());
-        match std::fs::create_dir_all(&path) {
-            Ok(()) => Ok(path),
-            Err(source) => Err(Failure::Write { path, source }),
-        }
-    }
-
-    /// See [`SimulationConfig::own_folders`]. The sandbox has folders of its own.
-    fn own_folders(&self, options: &Options) -> Option<PathBuf> {
-        let separate = !options.sandbox && (self.always || options.instances > 1);
-        separate.then(|| self.folder.clone())
-    }
 }
 
 /// Creates the configuration of a simulation from its options, its [`scenario()`] and its [`network()`].
@@ -187,6 +174,7 @@ pub fn configuration(
         modes,
         own_folders: files.own_folders(options),
         resume_cost: simulated.resume_cost,
+        garbage_percent: simulated.garbage_percent,
         schedule,
         network,
         scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },
@@ -198,19 +186,10 @@ pub fn configuration(
 mod tests {
     use std::time::Duration;
 
-    use clap::Parser;
-
     use super::*;
 
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        sim: SimArgs,
-    }
-
     fn resolve(line: &[&str]) -> Options {
-        let words = ["sim"].iter().chain(line);
-        Options::simulated(&Line::try_parse_from(words).expect("well-formed").sim).unwrap()
+        Options::simulated(&SimArgs::from_words(line).expect("well-formed")).unwrap()
     }
 
     #[test]
@@ -258,7 +237,11 @@ mod tests {
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
         assert_eq!(resolve(&words), first);
         assert_eq!(first.simulation.as_ref().unwrap().resume_cost, Duration::from_micros(20));
-        for few in [&["app.lua"][..], &["app.lua", "--topology", "star:latency=5ms"]] {
+        for few in [
+            &["app.lua"][..],
+            &["app.lua", "--topology", "star:latency=5ms"],
+            &["app.lua", "-n", "99", "--garbage", "200%"],
+        ] {
             let first = resolve(few);
             let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
             assert_eq!(resolve(&words), first);

@@ -75,6 +75,9 @@ pub struct ReplayArgs {
     /// Print the entries of the recording without running anything.
     #[arg(long)]
     pub list: bool,
+    /// Also print when each packet arrives and what caused it, and changes of the states that instances show.
+    #[arg(long, requires = "list")]
+    pub notes: bool,
     /// The instance of the prompt, or the instances whose entries are printed: 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST")]
     pub instance: Option<InstanceSet>,
@@ -103,20 +106,37 @@ fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let from = args.from.map_or(0, nanoseconds);
     let to = args.to.map_or(u64::MAX, nanoseconds);
     let mut out = io::BufWriter::new(io::stdout().lock());
+    // Notes are not in the order of their times in the file.
+    let (mut unsorted, mut packets) = (Vec::new(), 0);
     for entry in reader {
         let entry = entry.map_err(|source| Failure::Recording { path: args.file.clone(), source })?;
-        // Samples stand in samples.csv, and are not in the order of their times here.
-        if entry.is_result() {
+        // Samples stand in samples.csv.
+        if entry.is_result() && !(args.notes && entry.is_note()) {
             continue;
         }
-        if entry.at > to {
+        if entry.at > to && !args.notes {
             break;
         }
-        let wanted = args.instance.as_ref().is_none_or(|set| set.contains(entry.instance));
-        if wanted && entry.at >= from {
-            writeln!(out, "{}", listing::format_whole_entry(&entry)).map_err(Failure::Output)?;
+        let is_packet = entry.kind == EntryKind::Packet as u8;
+        packets += u64::from(is_packet);
+        if !(from..=to).contains(&entry.at)
+            || args.instance.as_ref().is_some_and(|set| !set.contains(entry.instance))
+        {
+            continue;
+        }
+        let line = if is_packet {
+            listing::format_packet_note(&entry, packets)
+        } else {
+            listing::format_whole_entry(&entry)
+        };
+        if args.notes {
+            unsorted.push((entry.at, line));
+        } else {
+            writeln!(out, "{line}").map_err(Failure::Output)?;
         }
     }
+    unsorted.sort_by_key(|(at, _)| *at);
+    unsorted.iter().try_for_each(|(_, line)| writeln!(out, "{line}")).map_err(Failure::Output)?;
     out.flush().map_err(Failure::Output)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -154,10 +174,10 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let limit = setup.limit();
     let (mut simulation, scratch) = setup.begin()?;
     let interrupt = Interrupt::default();
-    let files = scratch.path().to_owned();
+    let files = scratch.temporary_path();
     let leave = move || {
         // Nothing depends on the folder being gone.
-        let _ = std::fs::remove_dir_all(&files);
+        let _ = files.as_ref().map(std::fs::remove_dir_all);
         complain("interrupted");
         std::process::exit(STATUS_INTERRUPTED.into());
     };

@@ -5,15 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Parser;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::{Reader, Recorder};
 use splay_simulator::simulation::Progress;
 
 use super::args::SimArgs;
-use super::compare::TemporaryFolder;
-use super::options::InstanceFolders;
+use super::folders::InstanceFolders;
 use super::recording::Header;
 use super::{options, recording};
 use crate::failure::{Failure, complain};
@@ -22,21 +20,13 @@ use crate::report::options::Options;
 /// Simulation steps between two comparisons.
 const STEPS_PER_COMPARISON: u32 = 64;
 
-/// The options of `splay sim` in a recording.
-#[derive(Debug, Parser)]
-#[command(no_binary_name = true)]
-struct SimCommand {
-    #[command(flatten)]
-    sim: SimArgs,
-}
-
 /// Everything that is needed to repeat a recorded run, on any OS thread.
 pub(super) struct Setup {
     reader: Reader,
     options: Options,
     program: Arc<Program>,
     /// Folder for the files of the instances. It is empty, as at the start of the recorded run.
-    temporary: TemporaryFolder,
+    files: InstanceFolders,
     /// Virtual time at which the recorded run was stopped.
     limit: Duration,
 }
@@ -56,18 +46,18 @@ impl Setup {
             return Err(Failure::Folder { path: folder.clone(), source });
         }
         let words = header.command_line.get(2..).unwrap_or_default();
-        let line = SimCommand::try_parse_from(words)
-            .map_err(|_| broken("its command line is not one of splay sim"))?;
-        let program = Arc::new(Program::load(&line.sim.world.app)?);
+        let sim =
+            SimArgs::from_words(words).map_err(|_| broken("its command line is not one of splay sim"))?;
+        let program = Arc::new(Program::load(&sim.world.app)?);
         if recording::fingerprint(&program) != header.application {
-            complain(&format!("{} has changed since it was recorded", line.sim.world.app.display()));
+            complain(&format!("{} has changed since it was recorded", sim.world.app.display()));
         }
         if recording::build() != header.build {
             complain("it was recorded by another build of splay");
         }
-        let (options, limit) = (Options::simulated(&line.sim)?, line.sim.time_limit);
-        let temporary = TemporaryFolder::create("replay")?;
-        Ok((Setup { reader, options, program, temporary, limit }, header))
+        let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);
+        let files = InstanceFolders::temporary("replay", false)?;
+        Ok((Setup { reader, options, program, files, limit }, header))
     }
 
     /// The options and the program of the recorded run.
@@ -85,13 +75,12 @@ impl Setup {
     }
 
     /// Creates the simulation at its start.
-    pub(super) fn begin(self) -> Result<(Simulation, TemporaryFolder), Failure> {
-        let files = InstanceFolders { folder: self.temporary.path().to_owned(), always: false };
+    pub(super) fn begin(self) -> Result<(Simulation, InstanceFolders), Failure> {
         let network = options::network(&self.options)?;
         let scenario = options::scenario(&self.options)?;
-        let config = options::configuration(&self.options, &scenario, self.program, network, &files)?;
+        let config = options::configuration(&self.options, &scenario, self.program, network, &self.files)?;
         let simulation = Simulation::new(config, Recorder::checking(self.reader), |_| {})?;
-        Ok((simulation, self.temporary))
+        Ok((simulation, self.files))
     }
 }
 

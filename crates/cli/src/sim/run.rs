@@ -1,7 +1,7 @@
 //! Runs one simulation with the reporters of `splay run`.
 
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splay_protocol::quantity::duration_text;
@@ -14,13 +14,14 @@ use splay_simulator::simulation::{Progress, nodes};
 
 use super::args::SimArgs;
 use super::capture::Capture;
+use super::folders::InstanceFolders;
 use super::listing::{format_entry, notable_entries};
-use super::options::InstanceFolders;
-use super::run_reporter::{RunReporter, lock};
+use super::run_reporter::{RunReporter, lock, sink};
+use super::trunk::Branch;
 use super::{options, recording};
 use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
 use crate::interrupt::Interrupt;
-use crate::page::PageRecorder;
+use crate::page::{PageRecorder, watch};
 use crate::report::draw::draw;
 use crate::report::event::{Event, EventKind, StopCause};
 use crate::report::options::{Options, shell_line};
@@ -38,9 +39,10 @@ const TAIL_ENTRIES: usize = 4096;
 const PAGE_FILE: &str = "page.html";
 
 /// Simulation steps between two readings of the real clock.
-const STEPS_PER_CLOCK_READING: u32 = 64;
+pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 
-pub fn run(args: &SimArgs) -> Result<ExitCode, Failure> {
+/// Makes a run from its start, or from the beginning that it shares with others.
+pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> {
     let options = Options::simulated(args)?;
     let program = Arc::new(Program::load(&options.app)?);
     let network = options::network(&options)?;
@@ -71,19 +73,26 @@ pub fn run(args: &SimArgs) -> Result<ExitCode, Failure> {
         reporters.add_page(page.events());
     }
     let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), reporters)?;
-    let reports = reporter.reports();
     let reporter = Arc::new(Mutex::new(reporter));
     let interrupt = listen(&reporter)?;
-    let files = InstanceFolders { folder: results.files(), always: false };
-    let config = options::configuration(&options, &scenario, program, network, &files)?;
-    let sink = move |report| reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(report);
-    let mut simulation = Simulation::new(config, recorder, sink)?;
+    let (_files, mut simulation) = match branch {
+        Some(branch) => {
+            let faults = scenario.plan_or_empty(options.instances, options.seed)?;
+            branch.adopt(faults, results.folder(), &mut lock(&reporter))?
+        }
+        None => {
+            let files = InstanceFolders::within(results.folder(), false)?;
+            let config = options::configuration(&options, &scenario, program, network, &files)?;
+            let reports = lock(&reporter).reports();
+            (files, Simulation::new(config, recorder, sink(&reports))?)
+        }
+    };
     interrupt.set_halt(simulation.worker().halt());
     if args.trace.is_some() {
         simulation.worker().trace_calls();
     }
-    if let Some((page, _)) = &page {
-        page.watch(&mut simulation);
+    if page.is_some() || args.record.is_some() {
+        watch(&mut simulation, page.as_ref().map(|(page, _)| page));
     }
 
     let cause = simulate(&mut simulation, &reporter, &interrupt, args.time_limit)?;

@@ -47,6 +47,12 @@ struct Figures {
 /// Reports of the instances that have not been handled.
 pub type ReportQueue = Arc<Mutex<VecDeque<Report>>>;
 
+/// Returns a function that appends reports to a queue.
+pub fn sink(reports: &ReportQueue) -> impl FnMut(Report) + 'static {
+    let reports = reports.clone();
+    move |report| reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(report)
+}
+
 /// State of the simulation at the last update.
 #[derive(Debug, Clone, Copy, Default)]
 struct Snapshot {
@@ -113,6 +119,15 @@ impl RunReporter {
     /// The simulation appends its reports to this queue.
     pub fn reports(&self) -> ReportQueue {
         self.reports.clone()
+    }
+
+    /// Takes over the queue of a simulation that has begun, and handles what it has reported so far.
+    pub fn catch_up(&mut self, queue: ReportQueue, reported: Vec<(Vec<ScenarioReport>, VecDeque<Report>)>) {
+        self.reports = queue;
+        for (scenario, reports) in reported {
+            *self.reports.lock().unwrap_or_else(PoisonError::into_inner) = reports;
+            self.take_reports(scenario);
+        }
     }
 
     pub fn run_state(&self) -> &RunState {

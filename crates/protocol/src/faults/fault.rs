@@ -99,6 +99,8 @@ pub enum Fault<S = NodeSet> {
     WriteErrors(S, f64),
     /// Each access to a file takes longer by this time.
     SlowDisk(S, Duration),
+    /// Nodes run this Lua code in a new thread.
+    Call(S, String),
 }
 
 impl<S> LinkSet<S> {
@@ -159,12 +161,18 @@ impl<S> Fault<S> {
             Fault::ReadErrors(..) => "read errors",
             Fault::WriteErrors(..) => "write errors",
             Fault::SlowDisk(..) => "slow disk",
+            Fault::Call(..) => "call",
         }
     }
 
     /// Whether the fault happens at an instant instead of lasting.
     pub fn is_momentary(&self) -> bool {
-        matches!(self, Fault::Reset(_) | Fault::Restart { .. })
+        matches!(self, Fault::Reset(_) | Fault::Restart { .. } | Fault::Call(..))
+    }
+
+    /// Whether the fault ends programs without a warning.
+    pub fn kills(&self) -> bool {
+        matches!(self, Fault::Crash { mode, .. } | Fault::Restart { mode, .. } if *mode != CrashMode::Gracefully)
     }
 
     /// The sets of nodes that the fault names, in the order of the script.
@@ -194,6 +202,7 @@ impl<S> Fault<S> {
             | Fault::FullDisk(nodes)
             | Fault::ReadErrors(nodes, _)
             | Fault::WriteErrors(nodes, _)
+            | Fault::Call(nodes, _)
             | Fault::SlowDisk(nodes, _) => vec![nodes],
         }
     }
@@ -230,6 +239,7 @@ impl<S> Fault<S> {
             Fault::ReadErrors(nodes, share) => Fault::ReadErrors(map(nodes)?, *share),
             Fault::WriteErrors(nodes, share) => Fault::WriteErrors(map(nodes)?, *share),
             Fault::SlowDisk(nodes, by) => Fault::SlowDisk(map(nodes)?, *by),
+            Fault::Call(nodes, code) => Fault::Call(map(nodes)?, code.clone()),
         })
     }
 }
@@ -348,6 +358,7 @@ impl<S: fmt::Display + PartialEq> fmt::Display for Fault<S> {
             | Fault::NoSockets(nodes)
             | Fault::FullDisk(nodes) => write!(f, "{name} of {nodes}"),
             Fault::Pause(nodes) => write!(f, "{name} {nodes}"),
+            Fault::Call(nodes, code) => write!(f, "{name} `{code}` on {nodes}"),
             Fault::Crash { nodes, mode, keeps_files } | Fault::Restart { nodes, mode, keeps_files } => {
                 let files = if *keeps_files { "" } else { " without files" };
                 write!(f, "{name} {nodes}{mode}{files}")

@@ -11,6 +11,12 @@ use crate::seed::SplitMix64;
 /// Seed where neither the caller nor the script sets one.
 const DEFAULT_SEED: u64 = 1;
 
+/// Scripts have times in this unit. A fault `before step N` begins at the end of it at the latest.
+const INSTANT: Duration = Duration::from_micros(1);
+
+/// A run that stops at a time has handled the messages of that instant, and some microseconds more if programs only yield.
+const STEP_MARGIN: Duration = Duration::from_millis(1);
+
 /// One occurrence of a fault, numbered from 0 in the order of their beginnings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OccurrenceId(pub u32);
@@ -22,6 +28,27 @@ pub enum FaultEvent {
     Begin(OccurrenceId, Fault),
     /// A fault ends.
     End(OccurrenceId, Fault),
+}
+
+/// A fault that waits for a step of a node.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StepFault {
+    pub id: OccurrenceId,
+    /// Beginning of the microsecond of the step.
+    pub at: Duration,
+    pub node: u32,
+    /// Number of the step within the microsecond, from 1.
+    pub step: u32,
+    pub fault: Fault,
+}
+
+/// One time that a rule applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Occurrence {
+    from: Duration,
+    /// Index of the rule.
+    rule: u32,
+    to: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,8 +63,7 @@ enum PlanStep {
 pub struct FaultPlan {
     rules: Vec<FaultRule>,
     groups: BTreeMap<String, NodeSet>,
-    /// By occurrence: index of its rule.
-    occurrences: Vec<u32>,
+    occurrences: Vec<Occurrence>,
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
     active: BTreeMap<OccurrenceId, Fault>,
@@ -46,11 +72,10 @@ pub struct FaultPlan {
 }
 
 impl FaultPlan {
-    /// Plans the faults of a script for a run of `population` nodes. `seed` replaces the script's seed.
-    pub fn new(script: &Script, population: u32, seed: Option<u64>) -> Result<FaultPlan, SourceError> {
-        let seed = seed.or(script.seed).unwrap_or(DEFAULT_SEED);
-        let mut plan = FaultPlan {
-            rules: script.faults.clone(),
+    /// A plan without faults.
+    pub fn empty(population: u32, seed: u64) -> FaultPlan {
+        FaultPlan {
+            rules: Vec::new(),
             groups: BTreeMap::new(),
             occurrences: Vec::new(),
             steps: Vec::new(),
@@ -58,7 +83,13 @@ impl FaultPlan {
             active: BTreeMap::new(),
             population,
             seed,
-        };
+        }
+    }
+
+    /// Plans the faults of a script for a run of `population` nodes. `seed` replaces the script's seed.
+    pub fn new(script: &Script, population: u32, seed: Option<u64>) -> Result<FaultPlan, SourceError> {
+        let seed = seed.or(script.seed).unwrap_or(DEFAULT_SEED);
+        let mut plan = FaultPlan { rules: script.faults.clone(), ..FaultPlan::empty(population, seed) };
         let all: Vec<u32> = (1..=population).collect();
         for (index, group) in script.groups.iter().enumerate() {
             plan.check(&group.nodes, &group.span)?;
@@ -78,19 +109,88 @@ impl FaultPlan {
                 return Err(rule.span.error(error.to_string()));
             }
         }
-        let mut times: Vec<(Duration, u32, Option<Duration>)> = Vec::new();
-        for (index, rule) in (0..).zip(&script.faults) {
-            let momentary = rule.fault.is_momentary();
-            times.extend(rule.times().map(|(from, to)| (from, index, to.filter(|_| !momentary))));
-        }
-        times.sort_unstable();
-        for (id, (from, rule, to)) in (0..).zip(times) {
-            plan.occurrences.push(rule);
-            plan.steps.push((from, PlanStep::Begin(OccurrenceId(id))));
-            plan.steps.extend(to.map(|to| (to, PlanStep::End(OccurrenceId(id)))));
-        }
-        plan.steps.sort_unstable();
+        plan.schedule();
         Ok(plan)
+    }
+
+    /// Numbers the occurrences of the rules, and lists their beginnings and ends behind those that are over.
+    fn schedule(&mut self) {
+        self.occurrences.clear();
+        for (index, rule) in (0..).zip(&self.rules) {
+            let lasts = !rule.fault.is_momentary();
+            let times =
+                rule.times().map(|(from, to)| Occurrence { from, rule: index, to: to.filter(|_| lasts) });
+            self.occurrences.extend(times);
+        }
+        self.occurrences.sort_unstable();
+        self.steps.truncate(self.next);
+        let over: BTreeSet<PlanStep> = self.steps.iter().map(|(_, step)| *step).collect();
+        for (id, &Occurrence { from, rule, to }) in (0..).map(OccurrenceId).zip(&self.occurrences) {
+            let waits = self.rules[rule as usize].before_step.is_some();
+            let begin = if waits { from + INSTANT } else { from };
+            let end = to.map(|to| (if waits { to.max(begin + INSTANT) } else { to }, PlanStep::End(id)));
+            let steps = [(begin, PlanStep::Begin(id))].into_iter().chain(end);
+            self.steps.extend(steps.filter(|(_, step)| !over.contains(step)));
+        }
+        self.steps[self.next..].sort_unstable();
+    }
+
+    /// Adds a rule whose time is not before that of a fault that has begun. Occurrences after it get other numbers.
+    pub fn add(&mut self, rule: FaultRule) -> OccurrenceId {
+        let index = self.rules.len() as u32;
+        self.rules.push(rule);
+        self.schedule();
+        let id = self.occurrences.iter().position(|occurrence| occurrence.rule == index);
+        OccurrenceId(id.expect("each rule applies at least once") as u32)
+    }
+
+    /// The time from which runs with the two plans may differ; `None`: they are the same run.
+    pub fn first_difference(&self, other: &FaultPlan) -> Option<Duration> {
+        let chooses_alike =
+            (self.seed, self.population, &self.groups) == (other.seed, other.population, &other.groups);
+        let pairs = self.occurrences.iter().zip(&other.occurrences);
+        let common = pairs.take_while(|(own, others)| {
+            let (rule, other_rule) = (&self.rules[own.rule as usize], &other.rules[others.rule as usize]);
+            chooses_alike
+                && (own.from, own.to, rule.before_step) == (others.from, others.to, other_rule.before_step)
+                && rule.fault == other_rule.fault
+        });
+        let common = common.count();
+        let times = [self, other].into_iter().flat_map(|plan| {
+            plan.occurrences[common..].iter().map(|occurrence| {
+                match plan.rules[occurrence.rule as usize].before_step {
+                    Some(_) => occurrence.from.saturating_sub(STEP_MARGIN),
+                    None => occurrence.from,
+                }
+            })
+        });
+        times.min()
+    }
+
+    /// Continues where another plan is. That one has not passed their [first difference](FaultPlan::first_difference).
+    pub fn continue_from(&mut self, other: FaultPlan) {
+        (self.steps, self.next, self.active) = (other.steps, other.next, other.active);
+        self.schedule();
+    }
+
+    /// The faults that wait for steps of nodes.
+    pub fn step_faults(&self) -> Vec<StepFault> {
+        let waiting = |&(_, step): &(Duration, PlanStep)| {
+            let PlanStep::Begin(id) = step else { return None };
+            let rule = self.rule(id);
+            let (step, node) = (rule.before_step?, rule.stepping_node()?);
+            Some(StepFault { id, at: rule.when.start(), node, step, fault: self.choose_targets(id, &[]) })
+        };
+        self.steps[self.next..].iter().filter_map(waiting).collect()
+    }
+
+    /// Makes a fault the next one that is due, because its node has reached the step.
+    pub fn reach_step(&mut self, id: OccurrenceId) {
+        let waiting = &mut self.steps[self.next..];
+        if let Some(index) = waiting.iter().position(|(_, step)| *step == PlanStep::Begin(id)) {
+            waiting[..=index].rotate_right(1);
+            waiting[0].0 = Duration::ZERO;
+        }
     }
 
     fn check(&self, selector: &NodeSelector, span: &SourceSpan) -> Result<(), SourceError> {
@@ -120,12 +220,12 @@ impl FaultPlan {
 
     /// The rule of an occurrence.
     pub fn rule(&self, id: OccurrenceId) -> &FaultRule {
-        &self.rules[self.occurrences[id.0 as usize] as usize]
+        &self.rules[self.occurrences[id.0 as usize].rule as usize]
     }
 
     /// Whether an occurrence ends before the run does.
     pub fn ends(&self, id: OccurrenceId) -> bool {
-        self.steps.iter().any(|(_, step)| *step == PlanStep::End(id))
+        self.occurrences[id.0 as usize].to.is_some()
     }
 
     /// The faults that last at present.

@@ -24,6 +24,8 @@ pub struct FaultRule {
     pub repeat: Option<Repeat>,
     /// The fault.
     pub fault: Fault<NodeSelector>,
+    /// `before step 3`: the fault begins within its first microsecond, when its node is about to take this step.
+    pub before_step: Option<u32>,
     /// The fault's place in the script, for messages.
     pub span: SourceSpan,
 }
@@ -40,6 +42,26 @@ pub struct NodeGroup {
 }
 
 impl FaultRule {
+    /// Makes a rule that has no place in a file.
+    pub fn new(when: RuleTime, fault: Fault<NodeSelector>) -> FaultRule {
+        FaultRule { when, repeat: None, fault, before_step: None, span: SourceSpan::default() }
+    }
+
+    /// The node whose steps count for [`FaultRule::before_step`]: the first set of the fault, if that has one node.
+    pub fn stepping_node(&self) -> Option<u32> {
+        let NodeSelector::Numbers(ranges) = self.fault.targets().first()? else { return None };
+        match ranges[..] {
+            [(first, last)] if first == last => Some(first),
+            _ => None,
+        }
+    }
+
+    /// Returns why `splay run` cannot follow the rule; `None`: it can.
+    pub fn unsupported_in_real_run(&self, sandbox: bool) -> Option<&'static str> {
+        let step = self.before_step.map(|_| "only `splay sim` can begin it before a step");
+        step.or(self.fault.unsupported_in_real_run(sandbox))
+    }
+
     /// Iterates over the times at which the fault begins and ends (`None`: with the run), in ascending order.
     pub fn times(&self) -> impl Iterator<Item = (Duration, Option<Duration>)> {
         let (from, to) = match self.when {
@@ -67,7 +89,8 @@ impl fmt::Display for FaultRule {
         if let Some(Repeat { every, lasts }) = self.repeat {
             write!(f, " every {}s for {}s", seconds_text(every), seconds_text(lasts))?;
         }
-        write!(f, " {}", self.fault)
+        write!(f, " {}", self.fault)?;
+        self.before_step.map_or(Ok(()), |step| write!(f, " before step {step}"))
     }
 }
 

@@ -9,7 +9,7 @@ use crate::quantity::rate;
 
 /// First words of faults, for messages.
 const FAULTS: &str = "partition, drop, loss, delay, jitter, duplicate, reorder, corrupt, bandwidth, refuse, \
-                      reset, full, no, slow, pause, crash, restart, clock, read, write";
+                      reset, full, no, slow, pause, crash, restart, clock, read, write, call";
 
 /// Words that cannot name a group.
 const RESERVED: [&str; 6] = ["all", "rest", "node", "and", "to", "from"];
@@ -55,6 +55,7 @@ impl Cursor<'_> {
         };
         let mut when = when;
         let to = self.at;
+        let before_step = self.before_step()?;
         if self.keyword(&["for"]) {
             let length = self.length()?;
             when = match (when, repeat) {
@@ -68,7 +69,31 @@ impl Cursor<'_> {
             return Err(self.error(from, message));
         }
         let span = SourceSpan { to, ..self.span(from) };
-        Ok(Some(FaultRule { when, repeat, fault, span }))
+        let before_step = if before_step.is_some() { before_step } else { self.before_step()? };
+        let rule = FaultRule { when, repeat, fault, before_step, span };
+        match before_step.and_then(|_| unfit_for_step(&rule)) {
+            Some(needed) => Err(self.error(from, format!("`before step` needs {needed}"))),
+            None => Ok(Some(rule)),
+        }
+    }
+
+    /// Parses `before step 3`, if it is there.
+    fn before_step(&mut self) -> Parsed<Option<u32>> {
+        if !self.keyword(&["before"]) {
+            return Ok(None);
+        }
+        self.word("step")?;
+        self.blanks();
+        self.ordinal("the number of a step, from 1,").map(Some)
+    }
+
+    /// Parses Lua code between backquotes.
+    fn code(&mut self) -> Parsed<String> {
+        self.blanks();
+        let code = self.rest().strip_prefix('`').and_then(|rest| rest.split_once('`'));
+        let (code, _) = code.ok_or_else(|| self.unexpected("Lua code between two backquotes"))?;
+        self.at += code.len() + 2;
+        Ok(code.to_owned())
     }
 
     fn repeat(&mut self, when: RuleTime, begin: usize) -> Parsed<Repeat> {
@@ -142,6 +167,9 @@ impl Cursor<'_> {
         } else if self.keyword(&["restart"]) {
             let (nodes, mode, keeps_files) = self.crash_target()?;
             Fault::Restart { nodes, mode, keeps_files }
+        } else if self.keyword(&["call"]) {
+            let code = self.code()?;
+            Fault::Call(self.of()?, code)
         } else if self.keyword(&["clock"]) {
             self.clock()?
         } else if self.keyword(&["full"]) {
@@ -317,14 +345,19 @@ impl Cursor<'_> {
     }
 
     fn node(&mut self) -> Parsed<u32> {
+        self.ordinal("the number of a node, from 1,")
+    }
+
+    /// Parses a whole number from 1.
+    fn ordinal(&mut self, wanted: &str) -> Parsed<u32> {
         let rest = self.rest();
         let digits = &rest[..rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())];
         match digits.parse() {
-            Ok(node) if node > 0 => {
+            Ok(number) if number > 0 => {
                 self.at += digits.len();
-                Ok(node)
+                Ok(number)
             }
-            _ => Err(self.unexpected("the number of a node, from 1,")),
+            _ => Err(self.unexpected(wanted)),
         }
     }
 
@@ -370,6 +403,20 @@ impl Cursor<'_> {
             let quoted: Vec<String> = words.iter().map(|word| format!("`{word}`")).collect();
             self.unexpected(&quoted.join(" or "))
         })
+    }
+}
+
+/// Returns the property that a rule lacks to begin at a step of a node.
+fn unfit_for_step(rule: &FaultRule) -> Option<&'static str> {
+    let interrupts = rule.fault.kills()
+        || matches!(rule.fault, Fault::Pause(_) | Fault::Partition(_) | Fault::Drop(_) | Fault::Delay(..));
+    let is_random = rule.fault.targets().iter().any(|set| matches!(set, NodeSelector::Random(_)));
+    if !interrupts {
+        Some("pause, partition, drop, delay, or a crash or restart that is not graceful")
+    } else if rule.stepping_node().is_none() || is_random {
+        Some("a single node first, such as {3}, and no random nodes")
+    } else {
+        rule.repeat.map(|_| "a rule without `every`")
     }
 }
 

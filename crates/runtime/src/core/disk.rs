@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use mlua::ffi;
@@ -13,6 +13,7 @@ use mlua::ffi;
 use super::function_table;
 use super::socket::text;
 use crate::disk::{self, Access, Buffering, SimulatedDisk};
+use crate::driver::{FileChange, Step};
 use crate::native;
 use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack};
 
@@ -72,6 +73,26 @@ fn simulated(cx: &Ctx) -> Result<Rc<SimulatedDisk>, NativeError> {
     cx.disk().ok_or_else(|| "the disk is not simulated".into())
 }
 
+/// Announces the change of a file as a step. Returns false if the instance is killed before it.
+fn may_change(cx: &Ctx, change: FileChange, path: impl FnOnce(&SimulatedDisk) -> Option<PathBuf>) -> bool {
+    if cx.follows_steps.get()
+        && let Some(disk) = cx.disk()
+        && let Some(path) = path(&disk)
+    {
+        cx.announce(Step::File(change, &disk.shown_name(&path)));
+    }
+    !cx.killed.get()
+}
+
+/// As [`may_change`], for a file with a name. The error ends the thread of a killed instance.
+fn begin_change(cx: &Ctx, change: FileChange, name: &Path) -> Result<(), NativeError> {
+    if may_change(cx, change, |_| Some(name.to_owned())) {
+        Ok(())
+    } else {
+        Err("the instance is killed".into())
+    }
+}
+
 /// Pushes true, or nil, a reason and the error's number, as functions of `io` do.
 fn outcome(stack: Stack, name: Option<&Path>, result: io::Result<()>) -> Return {
     let Err(error) = result else {
@@ -114,6 +135,7 @@ native! {
     /// `sync(name)`: makes a file and its name durable.
     fn sync_name(cx, stack) {
         let name = path_at(stack, 1)?;
+        begin_change(cx, FileChange::Sync, name)?;
         let result = match cx.disk() {
             None => sync_file_and_name(name),
             Some(disk) => disk.path(name, Access::Read).and_then(|path| {
@@ -127,7 +149,11 @@ native! {
     /// `path(name, mode) -> path` of the file that `io.open` opens, or nil and an error.
     fn path(cx, stack) {
         let (name, mode) = (path_at(stack, 1)?, stack.check_bytes(2)?);
-        Ok(match simulated(cx)?.path(name, Access::of_mode(mode)) {
+        let access = Access::of_mode(mode);
+        if access == Access::Truncate || cx.killed.get() {
+            begin_change(cx, FileChange::Create, name)?;
+        }
+        Ok(match simulated(cx)?.path(name, access) {
             Ok(path) => {
                 stack.push_bytes(path.as_os_str().as_bytes());
                 Return::Values(1)
@@ -159,14 +185,21 @@ native! {
     fn take(cx, stack) {
         // An object of an ended program may be collected while another one runs.
         let Some(disk) = cx.disk() else { return Ok(Return::Values(0)) };
-        let Some(bytes) = disk.take(stack.check_number(1)? as u64) else { return Ok(Return::Values(0)) };
+        let number = stack.check_number(1)? as u64;
+        if !may_change(cx, FileChange::Write, |disk| disk.path_of_open(number)) {
+            return Ok(Return::Values(0));
+        }
+        let Some(bytes) = disk.take(number) else { return Ok(Return::Values(0)) };
         stack.push_bytes(&bytes);
         Ok(Return::Values(1))
     }
 
     /// `synced(number)`
     fn synced(cx, stack) {
-        simulated(cx)?.sync(stack.check_number(1)? as u64);
+        let number = stack.check_number(1)? as u64;
+        if may_change(cx, FileChange::Sync, |disk| disk.path_of_open(number)) {
+            simulated(cx)?.sync(number);
+        }
         Ok(Return::Values(0))
     }
 
@@ -192,12 +225,14 @@ native! {
     /// `remove(name)`, as `os.remove`.
     fn remove(cx, stack) {
         let name = path_at(stack, 1)?;
+        begin_change(cx, FileChange::Remove, name)?;
         Ok(outcome(stack, Some(name), simulated(cx)?.remove(name)))
     }
 
     /// `rename(old, new)`, as `os.rename`.
     fn rename(cx, stack) {
         let (from, to) = (path_at(stack, 1)?, path_at(stack, 2)?);
+        begin_change(cx, FileChange::Rename, from)?;
         Ok(outcome(stack, Some(from), simulated(cx)?.rename(from, to)))
     }
 }

@@ -140,8 +140,11 @@ fn sandbox(cx: &Ctx) -> Result<&SandboxConfig, NativeError> {
 fn push_hashes(stack: Stack, directory: &Path) {
     stack.new_table(0, 0);
     let Ok(entries) = std::fs::read_dir(directory) else { return };
+    // The order of a folder differs between file systems, and a simulation has to repeat itself.
+    let mut entries: Vec<_> = entries.flatten().collect();
+    entries.sort_by_cached_key(std::fs::DirEntry::file_name);
     let mut count = 0;
-    for entry in entries.flatten() {
+    for entry in entries {
         let is_file = entry.file_type().is_ok_and(|kind| kind.is_file());
         if let Some(hash) = entry.file_name().to_string_lossy().strip_prefix("pfs_")
             && is_file
@@ -293,6 +296,14 @@ native! {
         Ok(Return::Values(2))
     }
 
+    /// `alias(name, hash)`: tells a simulated disk the name of a file, which the folder does not show.
+    fn alias(cx, stack) {
+        if let (Some(disk), Some(name), Some(hash)) = (cx.disk(), stack.text(1), stack.text(2)) {
+            disk.set_alias(format!("pfs_{hash}").into(), name.into());
+        }
+        Ok(Return::Values(0))
+    }
+
     /// `settings() -> table` for `restricted_io.init`. The folder already exists.
     fn settings(cx, stack) {
         let sandbox = sandbox(cx)?;
@@ -307,6 +318,10 @@ native! {
         stack.set_field(-2, c"result");
         stack.push_native(fault);
         stack.set_field(-2, c"fault");
+        if cx.disk().is_some() {
+            stack.push_native(alias);
+            stack.set_field(-2, c"alias");
+        }
         if !sandbox.sent.is_empty() {
             stack.push_native(sent);
             stack.set_field(-2, c"sent");

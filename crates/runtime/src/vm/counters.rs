@@ -40,10 +40,12 @@ pub struct InstanceCounters {
 pub struct WorkerTotals {
     /// Some instance has a global check (`check.global`).
     pub has_global_checks: Cell<bool>,
-    /// The worker collects the states that instances expose, for these checks or for a watcher.
+    /// The worker collects the states that instances expose, for these checks or for an exploration.
     pub collects_states: Cell<bool>,
     /// Some instance has checks (`splay.check`).
     pub has_checks: Cell<bool>,
+    /// Instances announce their steps to the driver.
+    pub follows_steps: Cell<bool>,
     /// Traffic and calls, which other OS threads read.
     pub activity: Arc<WorkerActivity>,
     /// Samples of `splay.measure` that have not been reported.

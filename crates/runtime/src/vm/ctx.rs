@@ -16,6 +16,7 @@ use super::native::{NativeResult, Return};
 use super::requests::{DeferredAction, Interest, Request, SocketHandler, ThreadEnd};
 use super::shared::SharedInstance;
 use super::stack::{Stack, State};
+use super::steps::Effect;
 use super::watchdog::SliceWatch;
 use super::watchers::{WatchedSockets, Watchers};
 use crate::core::RandomState;
@@ -80,6 +81,8 @@ pub struct Ctx {
     pub(super) maybe_runnable: Cell<bool>,
     /// Its sockets have limits: see [`crate::core::socket::guard`].
     pub limited: Cell<bool>,
+    /// It announces its steps to the driver.
+    pub(crate) follows_steps: Cell<bool>,
     /// The driver's time when the instance last began to run.
     pub(super) clock: Cell<Duration>,
     /// Requests, servers and timers that keep the program alive.
@@ -112,6 +115,8 @@ pub struct Ctx {
     /// The thread that `events.run` was given: the program's main work.
     pub(super) first_thread: Cell<Option<ThreadId>>,
     pub(super) in_run: Cell<bool>,
+    /// See [`Ctx::kill_at_step`].
+    pub(crate) killed: Cell<bool>,
     pub(super) evaluations: RefCell<Vec<super::evaluate::Evaluation>>,
     /// Cell by which finalisers find the context.
     pub(super) instance_cell: Rc<InstanceCell>,
@@ -210,6 +215,8 @@ impl Ctx {
             compact,
             startup_collected: Cell::new(false),
             counters: InstanceCounters::default(),
+            follows_steps: totals.follows_steps.clone(),
+            killed: Cell::new(false),
             totals,
             limited: Cell::new(sandboxed),
             cpu: Cell::default(),
@@ -339,6 +346,7 @@ impl Ctx {
     /// Suspends the running thread until `request` has ended.
     pub fn suspend(&self, request: Box<dyn Request>, deadline: Option<Duration>) -> NativeResult {
         let id = self.waiter()?;
+        self.keep_cause(Effect::Thread(id));
         let mut timed = deadline.is_some();
         if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
             thread.status = ThreadStatus::Request;

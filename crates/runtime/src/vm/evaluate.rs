@@ -13,7 +13,8 @@ use super::stack::Stack;
 use super::watchdog::Interrupter;
 use super::{complete, show};
 use crate::host::{
-    Completion, EvaluationNumber, EvaluationOutcome, EvaluationReport, EvaluationSink, OutputStream,
+    Completion, EndReason, EvaluationNumber, EvaluationOutcome, EvaluationReport, EvaluationSink,
+    OutputStream,
 };
 use crate::native;
 use crate::scheduler::threads::ThreadId;
@@ -147,6 +148,33 @@ impl Ctx {
 }
 
 impl Instance {
+    /// Evaluates an expression that does not wait. Returns its first value as text, or its error.
+    pub fn value_of(&self, code: &str) -> String {
+        let cx = self.context();
+        let _entered = cx.enter();
+        let stack = cx.main_stack();
+        let before = stack.top();
+        let text = push_frame(stack, code).err().unwrap_or_else(|| {
+            cx.limited_call(stack, 0, 1);
+            stack.text(-1).unwrap_or_default()
+        });
+        stack.set_top(before);
+        text
+    }
+
+    /// Queues Lua code as a thread of the program: its output and errors are the program's.
+    pub fn call(&self, code: &str) {
+        let cx = self.context();
+        let _entered = cx.enter();
+        let stack = cx.main_stack();
+        let before = stack.top();
+        match load_source(stack, "=call", code.as_bytes()) {
+            Ok(()) => _ = cx.spawn(stack),
+            Err(message) => cx.end(EndReason::Error(message)),
+        }
+        stack.set_top(before);
+    }
+
     /// Queues an evaluation. Call [`Instance::run_pass`] afterwards.
     pub(crate) fn evaluate(&self, number: EvaluationNumber, code: &str, sink: EvaluationSink) {
         let cx = self.context();

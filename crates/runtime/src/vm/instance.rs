@@ -269,6 +269,12 @@ impl Instance {
         self.context.usage()
     }
 
+    /// Ends the collection of garbage in its Lua state.
+    pub(crate) fn stop_collector(&self) {
+        // SAFETY: the state is open and between two resumes.
+        unsafe { ffi::lua_gc(self.context.main, ffi::LUA_GCSTOP, 0) };
+    }
+
     /// Reads the program's global `view`.
     pub fn view(&self) -> Option<View> {
         let _entered = self.context.enter();

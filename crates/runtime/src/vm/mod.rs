@@ -30,6 +30,7 @@ mod shared;
 mod show;
 pub mod stack;
 mod standard_globals;
+mod steps;
 mod string_cache;
 mod templates;
 mod thread_clock;

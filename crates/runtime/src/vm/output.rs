@@ -12,7 +12,9 @@ const MAX_WAITING_SAMPLES: usize = 1000;
 impl Ctx {
     /// Sends a report to the host.
     pub fn report(&self, report: Report) {
-        (self.sink.borrow_mut())(report);
+        if !self.killed.get() {
+            (self.sink.borrow_mut())(report);
+        }
     }
 
     /// Reports a step of a remote call if calls are traced.
@@ -23,6 +25,9 @@ impl Ctx {
 
     /// Adds a sample to those that the worker reports together.
     pub fn add_sample(&self, sample: Sample) {
+        if self.killed.get() {
+            return;
+        }
         let mut waiting = self.totals.samples.borrow_mut();
         waiting.push(sample);
         if waiting.len() >= MAX_WAITING_SAMPLES {

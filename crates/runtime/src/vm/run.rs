@@ -10,6 +10,7 @@ use super::ctx::{Ctx, TimerTarget};
 use super::native::request_mark;
 use super::requests::{ThreadEnd, ThreadOutcome};
 use super::stack::{LuaType, Stack, State};
+use super::steps::Effect;
 use crate::host::{EndReason, InstanceMode, Report};
 use crate::memory::caught;
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
@@ -57,6 +58,7 @@ impl Ctx {
     /// Queues a new thread for the next pass.
     pub(super) fn queue(&self, id: ThreadId) {
         self.mark_runnable();
+        self.keep_cause(Effect::Thread(id));
         self.fresh.borrow_mut().push_back(id);
     }
 
@@ -154,6 +156,7 @@ impl Ctx {
                     // The program's own `coroutine.yield` at the top of a thread: as events.yield.
                     thread.status = ThreadStatus::Yielded;
                     self.mark_runnable();
+                    self.keep_cause(Effect::Thread(id));
                     self.yielded.borrow_mut().push(id);
                 }
             }
@@ -166,6 +169,7 @@ impl Ctx {
         if self.main_thread.get() == Some(id) {
             self.mark_runnable();
         }
+        self.forget_cause(Effect::Thread(id));
         self.threads.borrow_mut().remove(id, reusable);
     }
 

@@ -7,7 +7,8 @@ use super::counters::add;
 use super::ctx::{Ctx, TimerTarget};
 use super::requests::{DeadlineResult, Interest};
 use super::run::{NextRun, view};
-use crate::driver::Wake;
+use super::steps::Effect;
+use crate::driver::{Step, Wake};
 use crate::host::EndReason;
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
 use crate::scheduler::timers::TimerId;
@@ -48,6 +49,7 @@ impl Ctx {
                 Some(thread) => view(thread.coroutine).top() - 1,
                 None => continue,
             };
+            self.restore_cause(Effect::Thread(id));
             self.resume(id, arguments);
         }
     }
@@ -68,6 +70,7 @@ impl Ctx {
             let stack = view(coroutine);
             stack.push_bool(true);
             stack.push_nil();
+            self.restore_cause(Effect::Thread(id));
             self.resume(id, 2);
         }
         batch.clear();
@@ -121,6 +124,7 @@ impl Ctx {
                 }
             }
         };
+        self.announce(Step::Timer);
         let stack = view(coroutine);
         match status {
             ThreadStatus::Sleeping => {

@@ -48,6 +48,8 @@ const MANY_INSTANCES: usize = 5000;
 #[derive(Debug)]
 pub struct SharedState {
     heap: Heap,
+    /// The user's choice in place of [`GC_PAUSE_PERCENT`] and [`LOW_GC_PAUSE_PERCENT`].
+    gc_pause: Option<c_int>,
     /// Functions that make a chunk's function anew, by the address of the chunk's bytecode.
     factories: RefCell<FxHashMap<usize, c_int>>,
     /// Programs whose bytecode has those addresses.
@@ -168,16 +170,18 @@ impl StringMetatable {
 
 impl SharedState {
     /// Opens a state for the instances of a worker in virtual time.
-    pub fn open() -> Result<Rc<SharedState>, String> {
+    pub fn open(garbage_percent: Option<u32>) -> Result<Rc<SharedState>, String> {
         let arena = Arena::take_unlimited().ok_or("no addresses left for another Lua state")?;
         let heap = open_heap(false, Some(arena))?;
         // SAFETY: the state is open and belongs to this thread.
         let stack = unsafe { Stack::from_raw(heap.state()) };
         let strings = StringMetatable::find(stack).ok_or("this LuaJIT keeps metatables in another way")?;
         let own_strings = strings.get();
-        heap.collect_at_once(GC_PAUSE_PERCENT);
+        let gc_pause = garbage_percent.map(|percent| 100 + percent as c_int);
+        heap.collect_at_once(gc_pause.unwrap_or(GC_PAUSE_PERCENT));
         Ok(Rc::new(SharedState {
             heap,
+            gc_pause,
             factories: RefCell::default(),
             programs: RefCell::default(),
             modules: RefCell::default(),
@@ -215,7 +219,7 @@ impl SharedState {
         let reference = common.store_for_all();
         self.live.set(self.live.get() + 1);
         if self.live.get() == MANY_INSTANCES {
-            self.heap.collect_at_once(LOW_GC_PAUSE_PERCENT);
+            self.heap.collect_at_once(self.gc_pause.unwrap_or(LOW_GC_PAUSE_PERCENT));
         }
         SharedInstance {
             vm: self.clone(),

@@ -6,6 +6,7 @@ use super::ctx::Ctx;
 use super::requests::Request;
 use super::run::view;
 use super::stack::{Stack, State};
+use super::steps::Effect;
 use crate::scheduler::events::{Arguments, EventKey};
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
 
@@ -15,6 +16,7 @@ impl Ctx {
     /// Polls the request of a waiting thread, and resumes the thread if the request is complete.
     pub fn poll_request(&self, id: ThreadId) {
         let Some((mut request, coroutine)) = self.take_request(id) else { return };
+        self.restore_cause(Effect::Thread(id));
         match request.poll(self, view(coroutine)) {
             Some(results) => self.finish_request(id, request, results),
             None => self.put_request_back(id, request),
@@ -78,6 +80,7 @@ impl Ctx {
             Some(_) => self.set_deadline(id, deadline),
             None => {
                 self.mark_runnable();
+                self.keep_cause(Effect::Thread(id));
                 self.yielded.borrow_mut().push(id);
             }
         }
@@ -113,6 +116,7 @@ impl Ctx {
             self.fire_cursor.set(first + count as u32);
         }
         self.mark_runnable();
+        self.keep_cause(Effect::Event(slot));
         self.events.borrow_mut().fire(slot, Arguments { first, count: count as u32 });
         true
     }
@@ -127,6 +131,7 @@ impl Ctx {
             let (arguments, waiting) = self.events.borrow_mut().deliver(slot);
             for _ in 0..waiting {
                 let Some(id) = self.events.borrow_mut().next_waiter(slot) else { break };
+                self.restore_cause(Effect::Event(slot));
                 self.resume_with_event(id, arguments);
                 if self.exit.borrow().is_some() {
                     return;

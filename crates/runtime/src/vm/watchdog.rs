@@ -5,6 +5,7 @@
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mlua::ffi;
@@ -351,17 +352,34 @@ pub struct Watchdog {
     queue: Arc<Mutex<Vec<Weak<SliceWatch>>>>,
     halt: Halt,
     limit: Duration,
+    activity: Arc<WorkerActivity>,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl Watchdog {
     /// Starts a watchdog for slices of `limit` on the calling thread, which cuts them all once `halt` is asked for.
     pub fn start(limit: Duration, activity: Arc<WorkerActivity>, halt: Halt) -> std::io::Result<Watchdog> {
-        let queue: Arc<Mutex<Vec<Weak<SliceWatch>>>> = Arc::default();
-        let (added, alarm, clock) = (queue.clone(), halt.clone(), ThreadClock::current());
-        std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
-            watch_slices(&added, &alarm, limit, clock, &activity);
-        })?;
-        Ok(Watchdog { queue, halt, limit })
+        let mut watchdog = Watchdog { queue: Arc::default(), halt, limit, activity, thread: None };
+        watchdog.start_thread()?;
+        Ok(watchdog)
+    }
+
+    fn start_thread(&mut self) -> std::io::Result<()> {
+        let (added, alarm, activity) = (self.queue.clone(), self.halt.clone(), self.activity.clone());
+        let (limit, clock) = (self.limit, ThreadClock::current());
+        *self.halt.0.dropped.lock().unwrap_or_else(PoisonError::into_inner) = false;
+        let watch = move || watch_slices(&added, &alarm, limit, clock, &activity);
+        self.thread = Some(std::thread::Builder::new().name("watchdog".to_owned()).spawn(watch)?);
+        Ok(())
+    }
+
+    /// Ends the OS thread, calls a function, and starts another thread.
+    pub fn pause_for<T>(&mut self, body: impl FnOnce() -> T) -> std::io::Result<T> {
+        self.halt.stop_watchdog();
+        // A thread that has panicked has ended too.
+        let _ = self.thread.take().map(JoinHandle::join);
+        let result = body();
+        self.start_thread().map(|()| result)
     }
 
     /// Makes the watch of a new instance.
@@ -407,4 +425,6 @@ fn watch_slices(
         });
         activity.stuck.store(stuck, Ordering::Relaxed);
     }
+    // The next thread takes them over.
+    added.lock().unwrap_or_else(PoisonError::into_inner).extend(seen.into_iter().map(|entry| entry.watch));
 }

@@ -8,7 +8,7 @@ use splay_protocol::scenario::MachineConditions;
 use super::Worker;
 use crate::driver::{Owner, Wake};
 use crate::host::Report;
-use crate::vm::NextRun;
+use crate::vm::{Instance, NextRun};
 
 /// Cost of resuming a coroutine on a slow machine, before the factor of slowness, if no other cost is set.
 const SLOWED_RESUME_COST: Duration = Duration::from_micros(10);
@@ -135,6 +135,10 @@ impl Worker {
                 }
             }
             NextRun::Wake => entry.deadline = None,
+            // The host stops it, with the effects of a crash on its files and sockets.
+            NextRun::Ended(_) if entry.instance.as_ref().is_some_and(Instance::is_killed) => {
+                entry.suspended = true
+            }
             NextRun::Ended(reason) => self.close(slot, reason),
         }
     }

@@ -1,16 +1,10 @@
-//! Global checks (`check.global`), observers (`splay.observer`) and the watcher of a run's page: what sees all instances at
-//! the same instant.
+//! Global checks (`check.global`) and observers (`splay.observer`), which see all instances at the same instant.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::time::Duration;
-
-use splay_protocol::view::View;
 
 use super::Worker;
 use crate::core::rpc::observe::Observation;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
-use crate::vm::Instance;
 
 /// What an instance exposes; `None`: nothing.
 type ExposedState = Option<Vec<u8>>;
@@ -21,44 +15,15 @@ pub(super) struct ExposedStates {
     states: BTreeMap<InstanceNumber, ExposedState>,
     /// Slots that have run, started or ended since the last check.
     stale: Vec<u32>,
-    watcher: Option<StateWatcher>,
-}
-
-/// An instance that has just run.
-pub struct WatchedState<'a> {
-    /// Time of the driver.
-    pub at: Duration,
-    pub number: InstanceNumber,
-    /// What it exposes to global checks, in bencode.
-    pub exposed: Option<&'a [u8]>,
-    instance: &'a Instance,
-}
-
-impl WatchedState<'_> {
-    /// Reads its global `view`.
-    pub fn view(&self) -> Option<View> {
-        self.instance.view()
-    }
-
-    /// Reads the words of its `view`, in bencode.
-    pub fn view_words(&self) -> Option<Vec<u8>> {
-        self.instance.view_words()
-    }
-}
-
-/// Gets the state of each instance after it has run. It cannot change the run.
-pub struct StateWatcher(Box<dyn FnMut(WatchedState<'_>)>);
-
-impl fmt::Debug for StateWatcher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StateWatcher")
-    }
 }
 
 impl Worker {
     /// Notes that an instance may expose another state.
     #[inline]
     pub(super) fn expose_again(&mut self, slot: u32) {
+        if self.watch.is_some() {
+            self.watch_slot(slot, false);
+        }
         if self.totals.collects_states.get() && self.exposed.stale.last() != Some(&slot) {
             self.exposed.stale.push(slot);
         }
@@ -79,12 +44,6 @@ impl Worker {
     /// Collects the exposed states even if there is no global check.
     pub fn collect_exposed_states(&self) {
         self.totals.collects_states.set(true);
-    }
-
-    /// Passes `watcher` the state of each instance that has run, before virtual time moves on.
-    pub fn watch_states(&mut self, watcher: impl FnMut(WatchedState<'_>) + 'static) {
-        self.collect_exposed_states();
-        self.exposed.watcher = Some(StateWatcher(Box::new(watcher)));
     }
 
     /// Runs the global checks: a condition may depend on the time too. Returns the state that each live instance
@@ -121,19 +80,17 @@ impl Worker {
             self.exposed.stale = (0..self.slots.len() as u32).collect();
         }
         let mut changed = false;
-        let mut watcher = self.exposed.watcher.take();
         for slot in std::mem::take(&mut self.exposed.stale) {
             let slot = &self.slots[slot as usize];
             if slot.number == ETCD_INSTANCE {
                 continue;
             }
             match slot.instance.as_ref() {
+                Some(instance) if instance.is_killed() => {
+                    changed |= self.exposed.states.remove(&slot.number).is_some()
+                }
                 Some(instance) => {
                     let state = instance.exposed_state();
-                    if let Some(StateWatcher(watch)) = &mut watcher {
-                        let (at, number) = (self.since, slot.number);
-                        watch(WatchedState { at, number, exposed: state.as_deref(), instance });
-                    }
                     let before = self.exposed.states.insert(slot.number, state);
                     changed |= before.as_ref() != self.exposed.states.get(&slot.number);
                 }
@@ -144,7 +101,6 @@ impl Worker {
                 None => {}
             }
         }
-        self.exposed.watcher = watcher;
         changed
     }
 

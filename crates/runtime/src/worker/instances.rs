@@ -23,7 +23,7 @@ impl Worker {
         let separate = matches!(config.mode, InstanceMode::Sandboxed(_)) || config.max_memory_bytes.is_some();
         let shares = self.shares_state && !separate;
         if shares && self.shared.is_none() {
-            self.shared = Some(SharedState::open()?);
+            self.shared = Some(SharedState::open(self.garbage_percent)?);
         }
         Instance::open(
             number,
@@ -203,6 +203,7 @@ impl Worker {
             self.account_cpu(None);
         }
         self.charge_runs();
+        self.watch_slot(slot, true);
         self.expose_again(slot);
         let entry = &mut self.slots[slot as usize];
         entry.deadline = None;

@@ -27,6 +27,7 @@ pub fn apply(engine: &mut impl ScenarioEngine, order: Order) {
         Order::BeginFault(id, fault) => engine.begin_fault(id, fault),
         Order::EndFault(id, fault) => engine.end_fault(id, &fault),
         Order::SetConditions(node, conditions) => engine.worker().set_conditions(node, conditions),
+        Order::Call(node, code) => engine.worker().call(node, &code),
         Order::Suspend(node) => engine.worker().suspend(node),
         Order::Resume(node) => engine.worker().resume(node),
         Order::Stop(node) => engine.worker().stop(node),

@@ -30,6 +30,14 @@ impl Worker {
         }
     }
 
+    /// Runs Lua code in a new thread of an instance, as if the program had started it.
+    pub fn call(&mut self, number: InstanceNumber, code: &str) {
+        if let Some((slot, instance)) = self.slot_of(number) {
+            instance.call(code);
+            self.queue(slot);
+        }
+    }
+
     /// Kills the thread of a running evaluation. Threads that it has started continue.
     pub fn cancel(&mut self, number: InstanceNumber, evaluation: EvaluationNumber) {
         if let Some((slot, instance)) = self.slot_of(number) {

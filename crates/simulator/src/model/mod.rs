@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustc_hash::FxHashMap;
 use splay_protocol::faults::{Fault, packets};
 use splay_protocol::seed::SplitMix64;
 use splay_protocol::topology::{NetworkPath, PathTable, Topology};
@@ -102,7 +103,11 @@ pub(crate) struct NetworkModel {
     seed: u64,
     config: ModelConfig,
     paths: Option<PathTable>,
-    pairs: BTreeMap<(Owner, Owner), HostPair>,
+    /// Never iterated.
+    pairs: FxHashMap<(Owner, Owner), HostPair>,
+    /// The delay of all packets, while nothing is random or limited. Then they need no [`HostPair`], of which a large run has
+    /// millions.
+    fixed_delay: Option<Time>,
     faults: BTreeMap<FaultId, Fault>,
     applied: u32,
 }
@@ -118,7 +123,20 @@ impl NetworkModel {
             DelaySource::Topology(topology) => Some(PathTable::new(topology.clone())),
             DelaySource::AllPairs(_) => None,
         };
-        NetworkModel { seed, config, paths, pairs: BTreeMap::new(), faults: BTreeMap::new(), applied: 0 }
+        let (pairs, faults) = Default::default();
+        let model = NetworkModel { seed, config, paths, pairs, fixed_delay: None, faults, applied: 0 };
+        NetworkModel { fixed_delay: model.find_fixed_delay(), ..model }
+    }
+
+    fn find_fixed_delay(&self) -> Option<Time> {
+        let ModelConfig { base, jitter, loss, duplicate, reorder, bandwidth_bps, .. } = &self.config;
+        let DelaySource::AllPairs(Latency::Constant(delay)) = base else { return None };
+        let is_plain =
+            jitter.is_zero() && [*loss, *duplicate, reorder.0] == [0.0; 3] && bandwidth_bps.is_none();
+        let keeps_delays = |fault: &Fault| {
+            matches!(fault, Fault::Partition(_) | Fault::Drop(_) | Fault::Pause(_) | Fault::Crash { .. })
+        };
+        (is_plain && self.faults.values().all(keeps_delays)).then(|| nanoseconds(*delay))
     }
 
     pub(crate) fn give_up(&self) -> Time {
@@ -175,6 +193,9 @@ impl NetworkModel {
 
     /// Returns the fate of a packet that is sent at this time; `None`: it is lost.
     pub(crate) fn pass(&mut self, from: Owner, to: Owner) -> Option<Delivery> {
+        if let Some(delay) = self.fixed_delay {
+            return (!self.is_cut(from, to)).then_some(Delivery { delay, copy: None, faulted: false });
+        }
         let loss = self.loss(from, to);
         if loss >= 1.0 || (loss > 0.0 && self.pair(from, to).random.unit() < loss) {
             return None;
@@ -189,6 +210,9 @@ impl NetworkModel {
 
     /// Changes a byte of a datagram with the probability of its faults. Returns whether it did.
     pub(crate) fn corrupt(&mut self, from: Owner, to: Owner, bytes: &mut [u8]) -> bool {
+        if self.fixed_delay.is_some() {
+            return false;
+        }
         self.pair(from, to);
         let pair = self.pairs.get_mut(&(from, to)).expect("it has just been looked up");
         packets::corrupt(self.faults.values(), nodes(from, to), &mut pair.random, bytes)
@@ -234,7 +258,7 @@ impl NetworkModel {
     pub(crate) fn is_limited(&mut self, from: Owner, to: Owner) -> bool {
         let limits =
             |fault: &Fault| matches!(fault, Fault::Bandwidth(between, _) if covers(between, from, to));
-        self.pair(from, to).limited || self.faults.values().any(limits)
+        self.fixed_delay.is_none() && (self.pair(from, to).limited || self.faults.values().any(limits))
     }
 
     /// Returns the limited links of the path, and the number of datagrams that they queue.
@@ -266,13 +290,16 @@ impl NetworkModel {
         let id = FaultId(self.applied);
         if !fault.is_momentary() {
             self.faults.insert(id, fault);
+            self.fixed_delay = self.find_fixed_delay();
         }
         id
     }
 
     /// Removes a fault and returns it.
     pub(crate) fn end_fault(&mut self, id: FaultId) -> Option<Fault> {
-        self.faults.remove(&id)
+        let ended = self.faults.remove(&id);
+        self.fixed_delay = self.find_fixed_delay();
+        ended
     }
 
     pub(crate) fn faults(&self) -> impl Iterator<Item = &Fault> {

@@ -8,6 +8,14 @@ use splay_runtime::driver::{KnownMarks, LocalNetwork, Mark, SocketId};
 use super::Network;
 use super::socket::{ReceivedDatagram, SocketState};
 
+impl Network {
+    /// Sender and payload of the datagram that a socket receives next.
+    pub(crate) fn next_datagram(&mut self, id: SocketId) -> Option<(SocketAddr, &[u8])> {
+        let SocketState::Datagrams(datagrams) = &mut self.entry(id).ok()?.state else { return None };
+        datagrams.inbox.next().map(|datagram| (datagram.from, &datagram.bytes[..]))
+    }
+}
+
 impl LocalNetwork for Network {
     fn send_marked(
         &mut self,

@@ -15,7 +15,7 @@ use super::choices::Move;
 use crate::network::NetworkConfig;
 
 /// Above this number of instances the use of memory and caches decides the speed.
-pub(super) const MANY_INSTANCES: u32 = 64;
+pub const MANY_INSTANCES: u32 = 64;
 
 /// Greatest number of instances: the addresses of 10.0.0.0/8.
 pub const MAX_INSTANCES: u32 = (1 << 24) - 2;
@@ -69,6 +69,8 @@ pub struct SimulationConfig {
     /// With more instances than this, all share one Lua state: see
     /// [`splay_runtime::worker::Worker::share_lua_state`].
     pub share_state_beyond: u32,
+    /// Garbage that starts a collection of that state, in percent of the live data; `None`: by the number of instances.
+    pub garbage_percent: Option<u32>,
     /// The network.
     pub network: NetworkConfig,
     /// Churn and faults.
@@ -96,6 +98,7 @@ impl SimulationConfig {
             alone: false,
             resume_cost: Duration::ZERO,
             share_state_beyond: MANY_INSTANCES,
+            garbage_percent: None,
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },
             scenario: ScenarioConfig::default(),
             schedule: None,

@@ -1,7 +1,7 @@
 //! The disks of the instances of a simulation.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use splay_protocol::seed::SplitMix64;
@@ -32,6 +32,11 @@ impl InstanceDisks {
 
     pub(super) fn get(&self, position: u32) -> Option<&SimulatedDisk> {
         self.disks.get(&position).map(|(disk, _)| &**disk)
+    }
+
+    /// Whether all written files are in a folder.
+    pub(super) fn stay_within(&self, folder: &Path) -> bool {
+        self.disks.values().all(|(disk, _)| disk.stays_within(folder))
     }
 
     /// Returns the results in the instances' own folders, each with the name that the program gave it: files that

@@ -48,7 +48,7 @@ export function ask(page, run, n) {
 }
 
 // Other ways: each is a line of a fault script.
-export function whatIf(page, run, faults, at = Math.floor(page.t)) {
+export function whatIf(page, run, faults, { node, at = Math.floor(page.t) }) {
   const status = el('div', { 'aria-live': 'polite' }), line = fault => `at ${at}us ${fault}`;
   const go = async fault => {
     status.replaceChildren(el('p', { class: 'dim' }, 'runs …'));
@@ -60,9 +60,11 @@ export function whatIf(page, run, faults, at = Math.floor(page.t)) {
   };
   const own = el('input', { placeholder: 'any other fault, such as loss 20%', 'aria-label': 'Another fault' });
   own.addEventListener('keydown', e => { if (e.key === 'Enter' && own.value.trim()) go(own.value.trim()); });
+  const call = node && el('input', { placeholder: 'a function to call, such as leave()', 'aria-label': `Call on node ${node}` });
+  call?.addEventListener('keydown', e => { if (e.key === 'Enter' && call.value.trim()) go(`call \`${call.value.trim()}\` on {${node}}`); });
   return el('details', { open: run.served }, el('summary', {}, 'What if …'),
     el('p', { class: 'dim' }, run.served ? 'The run repeats exactly up to here, and goes another way from here on.' : 'The run repeats exactly up to here. One of these lines in a fault script (--faults) sends it another way:'),
-    run.served ? [el('div', { class: 'ways' }, faults.map(fault => el('button', { class: 'quiet', onclick: () => go(fault) }, fault))), own, status]
+    run.served ? [el('div', { class: 'ways' }, faults.map(fault => el('button', { class: 'quiet', onclick: () => go(fault) }, fault))), call, own, status]
       : faults.map(fault => command(page, line(fault))));
 }
 

@@ -98,9 +98,13 @@ fn is_ready(address: &str, peer_url: &str) -> bool {
         stream.write_all(request.as_bytes())?;
         std::io::read_to_string(stream)
     };
-    [("/version", "\"etcdcluster\":\"3.4.0\""), ("/v2/members", peer_url), ("/v2/keys", "X-Etcd-Index: 3\r\n")]
-        .iter()
-        .all(|(target, expected)| get(target).is_ok_and(|answer| answer.contains(expected)))
+    [
+        ("/version", "\"etcdcluster\":\"3.4.0\""),
+        ("/v2/members", peer_url),
+        ("/v2/keys", "X-Etcd-Index: 3\r\n"),
+    ]
+    .iter()
+    .all(|(target, expected)| get(target).is_ok_and(|answer| answer.contains(expected)))
 }
 
 /// A complete answer.

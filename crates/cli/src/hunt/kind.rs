@@ -1,0 +1,55 @@
+//! The kinds of faults that a hunt generates.
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+pub enum FaultKind {
+    /// Cut some nodes off from the others.
+    Partition,
+    /// Drop all packets from one node to another.
+    Drop,
+    /// Lose packets.
+    Loss,
+    /// Delay packets by random times.
+    Delay,
+    /// Deliver datagrams twice.
+    Duplicate,
+    /// Hold packets back, so that later ones overtake them.
+    Reorder,
+    /// Pause a node.
+    Pause,
+    /// Stop a node for a while.
+    Crash,
+    /// Restart a node at once.
+    Restart,
+    /// Break connections.
+    Reset,
+    /// Set a clock wrong.
+    Clock,
+    /// Restart a node with an empty disk.
+    Wipe,
+    /// Change a byte of a datagram.
+    Corrupt,
+    /// Let reading and writing files fail.
+    Disk,
+}
+
+/// Faults that most protocols promise to tolerate. Most do not promise that for an empty disk, changed bytes
+/// and a failing disk.
+pub const DEFAULT_KINDS: [FaultKind; 11] = [
+    FaultKind::Partition,
+    FaultKind::Drop,
+    FaultKind::Loss,
+    FaultKind::Delay,
+    FaultKind::Duplicate,
+    FaultKind::Reorder,
+    FaultKind::Pause,
+    FaultKind::Crash,
+    FaultKind::Restart,
+    FaultKind::Reset,
+    FaultKind::Clock,
+];
+
+/// Faults that change only the order of packets.
+pub const REORDERING_KINDS: [FaultKind; 2] = [FaultKind::Delay, FaultKind::Reorder];

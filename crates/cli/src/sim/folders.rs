@@ -1,0 +1,183 @@
+//! The folders in which the instances of a simulation keep their files. Instances reach them through a descriptor. So their
+//! paths do not depend on the place of the results, and a copy of the process can continue in a copy of the folders.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Seek, SeekFrom};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+use rustix::io::FdFlags;
+
+use super::TemporaryFolder;
+use crate::failure::Failure;
+use crate::report::options::Options;
+
+const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// Lowest number of the descriptor. It is above those that are in use, so that all runs have the same one.
+const DESCRIPTOR: RawFd = 100;
+
+/// Name of the folder with a folder for each instance.
+const FILES: &str = "files";
+
+pub struct InstanceFolders {
+    /// The folder that contains [`FILES`].
+    parent: OwnedFd,
+    /// A single instance does not write to the current folder either.
+    always: bool,
+    temporary: Option<TemporaryFolder>,
+    /// Descriptors that were open before the simulation.
+    inherited: BTreeSet<RawFd>,
+}
+
+/// The files of a simulation at one moment.
+pub struct FilesSnapshot {
+    parent: PathBuf,
+    open: Vec<OpenFile>,
+}
+
+#[derive(Clone)]
+struct OpenFile {
+    descriptor: RawFd,
+    /// Relative to the parent folder, if the file is in it.
+    path: PathBuf,
+    flags: OFlags,
+    offset: u64,
+}
+
+impl InstanceFolders {
+    /// The folders below one that exists. `always`: a single instance has one too.
+    pub fn within(parent: &Path, always: bool) -> Result<InstanceFolders, Failure> {
+        let opened =
+            File::open(parent).and_then(|file| Ok(rustix::io::fcntl_dupfd_cloexec(file, DESCRIPTOR)?));
+        let parent = opened.map_err(|source| Failure::Folder { path: parent.to_owned(), source })?;
+        Ok(InstanceFolders { parent, always, temporary: None, inherited: open_descriptors() })
+    }
+
+    /// As [`InstanceFolders::within`], in a folder that is removed with this value.
+    pub fn temporary(what: &str, always: bool) -> Result<InstanceFolders, Failure> {
+        let temporary = TemporaryFolder::create(what)?;
+        let folders = InstanceFolders::within(temporary.path(), always)?;
+        Ok(InstanceFolders { temporary: Some(temporary), ..folders })
+    }
+
+    /// Path of the folder with all others, valid in this process.
+    pub fn path(&self) -> PathBuf {
+        link_of(self.parent.as_raw_fd()).join(FILES)
+    }
+
+    /// Path of the temporary folder, if the folders are in one.
+    pub fn temporary_path(&self) -> Option<PathBuf> {
+        self.temporary.as_ref().map(|folder| folder.path().to_owned())
+    }
+
+    /// Creates the folder of an instance.
+    pub(super) fn create(&self, instance: u32) -> Result<PathBuf, Failure> {
+        let path = self.path().join(instance.to_string());
+        match fs::create_dir_all(&path) {
+            Ok(()) => Ok(path),
+            Err(source) => Err(Failure::Write {
+                path: fs::read_link(link_of(self.parent.as_raw_fd())).unwrap_or(path),
+                source,
+            }),
+        }
+    }
+
+    /// See [`splay_simulator::SimulationConfig::own_folders`]. The sandbox has folders of its own.
+    pub(super) fn own_folders(&self, options: &Options) -> Option<PathBuf> {
+        let separate = !options.sandbox && (self.always || options.instances > 1);
+        separate.then(|| self.path())
+    }
+
+    /// Lists the open files. Returns `None` if a copy cannot have its own: a pipe, a removed file, an object store, or a
+    /// writable file elsewhere.
+    pub fn snapshot(&self) -> Option<FilesSnapshot> {
+        let parent = fs::read_link(link_of(self.parent.as_raw_fd())).ok()?;
+        let mut open = Vec::new();
+        for &descriptor in open_descriptors().difference(&self.inherited) {
+            let metadata = fs::metadata(link_of(descriptor)).ok()?;
+            // The sockets of instances are simulated.
+            if metadata.file_type().is_socket() {
+                continue;
+            }
+            // SAFETY: it is open, and no other thread closes descriptors.
+            let file = unsafe { BorrowedFd::borrow_raw(descriptor) };
+            let flags = rustix::fs::fcntl_getfl(file).ok()? & (OFlags::RWMODE | OFlags::APPEND);
+            // Native modules open their files with this flag, Lua's `io` does not.
+            let is_native = rustix::io::fcntl_getfd(file).ok()?.contains(FdFlags::CLOEXEC);
+            let path = fs::read_link(link_of(descriptor)).ok()?;
+            let path = path.strip_prefix(&parent).unwrap_or(&path).to_owned();
+            let is_shared = path.is_absolute() && flags != OFlags::RDONLY;
+            if !metadata.is_file() || metadata.nlink() == 0 || is_native || is_shared {
+                return None;
+            }
+            open.push(OpenFile { descriptor, path, flags, offset: rustix::fs::tell(file).ok()? });
+        }
+        Some(FilesSnapshot { parent, open })
+    }
+
+    /// Leaves the temporary folder to the process of which this one is a copy.
+    pub fn disown(&mut self) {
+        std::mem::forget(self.temporary.take());
+    }
+
+    /// Continues with the files of a snapshot, also those that are open. `temporary` is its folder, if that is one.
+    pub fn switch_to(
+        &mut self,
+        snapshot: &FilesSnapshot,
+        temporary: Option<TemporaryFolder>,
+    ) -> io::Result<()> {
+        self.disown();
+        self.temporary = temporary;
+        replace_descriptor(self.parent.as_raw_fd(), File::open(&snapshot.parent)?)?;
+        snapshot.open.iter().try_for_each(|open| {
+            let mut file =
+                File::from(rustix::fs::openat(&self.parent, &open.path, open.flags, Mode::empty())?);
+            file.seek(SeekFrom::Start(open.offset))?;
+            replace_descriptor(open.descriptor, file)
+        })
+    }
+}
+
+impl FilesSnapshot {
+    /// Copies the files below another folder. They have not changed since the snapshot.
+    pub fn copy_to(&self, parent: &Path) -> io::Result<FilesSnapshot> {
+        let files = self.parent.join(FILES);
+        if files.exists() {
+            copy_folder(&files, &parent.join(FILES))?;
+        }
+        Ok(FilesSnapshot { parent: parent.to_owned(), open: self.open.clone() })
+    }
+}
+
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    fs::read_dir(from)?.try_for_each(|entry| {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if entry.file_type()?.is_dir() { copy_folder(&from, &to) } else { fs::copy(from, to).map(drop) }
+    })
+}
+
+fn link_of(descriptor: RawFd) -> PathBuf {
+    Path::new(DESCRIPTORS).join(descriptor.to_string())
+}
+
+fn open_descriptors() -> BTreeSet<RawFd> {
+    let entries = fs::read_dir(DESCRIPTORS).into_iter().flatten().flatten();
+    let mut all: BTreeSet<RawFd> =
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    // The list had a descriptor itself.
+    all.retain(|&descriptor| link_of(descriptor).is_symlink());
+    all
+}
+
+/// Lets an open descriptor stand for another file.
+pub fn replace_descriptor(descriptor: RawFd, file: impl AsFd) -> io::Result<()> {
+    // SAFETY: the descriptor stays open for its owner.
+    let result = unsafe { libc::dup2(file.as_fd().as_raw_fd(), descriptor) };
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}

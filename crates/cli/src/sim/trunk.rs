@@ -1,0 +1,185 @@
+//! The trunk of some runs of an experiment: simulates their common beginning once, and forks a branch for each run. A branch
+//! continues as `splay sim` with its own faults and results. Requests and answers are one line of JSON each.
+
+use std::collections::VecDeque;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, PipeWriter, Read, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use rustix::process::{Signal, WaitOptions, set_parent_process_death_signal, setpgid, waitpid};
+use serde::{Deserialize, Serialize};
+use splay_protocol::scenario::{FaultPlan, ScenarioReport};
+use splay_runtime::host::{CheckReport, Report};
+use splay_runtime::program::Program;
+use splay_simulator::Simulation;
+use splay_simulator::recording::Recorder;
+use splay_simulator::simulation::Progress;
+
+use super::args::SimArgs;
+use super::folders::{FilesSnapshot, InstanceFolders, replace_descriptor};
+use super::fork::{fork, leave, own_memory};
+use super::options;
+use super::run::{STEPS_PER_CLOCK_READING, run};
+use super::run_reporter::{ReportQueue, RunReporter, sink};
+use crate::failure::Failure;
+use crate::report::options::Options;
+
+/// A beginning with more lines and samples is not shared: they wait in memory for the branches.
+const MAX_REPORTS: usize = 4_000_000;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BranchRequest {
+    /// Virtual time up to which the run equals the trunk.
+    pub at: Duration,
+    /// The words behind `splay sim`.
+    pub words: Vec<OsString>,
+    /// File for standard error.
+    pub errors: OsString,
+}
+
+/// A branch that runs. A trunk that cannot fork ends without an answer.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BranchAnswer {
+    /// Its process, a child of the experiment.
+    pub process: i32,
+    /// Memory of the trunk in bytes.
+    pub memory: u64,
+}
+
+struct Trunk {
+    simulation: Simulation,
+    files: InstanceFolders,
+    reports: ReportQueue,
+    /// Everything that was reported, in the portions in which a run from the start handles it.
+    reported: Vec<(Vec<ScenarioReport>, VecDeque<Report>)>,
+    report_count: usize,
+}
+
+/// The beginning of a run, in a copy of the trunk's process.
+pub struct Branch {
+    trunk: Trunk,
+    snapshot: FilesSnapshot,
+    /// Takes the number of the process. The trunk waits for it, because its files are being copied.
+    started: PipeWriter,
+}
+
+/// Serves requests until standard input ends. In a branch, returns the status of its run.
+pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
+    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|error| Failure::Worker(error.into()))?;
+    let (requests, mut answers) = take_standard_files().map_err(Failure::Worker)?;
+    let mut trunk = Trunk::new(args)?;
+    for line in BufReader::new(requests).lines() {
+        let request = line.and_then(|line| Ok(serde_json::from_str(&line)?));
+        let request: BranchRequest = request.map_err(Failure::Input)?;
+        let Some(snapshot) = trunk.advance_to(request.at).map_err(Failure::Worker)? else { break };
+        let (mut waiting, started) = io::pipe().map_err(Failure::Worker)?;
+        if trunk.simulation.with_single_thread(fork_orphan).flatten().map_err(Failure::Worker)? {
+            drop((answers, waiting));
+            detach(&PathBuf::from(request.errors)).map_err(Failure::Worker)?;
+            let args =
+                SimArgs::from_words(&request.words).map_err(|error| Failure::Usage(error.to_string()))?;
+            return run(&args, Some(Branch { trunk, snapshot, started }));
+        }
+        drop(started);
+        let mut process = [0; 4];
+        waiting.read_exact(&mut process).map_err(Failure::Worker)?;
+        let answer = BranchAnswer { process: i32::from_ne_bytes(process), memory: own_memory() };
+        writeln!(answers, "{}", serde_json::json!(answer)).map_err(Failure::Output)?;
+    }
+    // To close thousands of instances takes long, and their finalisers are no part of any run.
+    leave(0)
+}
+
+/// Forks a process that the experiment adopts. Returns true in that one.
+fn fork_orphan() -> io::Result<bool> {
+    match fork()? {
+        Some(parent) => Ok(waitpid(Some(parent), WaitOptions::empty()).map(|_| false)?),
+        None if matches!(fork(), Ok(None)) => Ok(true),
+        None => leave(0),
+    }
+}
+
+/// Takes standard input and output away from the instances, which find them empty, as in any run of an experiment.
+fn take_standard_files() -> io::Result<(File, File)> {
+    let taken =
+        (io::stdin().as_fd().try_clone_to_owned()?.into(), io::stdout().as_fd().try_clone_to_owned()?.into());
+    replace_descriptor(libc::STDIN_FILENO, File::open("/dev/null")?)?;
+    replace_descriptor(libc::STDOUT_FILENO, File::create("/dev/null")?)?;
+    Ok(taken)
+}
+
+/// Gives a branch its own process group and standard error.
+fn detach(errors: &Path) -> io::Result<()> {
+    setpgid(None, None)?;
+    replace_descriptor(libc::STDERR_FILENO, File::create(errors)?)
+}
+
+impl Trunk {
+    fn new(args: &SimArgs) -> Result<Trunk, Failure> {
+        let options = Options::simulated(args)?;
+        let program = Arc::new(Program::load(&options.app)?);
+        let (scenario, network) = (options::scenario(&options)?, options::network(&options)?);
+        let files = InstanceFolders::within(&args.world.results.runs, false)?;
+        let config = options::configuration(&options, &scenario, program, network, &files)?;
+        let reports = ReportQueue::default();
+        let simulation = Simulation::new(config, Recorder::new(), sink(&reports))?;
+        Ok(Trunk { simulation, files, reports, reported: Vec::new(), report_count: 0 })
+    }
+
+    /// Simulates up to a time. Returns `None` if no branch can begin there.
+    fn advance_to(&mut self, at: Duration) -> io::Result<Option<FilesSnapshot>> {
+        while self.simulation.unstarted() > 0 {
+            self.simulation.start_next();
+        }
+        let mut goes_on = self.keep_reports();
+        while goes_on && self.simulation.now() < at {
+            goes_on =
+                self.simulation.steps(at, STEPS_PER_CLOCK_READING)? == Progress::Going && self.keep_reports();
+        }
+        let is_there = Simulation::last_branch_time(self.simulation.now()) == at;
+        let can_branch = goes_on && is_there && self.simulation.can_branch(&self.files.path());
+        Ok(self.files.snapshot().filter(|_| can_branch))
+    }
+
+    /// Keeps the new reports. Returns false if they end the run, or are too many.
+    fn keep_reports(&mut self) -> bool {
+        let reports = std::mem::take(&mut *self.reports.lock().unwrap_or_else(PoisonError::into_inner));
+        let scenario = self.simulation.take_scenario_reports();
+        for report in &reports {
+            self.report_count += match report {
+                Report::Check { check, .. } if matches!(**check, CheckReport::Violated { .. }) => {
+                    return false;
+                }
+                Report::Measured { samples } => samples.len(),
+                _ => 1,
+            };
+        }
+        if !reports.is_empty() || !scenario.is_empty() {
+            self.reported.push((scenario, reports));
+        }
+        self.report_count <= MAX_REPORTS
+    }
+}
+
+impl Branch {
+    /// Makes the beginning that of a run with these faults, results and reporter.
+    pub(super) fn adopt(
+        mut self,
+        faults: FaultPlan,
+        results: &Path,
+        reporter: &mut RunReporter,
+    ) -> Result<(InstanceFolders, Simulation), Failure> {
+        let Trunk { mut simulation, mut files, reports, reported, .. } = self.trunk;
+        let switched = self.snapshot.copy_to(results).and_then(|copy| files.switch_to(&copy, None));
+        switched.map_err(|source| Failure::Write { path: results.to_owned(), source })?;
+        self.started.write_all(&std::process::id().to_ne_bytes()).map_err(Failure::Worker)?;
+        simulation.change_faults(faults);
+        reporter.catch_up(reports, reported);
+        Ok((files, simulation))
+    }
+}

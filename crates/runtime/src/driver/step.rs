@@ -1,0 +1,33 @@
+//! Steps of an instance: everything that begins a run of it or reaches its world. A simulated fault can begin between any two.
+
+use std::path::Path;
+
+/// One step of an instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step<'a> {
+    /// It handles a timer that has expired.
+    Timer,
+    /// It handles bytes from the node at a position; 0: from no node.
+    Receive(u32, &'a [u8]),
+    /// It sends bytes to the node at a position.
+    Send(u32, &'a [u8]),
+    /// It changes the file with this name.
+    File(FileChange, &'a Path),
+    /// It has nothing more to do at this instant.
+    Wait,
+}
+
+/// A change of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileChange {
+    /// Opens it for writing, which empties it.
+    Create,
+    /// Passes bytes to the operating system.
+    Write,
+    Sync,
+    Rename,
+    Remove,
+}
+
+/// The step that made an instance run: a [`Step::Receive`] or a [`Step::Timer`], numbered from 1 in the run. 0: none did.
+pub type Cause = u64;

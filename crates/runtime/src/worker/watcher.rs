@@ -1,0 +1,115 @@
+//! Watches the states of simulated instances. To read a state runs Lua code, which creates strings and tables, and so changes
+//! the order of `pairs` in the rest of the run. Therefore each look happens in a copy of the process. One look reads all
+//! instances that have run, when the first of them is about to run again.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use super::Worker;
+use crate::fork::compute_in_copy;
+use crate::host::{ETCD_INSTANCE, InstanceNumber};
+use crate::vm::Instance;
+
+/// A look that takes longer ends the watch.
+const LOOK_SECONDS: u32 = 30;
+
+/// After so many looks without any state, the program is taken to show none, and looks are rare.
+const MAX_EMPTY_LOOKS: u32 = 20;
+
+/// Reads the states of instances, and receives them.
+pub trait StateWatcher {
+    /// Reads the state of an instance; empty: it has none. Called in a copy of the process, so it changes nothing.
+    fn read(&mut self, instance: &Instance) -> Vec<u8>;
+
+    /// Receives the state that an instance has had since a time.
+    fn receive(&mut self, at: Duration, number: InstanceNumber, state: &[u8]);
+
+    /// Receives the reason why no more states follow.
+    fn fail(&mut self, error: io::Error);
+}
+
+pub(super) struct Watch {
+    watcher: Box<dyn StateWatcher>,
+    /// The only instance to watch; `None`: all.
+    only: Option<InstanceNumber>,
+    /// Slots that have run since the last look, and the time of their last run.
+    unread: BTreeMap<u32, Duration>,
+    exact_looks: u32,
+    looks: u32,
+    has_states: bool,
+    next_look: Duration,
+}
+
+impl Worker {
+    /// Passes `watcher` the states of all instances, or of `only` one. The first `exact_looks` looks miss no state. Later ones
+    /// are apart by 5 / `exact_looks` of the time so far, and miss shorter states. The driver's time must be virtual.
+    pub fn watch_states(
+        &mut self,
+        watcher: Box<dyn StateWatcher>,
+        only: Option<InstanceNumber>,
+        exact_looks: u32,
+    ) {
+        let (unread, looks, has_states, next_look) = Default::default();
+        self.watch =
+            Some(Box::new(Watch { watcher, only, unread, exact_looks, looks, has_states, next_look }));
+    }
+
+    /// Notes that an instance is about to run or to end.
+    #[cold]
+    pub(super) fn watch_slot(&mut self, slot: u32, ends: bool) {
+        let number = self.slots[slot as usize].number;
+        let Some(watch) = &self.watch else { return };
+        if number == ETCD_INSTANCE || watch.only.is_some_and(|only| only != number) {
+            return;
+        }
+        if self.since >= watch.next_look
+            && watch.unread.get(&slot).is_some_and(|&ran| ends || ran < self.since)
+        {
+            self.read_states();
+        }
+        if let Some(watch) = &mut self.watch {
+            watch.unread.insert(slot, self.since);
+        }
+    }
+
+    /// Passes the watcher the states that it lacks.
+    pub fn read_states(&mut self) {
+        let Some(mut watch) = self.watch.take() else { return };
+        let live = |(slot, at): (u32, Duration)| {
+            let slot = &self.slots[slot as usize];
+            Some((at, slot.number, slot.instance.as_ref().filter(|instance| !instance.is_killed())?))
+        };
+        let unread: Vec<_> = std::mem::take(&mut watch.unread).into_iter().filter_map(live).collect();
+        let read = compute_in_copy(LOOK_SECONDS, || {
+            let mut all = Vec::new();
+            for &(at, _, instance) in &unread {
+                self.set_clock_offset(-((self.since - at).as_micros() as i64));
+                // Finalisers would write to files, which the copy shares.
+                instance.stop_collector();
+                let state = watch.watcher.read(instance);
+                all.extend(state.len().to_ne_bytes());
+                all.extend(state);
+            }
+            all
+        });
+        let mut rest = match read {
+            Ok(ref all) => &all[..],
+            Err(error) => return watch.watcher.fail(error),
+        };
+        for (at, number, _) in unread {
+            let (length, behind) = rest.split_first_chunk().expect("each instance has a length");
+            let state;
+            (state, rest) = behind.split_at(usize::from_ne_bytes(*length));
+            watch.has_states |= !state.is_empty();
+            watch.watcher.receive(at, number, state);
+        }
+        watch.looks += 1;
+        let exact_looks =
+            if watch.has_states { watch.exact_looks } else { watch.exact_looks.min(MAX_EMPTY_LOOKS) };
+        if watch.looks >= exact_looks {
+            watch.next_look = self.since + Duration::from_micros(1) + self.since * 5 / exact_looks.max(5);
+        }
+        self.watch = Some(watch);
+    }
+}

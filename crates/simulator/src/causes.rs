@@ -1,0 +1,95 @@
+//! Finds the cause of each packet: the packet whose receipt ran the code that sent it, directly or through new threads and
+//! events. It joins the steps of the nodes with the packets of the network.
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashMap;
+use splay_runtime::driver::{Cause, Step};
+
+use crate::observer::Packet;
+use crate::recording::hash;
+use crate::steps::NodeStep;
+use crate::time::{Time, nanoseconds};
+
+/// Sends and packets between two nodes that wait for their partners, at most.
+const MAX_WAITING: usize = 256;
+
+/// Receipts that can still be causes, at most.
+const MAX_RECEIPTS: usize = 1 << 20;
+
+/// Counts the packets of a run from 1.
+pub type PacketNumber = u64;
+
+/// Things between two nodes, the oldest first, each with the hash of its payload. Never iterated.
+type Waiting<T> = FxHashMap<(u32, u32), VecDeque<(u64, T)>>;
+
+#[derive(Debug, Default)]
+pub struct Causes {
+    packets: PacketNumber,
+    /// Causes of sends whose packets have not left.
+    sends: Waiting<Option<PacketNumber>>,
+    /// Packets that were not received: arrival, number, and whether they belong to a stream.
+    in_flight: Waiting<(Time, PacketNumber, bool)>,
+    /// Steps that received a packet, in ascending order, with their nodes.
+    receipts: VecDeque<(Cause, u32, PacketNumber)>,
+}
+
+impl Causes {
+    pub fn step(&mut self, step: &NodeStep<'_>) {
+        match step.step {
+            Step::Send(to, bytes) => {
+                let index = self.receipts.binary_search_by_key(&step.cause, |receipt| receipt.0).ok();
+                let receipt =
+                    index.map(|index| self.receipts[index]).filter(|receipt| receipt.1 == step.node);
+                push(&mut self.sends, (step.node, to), bytes, receipt.map(|receipt| receipt.2));
+            }
+            Step::Receive(from, bytes) => {
+                let has_arrived = |&(at, ..): &(Time, _, _)| at / 1000 <= nanoseconds(step.at) / 1000;
+                let received =
+                    take(&mut self.in_flight, (from, step.node), bytes, has_arrived, |packet| packet.2);
+                self.receipts.extend(received.map(|(_, packet, _)| (step.cause, step.node, packet)));
+                if self.receipts.len() > MAX_RECEIPTS {
+                    self.receipts.pop_front();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Numbers a packet, and returns its cause; `None`: a timer, the start of its sender, or a retransmission.
+    pub fn packet(&mut self, packet: &Packet<'_>) -> (PacketNumber, Option<PacketNumber>) {
+        self.packets += 1;
+        let way = (packet.from, packet.to);
+        if let Some(arrives) = packet.arrives {
+            push(&mut self.in_flight, way, packet.bytes, (arrives, self.packets, packet.stream));
+        }
+        (self.packets, take(&mut self.sends, way, packet.bytes, |_| true, |_| packet.stream).flatten())
+    }
+}
+
+fn push<T>(waiting: &mut Waiting<T>, way: (u32, u32), bytes: &[u8], value: T) {
+    let queue = waiting.entry(way).or_default();
+    if queue.len() == MAX_WAITING {
+        queue.pop_front();
+    }
+    queue.push_back((hash(bytes) as u64, value));
+}
+
+/// Takes the last possible partner with this payload. Streams join and split payloads, so for them another one will do.
+fn take<T>(
+    waiting: &mut Waiting<T>,
+    way: (u32, u32),
+    bytes: &[u8],
+    is_possible: impl Fn(&T) -> bool,
+    is_stream: impl Fn(&T) -> bool,
+) -> Option<T> {
+    let (queue, payload) = (waiting.get_mut(&way)?, hash(bytes) as u64);
+    let exact = queue.iter().rposition(|(other, value)| *other == payload && is_possible(value));
+    let index =
+        exact.or_else(|| queue.iter().rposition(|(_, value)| is_stream(value) && is_possible(value)))?;
+    let (_, value) = queue.remove(index)?;
+    if queue.is_empty() {
+        waiting.remove(&way);
+    }
+    Some(value)
+}

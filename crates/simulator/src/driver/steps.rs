@@ -1,0 +1,114 @@
+//! The driver's part in following steps: turns calls of sockets into steps, and begins faults between them.
+
+use std::io;
+use std::net::SocketAddr;
+
+use splay_runtime::driver::{KnownMarks, LocalNetwork, Mark, Owner, SocketId, Step};
+use splay_runtime::vm::Ctx;
+
+use super::VirtualDriver;
+use crate::observer::Observation;
+use crate::simulation::position;
+use crate::steps::{ReachedFault, StepTracker};
+
+impl VirtualDriver {
+    /// Follows the steps of the nodes from this time on.
+    pub(crate) fn step_tracker(&mut self) -> &mut StepTracker {
+        self.steps.get_or_insert_default()
+    }
+
+    /// Handles a step that an instance is about to take.
+    pub(super) fn begin_step(&mut self, owner: Owner, step: Step<'_>) {
+        let Some(steps) = self.steps.as_mut().filter(|steps| !steps.killed.contains(&owner)) else { return };
+        // The key store has no disk, and is no node.
+        let Some(Some(disk)) = self.disks.get(owner.0 as usize) else { return };
+        if step != Step::Wait {
+            steps.running.insert(owner);
+        }
+        let step = steps.count(self.now, self.network.position(owner), step, disk.has_unsynced_data());
+        if let Some(recorder) = &self.recorder {
+            recorder.borrow_mut().observe(Observation::Step(&step));
+        }
+        for (rule, fault) in steps.faults_before(&step) {
+            let provisional = if fault.kills() {
+                steps.killed.insert(owner);
+                Ctx::running().into_iter().for_each(Ctx::kill_at_step);
+                None
+            } else {
+                self.network.begin_fault(fault).ok()
+            };
+            steps.reached.push(ReachedFault { rule, provisional });
+            self.reached_fault.set(true);
+        }
+    }
+
+    /// Handles a step on a socket, given the position of its peer. `peer`: its address, unless the socket is connected.
+    #[cold]
+    pub(super) fn begin_socket_step<'a>(
+        &mut self,
+        socket: SocketId,
+        peer: Option<SocketAddr>,
+        step: impl FnOnce(u32) -> Step<'a>,
+    ) {
+        let peer = peer.or_else(|| self.network.peer_address(socket).ok());
+        if let Some(owner) = self.network.owner_of(socket) {
+            self.begin_step(owner, step(peer.map_or(0, |peer| position(peer.ip().to_canonical()))));
+        }
+    }
+
+    /// Handles the step of sending. Returns false if the instance is killed before it.
+    #[inline]
+    pub(super) fn may_send(&mut self, socket: SocketId, peer: Option<SocketAddr>, bytes: &[u8]) -> bool {
+        self.steps.is_none() || {
+            self.begin_socket_step(socket, peer, |to| Step::Send(to, bytes));
+            !self.is_killed(socket)
+        }
+    }
+
+    /// Whether a socket belongs to an instance that was killed at a step. Its calls have no effect.
+    pub(super) fn is_killed(&self, socket: SocketId) -> bool {
+        let Some(steps) = &self.steps else { return false };
+        self.network.owner_of(socket).is_some_and(|owner| steps.killed.contains(&owner))
+    }
+
+    /// Handles the last step of all instances that have run.
+    #[cold]
+    pub(super) fn end_steps(&mut self) {
+        let steps = self.step_tracker();
+        steps.cause = 0;
+        for owner in std::mem::take(&mut steps.running) {
+            self.begin_step(owner, Step::Wait);
+        }
+    }
+}
+
+impl LocalNetwork for VirtualDriver {
+    fn send_marked(
+        &mut self,
+        socket: SocketId,
+        data: &[u8],
+        address: SocketAddr,
+        mark: Mark,
+    ) -> io::Result<usize> {
+        if !self.may_send(socket, Some(address), data) {
+            return Ok(data.len());
+        }
+        self.network.send_marked(socket, data, address, mark)
+    }
+
+    fn recv_marked(
+        &mut self,
+        socket: SocketId,
+        known: KnownMarks,
+        most: usize,
+    ) -> Option<(Mark, usize, SocketAddr)> {
+        let bytes = self.network.next_datagram(socket)?.1.to_vec();
+        let received @ (_, _, peer) = self.network.recv_marked(socket, known, most)?;
+        self.begin_socket_step(socket, Some(peer), |from| Step::Receive(from, &bytes));
+        Some(received)
+    }
+
+    fn is_drained(&self, socket: SocketId) -> bool {
+        self.network.is_drained(socket)
+    }
+}

@@ -1,0 +1,100 @@
+//! Follows the steps of the nodes: numbers them, knows their causes, and finds the step at which a fault begins. Only runs
+//! that are hunted, watched or recorded, or have such faults, pay for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use splay_protocol::faults::Fault;
+use splay_protocol::scenario::{FaultPlan, OccurrenceId, StepFault};
+use splay_protocol::script::FaultRule;
+use splay_runtime::driver::{Cause, Owner, Step};
+
+use crate::model::FaultId;
+use crate::time::Time;
+
+/// A step that a node is about to take.
+#[derive(Debug, Clone, Copy)]
+pub struct NodeStep<'a> {
+    /// Beginning of its microsecond.
+    pub at: Duration,
+    pub node: u32,
+    /// Its number among the node's steps in this microsecond, from 1.
+    pub number: u32,
+    pub step: Step<'a>,
+    /// The number of the step itself, if it is a timer or a receipt.
+    pub cause: Cause,
+    /// A power failure can lose data of the node.
+    pub has_unsynced_data: bool,
+}
+
+/// Sees each step, and can answer with a rule that begins before it. The run equals one whose script ends with these rules.
+pub type Striker = Box<dyn FnMut(&NodeStep<'_>) -> Option<FaultRule>>;
+
+/// The rule of a fault whose step has come.
+pub(crate) enum ReachedRule {
+    Planned(OccurrenceId),
+    /// The answer of the [`Striker`].
+    New(Box<FaultRule>),
+}
+
+/// A fault whose step has come. The clock stands still until the simulation has begun it.
+pub(crate) struct ReachedFault {
+    pub rule: ReachedRule,
+    /// The network has the fault under this number meanwhile.
+    pub provisional: Option<FaultId>,
+}
+
+#[derive(Default)]
+pub(crate) struct StepTracker {
+    /// Number of nodes.
+    pub population: u32,
+    pub planned: Vec<StepFault>,
+    pub striker: Option<Striker>,
+    pub reached: Vec<ReachedFault>,
+    /// Instances that a fault has killed at a step, until they are stopped.
+    pub killed: BTreeSet<Owner>,
+    /// Instances whose last step was no [`Step::Wait`].
+    pub running: BTreeSet<Owner>,
+    pub cause: Cause,
+    causes: Cause,
+    /// The present microsecond, and the number of steps of each node in it.
+    instant: Duration,
+    counts: BTreeMap<u32, u32>,
+}
+
+impl StepTracker {
+    /// Numbers a step.
+    pub fn count<'a>(
+        &mut self,
+        now: Time,
+        node: u32,
+        step: Step<'a>,
+        has_unsynced_data: bool,
+    ) -> NodeStep<'a> {
+        let at = Duration::from_micros(now / 1000);
+        if std::mem::replace(&mut self.instant, at) != at {
+            self.counts.clear();
+        }
+        if matches!(step, Step::Timer | Step::Receive(..)) {
+            self.causes += 1;
+            self.cause = self.causes;
+        }
+        let number = self.counts.entry(node).or_default();
+        *number += 1;
+        NodeStep { at, node, number: *number, step, cause: self.cause, has_unsynced_data }
+    }
+
+    /// Takes the faults that begin before a step.
+    pub fn faults_before(&mut self, step: &NodeStep<'_>) -> Vec<(ReachedRule, Fault)> {
+        let is_due =
+            |fault: &mut StepFault| (fault.at, fault.node, fault.step) == (step.at, step.node, step.number);
+        let due = self.planned.extract_if(.., is_due);
+        let mut faults: Vec<_> = due.map(|due| (ReachedRule::Planned(due.id), due.fault)).collect();
+        if let Some(rule) = self.striker.as_mut().and_then(|striker| striker(step)) {
+            let mut alone = FaultPlan::empty(self.population, 0);
+            alone.add(rule.clone());
+            faults.extend(alone.step_faults().pop().map(|due| (ReachedRule::New(Box::new(rule)), due.fault)));
+        }
+        faults
+    }
+}
