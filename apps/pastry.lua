@@ -15,6 +15,7 @@
 --             crash=0         share of the nodes that crash within 15 seconds
 --             lookups=0       if above 0, no check: each node looks up so many random keys
 --             after=40        seconds after the start when it does
+--             warmup=0        unmeasured lookups in the 40 seconds before, which repair tables
 --             stay            keep the ring running after the verdict
 -- Measures: the `hops` of each lookup.
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
@@ -411,7 +412,7 @@ local parallel = require "splay.parallel"
 
 local p = cli.parameters {
   leafs = settings.leafs, period = settings.period, timeout = settings.timeout,
-  proximity = true, crash = 0, stay = false, lookups = 0, after = 40,
+  proximity = true, crash = 0, stay = false, lookups = 0, after = 40, warmup = 0,
 }
 local total = job.total or #job.nodes
 local crash_time = p.crash > 0 and 15 or 0 -- seconds within which instances crash
@@ -483,6 +484,10 @@ local function property()
 end
 
 local function sample_lookups()
+  for i = 1, p.warmup do
+    events.sleep(started + p.after - 40 + 25 * i / p.warmup - misc.time())
+    events.thread(function() M.lookup(dht.random_id(bits)) end)
+  end
   events.sleep(started + p.after - misc.time())
   for _ = 1, p.lookups do
     events.sleep(0.4 * math.random())
