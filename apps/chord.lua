@@ -3,6 +3,7 @@
 -- I. Stoica et al., "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications",
 -- IEEE/ACM Transactions on Networking 11(1), 2003. The program implements the pseudocode of figure
 -- 6 with the successor list of section IV-E.3. Left out: moving keys, voluntary departure.
+-- As in the paper, two rings that a long partition has separated do not merge again.
 --
 -- Run:    splay run apps/chord.lua -n 50
 --    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
@@ -87,12 +88,16 @@ end
 
 local function join(known) successors = { find_successor(n.id, known) or n } end
 
+local lost -- the last silent successor: the first node has no other to join through
+
 function stabilize()
   -- Alone, it would take itself for its neighbours for ever.
   if successors[1].id == n.id and job.position > 1 then join(job.nodes()[1]) end
+  if successors[1].id == n.id and job.position == 1 and lost then join(lost) end
   local successor = successors[1]
   local ok, result = rpc.acall(successor, "predecessor")
   if not ok then
+    lost = successor
     nodes.remove(successors, successor)
     successors[1] = successors[1] or n -- then predecessors lead back into the ring
     return stabilize() -- with the next one
