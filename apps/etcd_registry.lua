@@ -88,6 +88,10 @@ local function be_there()
   if me <= p.candidates + 1 then events.thread(be_candidate) end
 end
 
+-- Picture -------------------------------------------------------------------------------------
+
+view = { status = function() return election:leads() and "leader" or "member" end }
+
 -- Check ---------------------------------------------------------------------------------------
 
 local came, gone = {}, {}

@@ -157,6 +157,10 @@ local function exec(oid, class, handler, input, again)
   return answer[1], answer[2], answer[3]
 end
 
+-- Picture -------------------------------------------------------------------------------------
+
+view = { status = function() return next(ballots) and "primary" or "replica" end }
+
 -- Check ---------------------------------------------------------------------------------------
 
 local counted, tried = {}, {} -- by object: counts acknowledged, and all that were tried

@@ -246,6 +246,10 @@ disk.parallel = true
 function disk.can_multi_conn() return true end -- nothing is cached
 function disk.flush() end -- a majority has all that was acknowledged
 
+-- Picture -------------------------------------------------------------------------------------
+
+view = { status = function() return next(leads) and "primary" or "replica" end }
+
 -- Check -----------------------------------------------------------------------------------------
 
 local SECTOR, EMPTY = 512, ("\0"):rep(8)

@@ -167,6 +167,8 @@ view.parent = function() return M.parent(M.group("group 1")) end
 
 if package.loaded.scribe then return M end -- required, not run
 
+function view.status() return groups[M.group("group 1")] and "in the tree" or "outside" end
+
 -- Check ---------------------------------------------------------------------------------------
 
 local cli, proof = require "splay.cli", require "splay.proof"

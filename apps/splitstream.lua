@@ -119,6 +119,7 @@ function M.finished() return missing == 0 end
 -- Picture -------------------------------------------------------------------------------------
 
 -- For `--plot tree`: the tree of one stripe; for `--plot graph`: those of four.
+view.status = function() return missing == 0 and "complete" or "incomplete" end
 view.parent = function() return scribe.parent(stripe("file", 1)) end
 view.links = function()
   local links = {}

@@ -134,6 +134,10 @@ function M.start(changes)
   pastry.start()
 end
 
+-- Picture -------------------------------------------------------------------------------------
+
+function view.status() return next(cache) and "has copies" or "empty" end
+
 -- Check ---------------------------------------------------------------------------------------
 
 local cli, proof = require "splay.cli", require "splay.proof"
