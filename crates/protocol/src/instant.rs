@@ -46,10 +46,12 @@ fn parse(text: &str, now: &Zoned, past: bool) -> Option<f64> {
     if text.contains(':') && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
         let time: Time = text.parse().ok()?;
         let today = here(now.date().to_datetime(time))?;
-        let day = match past {
-            false if today < *now => now.date().tomorrow().ok()?,
-            true if today > *now => now.date().yesterday().ok()?,
-            _ => now.date(),
+        let day = if !past && today < *now {
+            now.date().tomorrow().ok()?
+        } else if past && today > *now {
+            now.date().yesterday().ok()?
+        } else {
+            now.date()
         };
         return here(day.to_datetime(time)).map(|at| seconds(at.timestamp()));
     }

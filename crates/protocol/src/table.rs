@@ -34,10 +34,12 @@ impl Separator {
             return Separator::Character('\t');
         }
         let decimal_commas = numbers && bare.contains(char::is_whitespace);
-        match bare.contains('|') {
-            _ if bare.contains(',') && !decimal_commas => Separator::Character(','),
-            true => Separator::Character('|'),
-            false => Separator::Blanks,
+        if bare.contains(',') && !decimal_commas {
+            Separator::Character(',')
+        } else if bare.contains('|') {
+            Separator::Character('|')
+        } else {
+            Separator::Blanks
         }
     }
 
@@ -214,9 +216,10 @@ pub(crate) fn numbered_lines(text: &str) -> impl Iterator<Item = (u32, &str)> {
             |text: &str| text.match_indices('\n').map(|(at, _)| at).take(MOST_LINES).collect::<Vec<usize>>();
         let is_closed = |end: usize| rest[..end].matches('"').count().is_multiple_of(2);
         let first = rest.find('\n').unwrap_or(rest.len());
-        let end = match is_closed(first) {
-            true => first,
-            false => ends(rest).into_iter().find(|&end| is_closed(end)).unwrap_or(first),
+        let end = if is_closed(first) {
+            first
+        } else {
+            ends(rest).into_iter().find(|&end| is_closed(end)).unwrap_or(first)
         };
         let line = &rest[..end];
         let number = next;

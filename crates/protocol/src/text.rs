@@ -1,6 +1,9 @@
 //! Decodes the text of users' files: byte order marks, UTF-16, and encodings that XML declares. Pure.
 
+use std::borrow::Cow;
+
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use unicode_normalization::UnicodeNormalization;
 
 /// Decodes a file. Valid UTF-8 is UTF-8. Other text has the encoding of its byte order mark or XML declaration,
 /// or Windows-1252, which spreadsheets write. The result has no byte order mark, and `\n` ends its lines if the
@@ -37,6 +40,11 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     }
     let old_line_ends = text.contains('\r') && !text.contains('\n');
     Ok(if old_line_ends { text.replace('\r', "\n") } else { text })
+}
+
+/// Composes letters and their accents (NFC), so that names which look the same are the same. macOS separates them.
+pub(crate) fn composed(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() { text.into() } else { text.nfc().collect() }
 }
 
 /// Decodes a file whose format prescribes UTF-8, such as TOML. UTF-16 is accepted as well, because nothing else looks

@@ -74,6 +74,7 @@ pub enum TraceSelectionError {
 impl AvailabilityMeasurement {
     /// Parses a measurement.
     pub fn parse(text: &str) -> Result<AvailabilityMeasurement, SourceError> {
+        let text = &*crate::text::composed(text);
         let mut seen: BTreeMap<&str, Vec<Observed>> = BTreeMap::new();
         let mut order: Vec<&str> = Vec::new();
         let (mut first, mut last) = (Duration::MAX, Duration::ZERO);

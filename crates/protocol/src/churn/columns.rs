@@ -90,6 +90,8 @@ const DOWN: &str =
 const STATE: &str = "state status event action type zustand";
 const NODE: &str = "node nodes host hosts hostname machine peer server instance pod client device computer vm container ip address \
     addr nodename user rechner knoten";
+const REMARKS: &str =
+    "remark remarks note notes comment comments description bemerkung bemerkungen kommentar notiz";
 const INDEX: &str = "id index idx row nr no seq number name";
 
 /// Columns of the tables of the Failure Trace Archive, whose files may lack a heading.
@@ -111,6 +113,11 @@ fn words(heading: &str) -> Vec<String> {
         lists.iter().any(|list| is_in(word, list)) || word.len() > 1 && unit_seconds(word).is_some()
     };
     split_words(heading, &is_known)
+}
+
+/// Whether a heading is that of a column with free text.
+pub(super) fn has_remarks(heading: &str) -> bool {
+    is_in(&heading.to_lowercase(), REMARKS)
 }
 
 fn is_in(word: &str, list: &str) -> bool {
@@ -229,7 +236,10 @@ pub(super) fn with_heading(headings: &[&str], table: &Table<'_>) -> Result<Colum
     let (time, up, down, length) =
         (first(Role::Time), first(Role::Up), first(Role::Down), first(Role::Length));
     let is_empty = |column: usize| table.column(column).all(is_missing);
-    let others = || (0..headings.len()).filter(|&column| Some(column) != time && !is_empty(column));
+    let others = || {
+        (0..headings.len())
+            .filter(|&column| Some(column) != time && !is_empty(column) && !has_remarks(headings[column]))
+    };
     let alike = |role| others().all(|column| roles[column].0 == role && is_state(column));
     if let Some(at) = time
         && (alike(Role::Node) || alike(Role::Unknown))

@@ -16,7 +16,8 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::columns::{
-    Columns, Statement, Table, names_dates, state, state_or_bit, unit_of, with_heading, without_heading,
+    Columns, Statement, Table, has_remarks, names_dates, state, state_or_bit, unit_of, with_heading,
+    without_heading,
 };
 use super::fields;
 use super::times::{TimeUnit, guessed_unit, is_day_number, length, time};
@@ -113,7 +114,9 @@ impl<'a> Measurement<'a> {
             Statement::Wide { at } => {
                 let times = self.all_times(at)?;
                 let mut found = Vec::new();
-                for column in (0..self.table.width).filter(|&column| column != at) {
+                for column in (0..self.table.width)
+                    .filter(|&column| column != at && !has_remarks(self.headings[column]))
+                {
                     for (row, &at) in times.iter().enumerate() {
                         let Some(up) = state_or_bit(self.table.cell(row, column)) else { continue };
                         found.push((
@@ -181,10 +184,13 @@ impl<'a> Measurement<'a> {
                         return Err(self.wrong(row, column, format!("`{text}` {message}")));
                     }
                     let (from, to) = if since { (at, at + length) } else { (at.saturating_sub(length), at) };
-                    match outage {
-                        _ if from == to => {}
-                        true => found.extend([(name, Observed::Down(from)), (name, Observed::Up(to))]),
-                        false => found.push((name, Observed::During(from, to))),
+                    if from == to {
+                        continue;
+                    }
+                    if outage {
+                        found.extend([(name, Observed::Down(from)), (name, Observed::Up(to))]);
+                    } else {
+                        found.push((name, Observed::During(from, to)));
                     }
                 }
                 Ok(if outage { with_beginnings(found) } else { found })
@@ -297,10 +303,11 @@ pub(super) fn parse(text: &str) -> Result<Vec<(&str, Observed)>, SourceError> {
     if table.lines.is_empty() {
         return Ok(Vec::new());
     }
-    let columns = match headings.is_empty() {
-        true => without_heading(&table)
-            .ok_or("names no columns: write a heading such as `node,time,state`".to_owned()),
-        false => with_heading(&headings, &table),
+    let columns = if headings.is_empty() {
+        without_heading(&table)
+            .ok_or("names no columns: write a heading such as `node,time,state`".to_owned())
+    } else {
+        with_heading(&headings, &table)
     };
     let columns = columns.map_err(|message| {
         // The heading is the line before the first row.
@@ -336,6 +343,7 @@ mod tests {
         let expected = vec![("a", Observed::Up(S(5))), ("a", Observed::Down(S(65)))];
         for text in [
             "a 5 on\na 65 off",
+            "time,a,Remarks\n5,1,new disk\n65,0,down",
             "\u{feff}a,5,1\na,65,0",
             "\"a\",\"5\",\"Online\"\n\"a\",\"65\",\"Offline\"",
             "time;state;host\n5;true;a\n65;false;a",

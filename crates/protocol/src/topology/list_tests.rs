@@ -253,3 +253,17 @@ fn random_tables_mean_the_same() {
         }
     }
 }
+
+#[test]
+fn names_are_the_same_in_both_unicode_forms() {
+    use super::Topology;
+    use crate::churn::availability::AvailabilityMeasurement;
+    let matrix = |name: &str| format!(",Z\u{fc}rich,Bern\n{name},0,5\nBern,5,0\n");
+    assert_eq!(
+        Topology::parse(&matrix("Zu\u{308}rich")).unwrap(),
+        Topology::parse(&matrix("Z\u{fc}rich")).unwrap()
+    );
+    let uptimes =
+        |name: &str| AvailabilityMeasurement::parse(&format!("\u{e9},0,up\n{name},9,down\n")).unwrap();
+    assert_eq!(uptimes("e\u{301}"), uptimes("\u{e9}"));
+}

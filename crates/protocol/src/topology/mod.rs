@@ -50,9 +50,8 @@ impl TopologyError {
         problem: impl Into<String>,
     ) -> TopologyError {
         // A name in the file may have line breaks, or codes for colours.
-        let plain = |text: String| match text.contains(char::is_control) {
-            true => text.replace(char::is_control, " "),
-            false => text,
+        let plain = |text: String| {
+            if text.contains(char::is_control) { text.replace(char::is_control, " ") } else { text }
         };
         TopologyError { line: line.into(), element: plain(element.into()), problem: plain(problem.into()) }
     }
@@ -240,12 +239,14 @@ impl Topology {
     /// Recognizes the format of a text by its beginning.
     pub fn format_of(text: &str) -> Format {
         let start = text.trim_start_matches('\u{feff}').trim_start();
-        match start.starts_with('<') {
-            true if start.contains("<graphml") => Format::GraphMl,
-            true => Format::ModelNet,
-            false if gml::is_gml(start) => Format::Gml,
-            false if brite::is_brite(start) => Format::Brite,
-            false => Format::Matrix,
+        if start.starts_with('<') {
+            if start.contains("<graphml") { Format::GraphMl } else { Format::ModelNet }
+        } else if gml::is_gml(start) {
+            Format::Gml
+        } else if brite::is_brite(start) {
+            Format::Brite
+        } else {
+            Format::Matrix
         }
     }
 
@@ -259,6 +260,7 @@ impl Topology {
         text: &str,
         warnings: &mut Vec<TopologyError>,
     ) -> Result<Topology, TopologyError> {
+        let text = &*crate::text::composed(text);
         let format = Topology::format_of(text);
         let start = text.trim_start_matches('\u{feff}').trim_start();
         if start.is_empty() {
