@@ -238,6 +238,11 @@ pub trait Driver {
         None
     }
 
+    /// The owner that probably receives a datagram after so many others. The driver fetches what it needs for later ones.
+    fn coming_receiver(&self, _after: usize) -> Option<Owner> {
+        None
+    }
+
     /// Announces a step that uses no socket. Called only after [`crate::worker::Worker::follow_steps`].
     fn announce(&mut self, _owner: Owner, _step: Step<'_>) {}
 

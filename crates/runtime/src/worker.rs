@@ -4,9 +4,11 @@
 mod execution;
 mod global_checks;
 mod instances;
+mod lookahead;
 mod orders;
 mod processor;
 mod prompt;
+mod queues;
 mod spawn;
 mod watcher;
 
@@ -27,6 +29,7 @@ pub use crate::vm::{ActivitySnapshot, Halt, WorkerActivity, WorkerLoad};
 use crate::vm::{Instance, SharedState, Watchdog, WorkerTotals};
 use execution::defer;
 use global_checks::ExposedStates;
+use lookahead::Lookahead;
 pub use orders::{ScenarioEngine, apply};
 use processor::UnchargedRuns;
 pub use spawn::{NewWorker, SpawnedWorker, spawn};
@@ -95,6 +98,7 @@ pub struct Worker {
     since: Duration,
     uncharged: UnchargedRuns,
     exposed: ExposedStates,
+    lookahead: Lookahead,
     watch: Option<Box<Watch>>,
     totals: Rc<WorkerTotals>,
     /// Time at which waiting samples are reported; `None`: none was waiting.
@@ -144,6 +148,7 @@ impl Worker {
             uncharged: UnchargedRuns::default(),
             exposed: ExposedStates::default(),
             watch: None,
+            lookahead: Lookahead::default(),
             totals: Rc::new(WorkerTotals { activity: activity.clone(), ..WorkerTotals::default() }),
             samples_due: None,
             resume_cost: None,
@@ -343,8 +348,13 @@ impl Worker {
         self.driver.borrow_mut().poll(wait_until, &mut wakes)?;
         self.since = self.driver.borrow().now();
         let idle = wait_until.is_none() && wakes.is_empty() && !owed;
+        let looks_ahead = self.is_virtual && self.live >= lookahead::MIN_INSTANCES;
         let mut woken = false;
-        for wake in wakes.drain(..) {
+        let mut reported = wakes.drain(..);
+        while let Some(wake) = reported.next() {
+            if looks_ahead {
+                self.look_ahead(reported.as_slice());
+            }
             match &wake {
                 Wake::Socket { owner, .. }
                 | Wake::Resolved { owner, .. }
@@ -380,6 +390,7 @@ impl Worker {
                 Wake::External => woken = true,
             }
         }
+        drop(reported);
         self.wakes = wakes;
         self.queue_due();
         Ok(match (woken, idle) {
@@ -430,62 +441,6 @@ impl Worker {
             match self.step(None)? {
                 end @ (StepResult::Idle | StepResult::Empty) => return Ok(end),
                 StepResult::Progress | StepResult::Woken => {}
-            }
-        }
-    }
-
-    /// Whether a wake can be handled at once: nothing limits or charges the instance's processor, and it is
-    /// not queued.
-    #[inline]
-    fn can_wake_directly(&self, slot: u32) -> bool {
-        let slot = &self.slots[slot as usize];
-        self.resume_cost.is_none()
-            && !slot.has_costly_conditions
-            && !slot.suspended
-            && slot.share.is_none()
-            && slot.deferred_wakes.is_empty()
-            && !slot.queued
-    }
-
-    fn queue(&mut self, slot: u32) {
-        let entry = &mut self.slots[slot as usize];
-        if entry.queued || entry.instance.is_none() {
-            return;
-        }
-        let rests_until = entry.share.as_ref().map_or(Duration::ZERO, |share| share.paused_until());
-        if rests_until > self.since {
-            if entry.deadline.is_none_or(|deadline| deadline > rests_until) {
-                entry.deadline = Some(rests_until);
-                self.deadlines.push(Reverse((rests_until, slot)));
-            }
-            return;
-        }
-        entry.queued = true;
-        self.runnable.push_back(slot);
-    }
-
-    fn prune_deadlines(&mut self) {
-        while let Some(Reverse((deadline, slot))) = self.deadlines.peek() {
-            if self.slots[*slot as usize].deadline == Some(*deadline) {
-                break;
-            }
-            self.deadlines.pop();
-        }
-    }
-
-    fn queue_due(&mut self) {
-        if self.deadlines.is_empty() {
-            return;
-        }
-        let now = self.since;
-        while let Some(Reverse((deadline, slot))) = self.deadlines.peek().copied() {
-            if deadline > now {
-                break;
-            }
-            self.deadlines.pop();
-            if self.slots[slot as usize].deadline == Some(deadline) {
-                self.slots[slot as usize].deadline = None;
-                self.queue(slot);
             }
         }
     }

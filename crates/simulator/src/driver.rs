@@ -204,6 +204,10 @@ impl Driver for VirtualDriver {
         self.disks.get(owner.0 as usize).cloned().flatten()
     }
 
+    fn coming_receiver(&self, after: usize) -> Option<Owner> {
+        self.network.coming_receiver(after)
+    }
+
     fn announce(&mut self, owner: Owner, step: Step<'_>) {
         self.begin_step(owner, step);
     }

@@ -345,7 +345,12 @@ impl Network {
             let told_again = match socket.watch {
                 _ if is_busy => true,
                 Some(WatchMode::Readable) if socket.readable() => {
-                    wakes.push(Wake::Socket { owner, socket: id, readable: true, writable: false });
+                    // A paused instance would get this wake in every microsecond.
+                    let host = || self.hosts.owner_on(self.hosts.host_of(owner));
+                    if !self.model.as_ref().is_some_and(|model| model.has_pauses() && model.is_paused(host()))
+                    {
+                        wakes.push(Wake::Socket { owner, socket: id, readable: true, writable: false });
+                    }
                     true
                 }
                 Some(WatchMode::Edge) => {

@@ -212,10 +212,7 @@ native! {
 
     /// `chunk(name) -> function`: an embedded library, not yet run.
     fn chunk(cx, stack) {
-        match push_library(stack, stack.check_bytes(1)?)? {
-            true => Ok(Return::Values(1)),
-            false => Err("no such library".into()),
-        }
+        if push_library(stack, stack.check_bytes(1)?)? { Ok(Return::Values(1)) } else { Err("no such library".into()) }
     }
 
     /// `limit(name, reached)`: a limit of files has refused something.

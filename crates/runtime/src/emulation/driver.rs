@@ -289,9 +289,10 @@ impl Driver for EmulatedDriver {
     }
 
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        match self.datagrams(socket).is_some_and(|datagrams| datagrams.watches_inbox) {
-            true => self.receive_datagram(socket, buffer),
-            false => self.inner.recv_from(socket, buffer),
+        if self.datagrams(socket).is_some_and(|datagrams| datagrams.watches_inbox) {
+            self.receive_datagram(socket, buffer)
+        } else {
+            self.inner.recv_from(socket, buffer)
         }
     }
 

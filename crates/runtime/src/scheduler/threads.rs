@@ -72,6 +72,13 @@ pub struct Thread<C, R, E> {
     pub timed: bool,
 }
 
+impl<C, R, E> Thread<C, R, E> {
+    /// False: the slot is free.
+    pub fn is_live(&self) -> bool {
+        self.used
+    }
+}
+
 /// All threads of an instance.
 #[derive(Debug)]
 pub struct Threads<C, R, E> {
@@ -87,6 +94,11 @@ impl<C, R, E> Default for Threads<C, R, E> {
 }
 
 impl<C: Copy, R, E> Threads<C, R, E> {
+    /// Up to `most` first slots, also free ones.
+    pub fn first_slots(&self, most: usize) -> &[Thread<C, R, E>] {
+        &self.slots[..self.slots.len().min(most)]
+    }
+
     /// The slot the next thread will use, and the coroutine left there for reuse, if any.
     pub fn vacant(&self) -> (u32, Option<C>) {
         match self.free.last() {

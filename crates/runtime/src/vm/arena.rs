@@ -16,6 +16,7 @@ use std::sync::{Mutex, OnceLock};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous};
 
 use super::addresses::layout;
+use super::prefetch::fetch_bytes;
 
 /// Largest Lua heap of one instance, and largest block.
 pub const ARENA_BYTES: usize = 512 << 20;
@@ -277,7 +278,8 @@ impl Arena {
         // SAFETY: a free block of this arena begins with the address of the next one.
         let next = unsafe { *(head as *const usize) };
         free.set(next);
-        prefetch(next);
+        // In a large heap, the next free block is far away.
+        fetch_bytes(next, 1);
         Some(head as *mut c_void)
     }
 
@@ -367,18 +369,6 @@ impl Arena {
         }
         moved
     }
-}
-
-/// Fetches the memory at an address into the cache. In a large heap, the next free block is far away.
-#[inline(always)]
-fn prefetch(address: usize) {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: any address may be fetched.
-    unsafe {
-        std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(address as *const i8);
-    }
-    #[cfg(not(target_arch = "x86_64"))]
-    let _ = address;
 }
 
 impl Drop for Arena {

@@ -22,6 +22,8 @@ pub(crate) struct Thread {
     pub top: *mut Slot,
     /// Last slot.
     pub last: *mut Slot,
+    /// First slot.
+    first: *mut Slot,
 }
 
 impl Thread {
@@ -29,6 +31,19 @@ impl Thread {
     #[inline(always)]
     pub fn of(state: State) -> Option<*mut Thread> {
         cfg!(target_pointer_width = "64").then_some(state.cast())
+    }
+
+    /// Up to `most` slots below the top.
+    ///
+    /// # Safety
+    /// The coroutine does not run while they are used.
+    #[inline(always)]
+    pub unsafe fn last_slots(&self, most: usize) -> &[Slot] {
+        // SAFETY: both pointers are within the stack.
+        unsafe {
+            let count = self.top.offset_from_unsigned(self.first).min(most);
+            slice::from_raw_parts(self.top.sub(count), count)
+        }
     }
 
     /// Whether the caller of the running native function may use its results. Lua code that calls it as a statement does
@@ -258,6 +273,15 @@ const USERDATA: i64 = !12;
 const INTEGER: i64 = !13;
 
 impl Slot {
+    /// Address of the fields that the interpreter reads most, if the value is a table, a function or userdata.
+    #[inline(always)]
+    pub fn object_address(self) -> Option<usize> {
+        let tag = self.0.cast_signed() >> TAG_SHIFT;
+        (USERDATA..STRING)
+            .contains(&tag)
+            .then_some((self.0 & ((1 << TAG_SHIFT) - 1)) as usize + std::mem::offset_of!(Function, code))
+    }
+
     pub const NIL: Slot = Slot(u64::MAX);
 
     #[inline(always)]

@@ -177,9 +177,10 @@ unsafe fn allocate_globally(block: *mut c_void, old: usize, new: usize) -> *mut 
     let Ok(layout) = Layout::from_size_align(new, ALIGNMENT) else { return ptr::null_mut() };
     // SAFETY: as promised by the caller; LuaJIT asks for no empty blocks.
     unsafe {
-        match block.is_null() {
-            true => alloc(layout).cast(),
-            false => realloc(block.cast(), Layout::from_size_align_unchecked(old, ALIGNMENT), new).cast(),
+        if block.is_null() {
+            alloc(layout).cast()
+        } else {
+            realloc(block.cast(), Layout::from_size_align_unchecked(old, ALIGNMENT), new).cast()
         }
     }
 }
@@ -236,11 +237,11 @@ unsafe fn allocate_otherwise(
             Some(arena) => arena.resize(block, old, new),
             None => fallible(|| allocate_globally(block, old, new)),
         };
-        match moved.is_null() {
-            false => account.used.set(used - old + new),
+        if !moved.is_null() {
+            account.used.set(used - old + new);
+        } else if !is_caught() {
             // LuaJIT would raise an error that nobody catches.
-            true if !is_caught() => give_up(new),
-            true => {}
+            give_up(new);
         }
         moved
     }

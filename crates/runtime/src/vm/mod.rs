@@ -22,6 +22,7 @@ mod memory;
 mod native;
 mod output;
 mod package;
+pub mod prefetch;
 pub mod profiler;
 mod requests;
 mod run;

@@ -59,7 +59,7 @@ impl Ctx {
 
     fn report_line(&self, stream: OutputStream, line: Vec<u8>) {
         let (instance, level, at) = (self.number, self.level.get(), self.driver.borrow().wall());
-        (self.sink.borrow_mut())(Report::Output { instance, at, stream, level, line });
+        self.report(Report::Output { instance, at, stream, level, line });
     }
 
     /// Reports that a limit refused something. Reports each limit once, because programs may retry without

@@ -25,6 +25,8 @@ pub trait Request {
     fn expired(&mut self, cx: &Ctx, stack: Stack) -> DeadlineResult;
     /// Undoes registrations, because the request has ended for any reason (done, expired, thread killed).
     fn release(&mut self, cx: &Ctx, thread: ThreadId);
+    /// [Fetches](super::prefetch) what `poll` needs.
+    fn prefetch(&self) {}
 }
 
 /// Result of a thread.

@@ -320,15 +320,13 @@ fn links_of(stack: Stack, index: i32) -> Found {
     let top = stack.top();
     ["to", "label", "kind"].into_iter().for_each(|name| raw_field(stack, index, name));
     let (target, label, kind) = (top + 1, words(stack, top + 2), words(stack, top + 3));
-    let found = match stack.truth(target) {
-        false if label.is_none() && kind.is_none() => {
-            (Vec::new(), Some("a link is a node, or a table with nodes in `to`".to_owned()))
-        }
-        false => (Vec::new(), None),
-        true if stack.kind(target) == LuaType::Table && !has_address(stack, target) => {
-            gather(stack, target, &|index| one(index, label.clone(), kind.clone()))
-        }
-        true => one(target, label, kind),
+    let found = if !stack.truth(target) {
+        let is_unknown = label.is_none() && kind.is_none();
+        (Vec::new(), is_unknown.then(|| "a link is a node, or a table with nodes in `to`".to_owned()))
+    } else if stack.kind(target) == LuaType::Table && !has_address(stack, target) {
+        gather(stack, target, &|index| one(index, label.clone(), kind.clone()))
+    } else {
+        one(target, label, kind)
     };
     stack.set_top(top);
     found

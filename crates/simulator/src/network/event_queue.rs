@@ -65,6 +65,12 @@ impl<E> EventQueue<E> {
         self.first().map(|(at, _)| at)
     }
 
+    /// The event that comes after about so many others.
+    #[inline]
+    pub(super) fn coming(&self, after: usize) -> Option<&E> {
+        self.lane.get(after).map(|(_, event)| event)
+    }
+
     /// Removes the earliest event.
     #[inline]
     pub(super) fn take(&mut self, part: QueuePart) -> Option<E> {

@@ -42,9 +42,10 @@ impl Network {
             Some(Fault::Bandwidth(between, _)) => self.reroute(|here, there| covers(&between, here, there)),
             Some(Fault::Pause(_)) => {
                 for (host, event) in std::mem::take(&mut self.paused) {
-                    match self.is_paused(host) {
-                        true => self.paused.push((host, event)),
-                        false => self.events.schedule(self.now, event),
+                    if self.is_paused(host) {
+                        self.paused.push((host, event))
+                    } else {
+                        self.events.schedule(self.now, event)
                     }
                 }
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use splay_runtime::driver::{Owner, Query, Resolved};
+use splay_runtime::vm::prefetch::fetch;
 
 use super::addresses::Addresses;
 use super::{NO_OWNER, NetworkConfig};
@@ -71,6 +72,13 @@ impl HostTable {
             Some((host, _)) => node(self.owner_on(host)),
             None => node(owner),
         }
+    }
+
+    /// Fetches what [`HostTable::position`] needs into the processor's cache.
+    #[inline]
+    pub(super) fn prefetch(&self, owner: Owner, host: HostId) {
+        self.homes.get(owner.0 as usize).into_iter().for_each(fetch);
+        self.owners.get(host.0 as usize).into_iter().for_each(fetch);
     }
 
     fn home(&self, owner: Owner) -> Option<(HostId, IpAddr)> {

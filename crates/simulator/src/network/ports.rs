@@ -114,6 +114,12 @@ impl Ports {
         fits.then_some(receiver.socket)
     }
 
+    /// Fetches what [`Ports::receiver`] needs into the processor's cache.
+    #[inline]
+    pub(super) fn prefetch(&self, host: HostId) {
+        self.receivers.get(host.0 as usize).into_iter().for_each(splay_runtime::vm::prefetch::fetch);
+    }
+
     pub(super) fn claim(&mut self, side: Side, address: SocketAddr, binding: Binding) {
         self.forget_receiver(side.0);
         let held = self.bindings.entry(key(side, address.port())).or_default();

@@ -3,12 +3,13 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use splay_runtime::driver::{Family, Mark, SocketId, Transport};
+use splay_runtime::driver::{Family, Mark, Owner, SocketId, Transport};
+use splay_runtime::vm::prefetch::{fetch, fetch_bytes};
 
 use super::calls::{destination, unspecified};
 use super::endpoints::Endpoints;
 use super::link_queue::Datagram;
-use super::socket::{Datagrams, ReceivedDatagram, SocketRef, SocketState, error};
+use super::socket::{Datagrams, ReceivedDatagram, Socket, SocketRef, SocketState, error};
 use super::tcp::seen_by;
 use super::{EntryKind, Event, Fate, HostId, NO_OWNER, Network};
 
@@ -139,6 +140,30 @@ impl Network {
         }
         self.send_event(arrives, Event::Datagram(datagram));
         Ok(data.len())
+    }
+
+    /// See [`splay_runtime::driver::Driver::coming_receiver`].
+    pub(crate) fn coming_receiver(&self, after: usize) -> Option<Owner> {
+        let destination = |after| match self.events.coming(after)? {
+            Event::Datagram(Datagram { at: Some(host), ends: Endpoints::V4 { to, .. }, .. }) => {
+                Some((*host, *to))
+            }
+            _ => None,
+        };
+        let receiver = |after| destination(after).and_then(|(host, to)| self.ports.receiver(host, to));
+        self.events.coming(after + 3).into_iter().for_each(fetch);
+        if let Some((host, _)) = destination(after + 2) {
+            self.ports.prefetch(host);
+        }
+        let id = receiver(after)?;
+        let socket = self.sockets.get(id.0 as usize)?;
+        if let Some(next) = receiver(after + 1) {
+            // To ask the slab for a socket would read it.
+            let distance = (next.0 as isize - id.0 as isize) * size_of::<Socket>() as isize;
+            fetch_bytes((&raw const *socket).addr().wrapping_add_signed(distance), size_of::<Socket>());
+        }
+        self.hosts.prefetch(socket.owner, destination(after)?.0);
+        Some(socket.owner)
     }
 
     /// Handles the arrival of a datagram.

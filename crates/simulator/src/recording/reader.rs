@@ -22,9 +22,10 @@ impl Reader {
         file.by_ref().take(MAGIC.len() as u64).read_to_end(&mut magic)?;
         if magic != MAGIC {
             let version = MAGIC.len() - 1;
-            return Err(match magic.get(..version) == Some(&MAGIC[..version]) {
-                true => broken("a recording of another version of splay"),
-                false => broken("not a recording"),
+            return Err(if magic.get(..version) == Some(&MAGIC[..version]) {
+                broken("a recording of another version of splay")
+            } else {
+                broken("not a recording")
             });
         }
         let source = BufReader::new(zstd::stream::read::Decoder::new(file)?);

@@ -205,9 +205,10 @@ const MAX_FRAME_BYTES: usize = MAX_DATA_BYTES + 1024;
 
 /// Refuses arguments or results that the other side would not accept. `what`: `call` or `reply`.
 pub fn check_length(what: &str, length: usize) -> Result<(), String> {
-    match length <= MAX_DATA_BYTES {
-        true => Ok(()),
-        false => Err(format!("{what} length ({length}), above the limit of 256 MiB")),
+    if length <= MAX_DATA_BYTES {
+        Ok(())
+    } else {
+        Err(format!("{what} length ({length}), above the limit of 256 MiB"))
     }
 }
 /// Bytes asked of the socket at once.
