@@ -109,12 +109,21 @@ def look_inside_run(page: Page) -> None:
         question.fill("job.position * 100")
         question.press("Enter")
         expect(page.locator(".panel pre").first).to_have_text(f"{number}00")
+        question.fill("job.position + 40")
+        page.get_by_role("button", name="Watch").click()
+        expect(page.locator(".panel tr", has_text="job.position + 40")).to_contain_text(f"4{number}")
         page.get_by_role("button", name=f"crash node {number} for 3s").click()
         # The branch beside the recorded run: somebody else leads.
         expect(page.locator(".scene")).to_have_count(2)
         page.keyboard.press("End")
         branch = page.locator(".scene").nth(1).locator(".node.main .number")
         expect(branch).not_to_have_text(number)
+        page.goto(f"{address[0]}?branch=0#t=5.000000&node={number}")
+        call = page.get_by_placeholder("a function to call")
+        call.fill("print('of ' .. #job.nodes .. ' nodes')")
+        call.press("Enter")
+        expect(page.locator(".scene")).to_have_count(2)
+        assert '"of 5 nodes"' in page.content()
         page.close()
         assert server.wait(timeout=20) == 0
 

@@ -43,10 +43,10 @@ pub async fn back_up(config: &Config, file: &Path, with_results: bool) -> anyhow
         let others = OTHERS.into_iter().chain(with_results.then_some(RESULTS));
         for name in others {
             let path = config.data.join(name);
-            match path.is_dir() {
-                true => archive.append_dir_all(name, &path)?,
-                false if path.exists() => archive.append_path_with_name(&path, name)?,
-                false => {}
+            if path.is_dir() {
+                archive.append_dir_all(name, &path)?;
+            } else if path.exists() {
+                archive.append_path_with_name(&path, name)?;
             }
         }
         archive.into_inner()?.sync_all()?;
@@ -123,9 +123,10 @@ fn check_space(config: &Config, file: &Path, with_results: bool) -> anyhow::Resu
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let Some((free, total)) = space(folder) else { return Ok(()) };
     let device = |path: &Path| std::fs::metadata(path).map(|about| about.dev()).ok();
-    let reserve = match device(folder) == device(&config.data) {
-        true => reserve_of(total, config.min_free_disk_bytes),
-        false => 0,
+    let reserve = if device(folder) == device(&config.data) {
+        reserve_of(total, config.min_free_disk_bytes)
+    } else {
+        0
     };
     // The copy of the database exists twice for a moment: as a file and in the archive.
     let results = if with_results { size_of(&config.data.join(RESULTS)) } else { 0 };

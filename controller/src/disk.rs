@@ -101,9 +101,10 @@ pub async fn watch_disk(hub: Hub, store: Store, folders: WatchedFolders, reserve
         let least = if was_full { RESUME_BYTES } else { 1 };
         let full = database.min(results) < least;
         if full != was_full {
-            match full {
-                true => tracing::error!("the disk is nearly full: logs and results are not stored any more"),
-                false => tracing::info!("the disk has room: logs and results are stored again"),
+            if full {
+                tracing::error!("the disk is nearly full: logs and results are not stored any more")
+            } else {
+                tracing::info!("the disk has room: logs and results are stored again")
             }
             was_full = full;
         }

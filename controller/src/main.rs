@@ -200,9 +200,10 @@ impl CommonOptions {
 
 fn parse_duration(text: &str) -> Result<f64, String> {
     let seconds = splay_protocol::quantity::duration(text)?.as_secs_f64();
-    match (1.0..=366.0 * 86400.0).contains(&seconds) {
-        true => Ok(seconds),
-        false => Err("1 s to a year is expected".to_owned()),
+    if (1.0..=366.0 * 86400.0).contains(&seconds) {
+        Ok(seconds)
+    } else {
+        Err("1 s to a year is expected".to_owned())
     }
 }
 

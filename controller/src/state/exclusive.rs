@@ -52,10 +52,8 @@ pub(super) fn choose_machines<'a>(
         choose(&survey.fitting, request, seats, limits.machines.saturating_sub(taken), budget)
     };
     // Splayds that are away count again when they are back.
-    let never = |why| match survey.away.is_empty() {
-        true => PlacementError::Never(why),
-        false => PlacementError::Away(why),
-    };
+    let never =
+        |why| if survey.away.is_empty() { PlacementError::Never(why) } else { PlacementError::Away(why) };
     let (least, most) = (request.least, limits.machines);
     if attempt(&idle, 0, u64::MAX).is_none() {
         return Err(never(format!(
@@ -144,10 +142,7 @@ fn choose_further<'a>(
         let (mut start, mut end) = (0, rest.len() + 1 - count);
         while start < end {
             let middle = (start + end) / 2;
-            match seats[middle + count] - seats[middle] < needed {
-                true => start = middle + 1,
-                false => end = middle,
-            }
+            if seats[middle + count] - seats[middle] < needed { start = middle + 1 } else { end = middle }
         }
         let affordable = start + count <= rest.len() && cost[start + count] - cost[start] <= budget;
         affordable.then(|| rest[start..start + count].iter().map(|machine| machine.splayd).collect())
@@ -203,9 +198,10 @@ impl State {
 
     /// Seats that others cannot have because of the job: for an exclusive one all seats of its splayds.
     pub fn kept_seats(&self, job: &Job) -> u32 {
-        match job.spec.submission.exclusive {
-            true => self.seats_of(job.active_hosts().map(|(splayd, _)| splayd)),
-            false => job.held_seats(),
+        if job.spec.submission.exclusive {
+            self.seats_of(job.active_hosts().map(|(splayd, _)| splayd))
+        } else {
+            job.held_seats()
         }
     }
 

@@ -83,9 +83,10 @@ pub(super) fn mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Optio
         return Some(Mismatch::Lasting(why));
     }
     if splayd.state != SplaydState::Online {
-        return Some(match splayd.record.since_us < request.gone_before {
-            true => Mismatch::Lasting("have been offline for over a day".to_owned()),
-            false => Mismatch::Passing("are offline".to_owned()),
+        return Some(if splayd.record.since_us < request.gone_before {
+            Mismatch::Lasting("have been offline for over a day".to_owned())
+        } else {
+            Mismatch::Passing("are offline".to_owned())
         });
     }
     if splayd.record.drained {

@@ -53,9 +53,10 @@ impl PlacementRequest<'_> {
     pub(super) fn free(&self, splayd: &Splayd) -> u32 {
         let kept = splayd.kept_for.as_ref().is_some_and(|job| *job != self.spec.id);
         let others = self.exclusive.is_some() && splayd.used > self.held_on(splayd);
-        match kept || others || self.reserved.contains(&splayd.record.id) {
-            true => 0,
-            false => self.most(splayd, splayd.free_seats()),
+        if kept || others || self.reserved.contains(&splayd.record.id) {
+            0
+        } else {
+            self.most(splayd, splayd.free_seats())
         }
     }
 
@@ -105,9 +106,10 @@ pub fn place_seats(
     let ever = room(&survey.fitting, &all);
     if ever < least {
         let why = survey.describe_shortage(least, ever);
-        return Err(match ever + room(&survey.away, &all) < least {
-            true => PlacementError::Never(why),
-            false => PlacementError::Away(why),
+        return Err(if ever + room(&survey.away, &all) < least {
+            PlacementError::Never(why)
+        } else {
+            PlacementError::Away(why)
         });
     }
     let fitting = match &request.exclusive {
@@ -144,11 +146,10 @@ fn missing_mandatory(survey: &Survey<'_>, request: &PlacementRequest<'_>) -> Opt
         }
         let mismatch = mismatch(splayd, request);
         let why = singular(mismatch.as_ref().map(Mismatch::why).unwrap_or_default());
-        return Some(match named(&survey.away, word) {
-            true => PlacementError::Away(format!("splayd `{word}` must take part, and {why}")),
-            false => {
-                PlacementError::Never(format!("splayd `{word}` must take part and does not match: {why}"))
-            }
+        return Some(if named(&survey.away, word) {
+            PlacementError::Away(format!("splayd `{word}` must take part, and {why}"))
+        } else {
+            PlacementError::Never(format!("splayd `{word}` must take part and does not match: {why}"))
         });
     }
     None

@@ -185,11 +185,10 @@ fn is_limited(error: &io::Error) -> bool {
 }
 
 fn advice_on_limits(error: &io::Error) -> &'static str {
-    match is_limited(error) {
-        true => {
-            ": this process has too little memory (`ulimit -v`), or the user too many processes (`ulimit -u`)"
-        }
-        false => "",
+    if is_limited(error) {
+        ": this process has too little memory (`ulimit -v`), or the user too many processes (`ulimit -u`)"
+    } else {
+        ""
     }
 }
 
@@ -285,9 +284,10 @@ fn unreadable(path: &Path, source: &io::Error) -> String {
         io::ErrorKind::NotFound => {
             // The user omitted the extension.
             let lua = path.with_extension("lua");
-            match path.extension().is_none() && lua.is_file() {
-                true => format!("no such file: {}; did you mean {}?", path.display(), lua.display()),
-                false => format!("no such file: {}", path.display()),
+            if path.extension().is_none() && lua.is_file() {
+                format!("no such file: {}; did you mean {}?", path.display(), lua.display())
+            } else {
+                format!("no such file: {}", path.display())
             }
         }
         io::ErrorKind::IsADirectory => format!("is a folder, not a file: {}", path.display()),

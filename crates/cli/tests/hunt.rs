@@ -113,6 +113,28 @@ const SUBJECTS: &[Subject] = &[
     },
 ];
 
+/// Programs in `tests/hunt/moments/` whose bug needs a fault at the right moment.
+macro_rules! of_moments {
+    ($($name:literal),*) => {
+        &[$(Subject {
+            file: concat!("tests/hunt/moments/", $name, ".lua"),
+            words: &["-n", "3"],
+            arguments: &[],
+            bugs: &[switched("true")],
+        }),*]
+    };
+}
+
+const EARLY_DECISIONS: &[Subject] = of_moments!("commit", "vote", "sequencer");
+const EARLY_ACKNOWLEDGEMENTS: &[Subject] = of_moments!("store", "broker", "backup");
+const LATE_LEASES: &[Subject] = of_moments!("writer", "worker", "cache");
+const EARLY_RENAMES: &[Subject] = of_moments!("epoch", "snapshot", "manifest");
+
+/// Faults that some correct programs tolerate, in place of those of their hunts. A cut of half a minute splits Chord into two
+/// rings, and makes TCP wait beyond the time that anti-entropy has for its verdict.
+const TOLERATED_KINDS: [(&str, &str); 2] =
+    [("apps/chord.lua", "pause,loss,delay"), ("apps/antientropy.lua", "pause,loss,delay,reset")];
+
 /// Greatest number of runs for a bug.
 const MAX_RUNS: &str = "1500";
 
@@ -139,6 +161,11 @@ impl Subject {
         let switch = bug.filter(|bug| bug.patch.is_none()).map(|bug| format!("bug={}", bug.name));
         let mut words = vec!["hunt", "app.lua", "--json"];
         words.extend(self.words);
+        if let Some((_, kinds)) = TOLERATED_KINDS.iter().find(|(file, _)| bug.is_none() && *file == self.file)
+        {
+            let option = words.iter().position(|word| *word == "--kinds").expect("its hunt names kinds");
+            words[option + 1] = kinds;
+        }
         words.extend(more);
         words.push("--");
         words.extend(self.arguments);
@@ -178,6 +205,66 @@ fn a_bug_is_found_whatever_the_number_of_cores() {
     for same in ["run", "message", "at_seconds", "faults", "before", "after"] {
         assert_eq!(first[same], second[same], "{same}");
     }
+}
+
+/// Each bug is found within 200 runs, and as many runs find nothing in the correct program.
+fn hunt_moments(subjects: &[Subject]) {
+    for subject in subjects {
+        let (outcome, report) = subject.hunt(subject.bugs.first(), &["--seeds", "200"]);
+        outcome.ended(1);
+        assert_eq!(report["violation"]["confirmed"], true, "{}", subject.file);
+        subject.hunt(None, &["--seeds", &report["violation"]["run"].to_string()]).0.ended(0);
+    }
+}
+
+#[test]
+fn decisions_told_before_they_are_durable_are_found() {
+    hunt_moments(EARLY_DECISIONS);
+}
+
+#[test]
+fn acknowledgements_before_the_write_are_found() {
+    hunt_moments(EARLY_ACKNOWLEDGEMENTS);
+}
+
+#[test]
+fn leases_used_after_a_pause_are_found() {
+    hunt_moments(LATE_LEASES);
+}
+
+#[test]
+fn files_renamed_before_they_are_synced_are_found() {
+    hunt_moments(EARLY_RENAMES);
+}
+
+#[test]
+fn the_report_names_the_moment_and_spared_nodes_stay_up() {
+    let workspace = EARLY_DECISIONS[1].workspace(None);
+    let hunt = |option| {
+        Outcome::of(workspace.splay(&[
+            "hunt",
+            "app.lua",
+            "-n3",
+            "--seeds=60",
+            "--kinds=restart",
+            option,
+            "--",
+            "bug=true",
+        ]))
+    };
+    let found = hunt("--sandbox").ended(1);
+    let moment = found.err.lines().find(|line| line.contains(" s, instance 1 ")).expect("a moment");
+    assert!(moment.contains(" between ") && moment.contains("writing `votes`"), "{moment}");
+    assert!(found.out.contains("restart {1}") && found.out.contains("before step"), "{found:?}");
+    hunt("--spare=1").ended(0);
+}
+
+#[test]
+fn the_first_node_of_chord_finds_back_into_its_ring() {
+    let workspace = Workspace::new();
+    workspace.write("faults", "from 5s to 20s partition {1}");
+    let words = ["sim", "chord", "-n", "5", "--faults", "faults", "--", "timeout=2", "after=20"];
+    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["ring correct: 5 nodes"]);
 }
 
 #[test]
@@ -313,7 +400,9 @@ fn planted_bugs_are_found() {
     println!(
         "| program | bug | runs | processor time | instances | fault events |\n|---|---|---|---|---|---|"
     );
-    for subject in SUBJECTS {
+    for subject in
+        [SUBJECTS, EARLY_DECISIONS, EARLY_ACKNOWLEDGEMENTS, LATE_LEASES, EARLY_RENAMES].into_iter().flatten()
+    {
         let mut most = 0;
         for bug in subject.bugs {
             let begun = used();
@@ -343,5 +432,5 @@ fn planted_bugs_are_found() {
         outcome.ended(0);
     }
     println!("{found} of {all} found; of {large} with ten fault events or more {small} shrunk to a tenth");
-    assert!(found >= 10, "{found} of {all}");
+    assert_eq!(found, all);
 }

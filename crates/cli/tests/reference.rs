@@ -190,12 +190,11 @@ fn files(folder: &Path) -> BTreeMap<PathBuf, String> {
     fn collect(folder: &Path, root: &Path, found: &mut BTreeMap<PathBuf, String>) {
         for entry in fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display())) {
             let path = entry.expect("directory entry").path();
-            match path.is_dir() {
-                true => collect(&path, root, found),
-                false => {
-                    let text = fs::read_to_string(&path).expect("readable");
-                    found.insert(path.strip_prefix(root).expect("below").to_owned(), text);
-                }
+            if path.is_dir() {
+                collect(&path, root, found)
+            } else {
+                let text = fs::read_to_string(&path).expect("readable");
+                found.insert(path.strip_prefix(root).expect("below").to_owned(), text);
             }
         }
     }

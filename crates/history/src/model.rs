@@ -100,9 +100,10 @@ impl Model {
                 action => action == change,
             })
         };
-        match steps.iter().all(is_known) {
-            true => Ok(()),
-            false => Err(HistoryError::NoStep { model: self.name(), known }),
+        if steps.iter().all(is_known) {
+            Ok(())
+        } else {
+            Err(HistoryError::NoStep { model: self.name(), known })
         }
     }
 

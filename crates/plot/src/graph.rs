@@ -217,16 +217,15 @@ impl<'a> Picture<'a> {
             let verb = if edge.mutual { "and" } else { "to" };
             let hint =
                 format!("{kind}{} {verb} {}{words}", self.graph.name(edge.from), self.graph.name(edge.to));
-            let mut look = match dead {
-                true => {
-                    format!("class=\"bad\" stroke=\"{RED}\" stroke-opacity=\"0.7\" stroke-dasharray=\"5 3\"")
-                }
-                false => format!(
+            let mut look = if dead {
+                format!("class=\"bad\" stroke=\"{RED}\" stroke-opacity=\"0.7\" stroke-dasharray=\"5 3\"")
+            } else {
+                format!(
                     "class=\"edge\" stroke=\"{}\" stroke-opacity=\"{}\" stroke-width=\"{}\"",
                     self.colour(edge.kind),
                     number(if edge.mutual { faint * 1.5 } else { faint }),
                     if edge.mutual { 1.6 } else { 1.0 },
-                ),
+                )
             };
             if !edge.mutual && arrows {
                 look.push_str(" marker-end=\"url(#arrow)\"");
@@ -305,10 +304,7 @@ impl<'a> Picture<'a> {
                     continue;
                 }
             }
-            let (words, note) = match within {
-                true => (note, String::new()),
-                false => (name, note),
-            };
+            let (words, note) = if within { (note, String::new()) } else { (name, note) };
             let more = if note.is_empty() { 0.0 } else { 4.0 + text_width(&note, self.font) };
             let width = text_width(&words, self.font) * 1.08 + more;
             let Some((place, space)) = self.free_place(index, width, &taken) else { continue };

@@ -121,9 +121,10 @@ impl Source {
         let text = text_of(bytes);
         let nbdkit = host::is_nbdkit(&text);
         let plain = if nbdkit { host::as_lua51(&text) } else { Cow::Borrowed(&*text) };
-        let program = match nbdkit {
-            true => Program::from_source(name, plain.as_bytes(), None),
-            false => Program::from_source(name, bytes, None),
+        let program = if nbdkit {
+            Program::from_source(name, plain.as_bytes(), None)
+        } else {
+            Program::from_source(name, bytes, None)
         };
         let parsed = match program {
             Err(ProgramError::Syntax { message }) => Err(syntax(&message, &text)),

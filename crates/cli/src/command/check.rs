@@ -102,9 +102,10 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
         concerned += usize::from(!findings.is_empty());
         let mut text = String::new();
         for finding in &findings {
-            match args.json {
-                true => text.push_str(&json(file, source, finding)),
-                false => text.push_str(&format_finding(file, source, finding, colour)),
+            if args.json {
+                text.push_str(&json(file, source, finding))
+            } else {
+                text.push_str(&format_finding(file, source, finding, colour))
             }
         }
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;

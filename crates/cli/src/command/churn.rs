@@ -273,9 +273,10 @@ fn settings_options(settings: &SettingsArgs) -> Vec<String> {
 
 fn stats(args: &StatsArgs) -> Result<(), Failure> {
     let stats = args.span.statistics(&load_with_warnings(&args.file, &args.settings)?.trace)?;
-    let text = match args.json {
-        true => serde_json::to_string_pretty(&stats).expect("plain data always has a JSON form") + "\n",
-        false => table::table(&stats),
+    let text = if args.json {
+        serde_json::to_string_pretty(&stats).expect("plain data always has a JSON form") + "\n"
+    } else {
+        table::table(&stats)
     };
     write_output(None, &text)
 }

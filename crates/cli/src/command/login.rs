@@ -111,9 +111,10 @@ pub fn execute(args: LoginArgs) -> Result<ExitCode, Failure> {
     let message = format!("logged in to {name} ({}) as {} until {until}", session.url, session.user);
     sessions.add(&name, session);
     sessions.save(&path)?;
-    match args.json {
-        true => list(&sessions, true)?,
-        false => complain(&message),
+    if args.json {
+        list(&sessions, true)?
+    } else {
+        complain(&message)
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -155,9 +156,10 @@ fn list(sessions: &Sessions, json: bool) -> Result<(), Failure> {
     let mut table = Table::new(&["", "NAME", "CONTROLLER", "USER", "SESSION"]);
     let now = times::now();
     for (name, session, current) in all {
-        let ends = match session.expires_at > now {
-            true => format!("ends {}", times::ago(session.expires_at, now)),
-            false => format!("ended {}", times::ago(session.expires_at, now)),
+        let ends = if session.expires_at > now {
+            format!("ends {}", times::ago(session.expires_at, now))
+        } else {
+            format!("ended {}", times::ago(session.expires_at, now))
         };
         table.row([if current { "*" } else { "" }.to_owned(), name, session.url, session.user, ends]);
     }
@@ -167,9 +169,10 @@ fn list(sessions: &Sessions, json: bool) -> Result<(), Failure> {
 /// Parses a fingerprint: upper or lower case, with or without colons and blanks.
 fn parse_fingerprint(text: &str) -> Result<String, Failure> {
     let plain: String = text.chars().filter(|c| *c != ':' && !c.is_whitespace()).collect();
-    match splay_protocol::join::is_fingerprint(&plain) {
-        true => Ok(plain.to_lowercase()),
-        false => Err(Failure::Usage(format!("--fingerprint: `{text}` is not 64 hexadecimal digits"))),
+    if splay_protocol::join::is_fingerprint(&plain) {
+        Ok(plain.to_lowercase())
+    } else {
+        Err(Failure::Usage(format!("--fingerprint: `{text}` is not 64 hexadecimal digits")))
     }
 }
 

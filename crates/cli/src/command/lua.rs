@@ -138,10 +138,9 @@ fn program(code: &[String], script: Option<&str>) -> Result<Program, Failure> {
     let source = std::fs::read(&path).map_err(|source| {
         Failure::Program(splay_runtime::program::ProgramError::Read { path: path.clone(), source })
     })?;
-    let directory = path.parent().map(|parent| match parent.as_os_str().is_empty() {
-        true => PathBuf::from("."),
-        false => parent.to_owned(),
-    });
+    let directory = path
+        .parent()
+        .map(|parent| if parent.as_os_str().is_empty() { PathBuf::from(".") } else { parent.to_owned() });
     Ok(Program::from_source(&path.to_string_lossy(), &prepend_code(code, source)?, directory)?)
 }
 

@@ -50,10 +50,8 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
             return Ok(ExitCode::SUCCESS);
         }
     }
-    let removed = match files.is_empty() && !args.target.json {
-        true => fetch_job(&client, &args.id)?.removed_at,
-        false => None,
-    };
+    let removed =
+        if files.is_empty() && !args.target.json { fetch_job(&client, &args.id)?.removed_at } else { None };
     args.target.show(&files, |files| {
         if let Some(at) = removed {
             return format!("no results: they were kept until {} and then removed\n", local_time(at));

@@ -105,9 +105,10 @@ fn is_test_file(file: &Path) -> bool {
 fn explain_other_file(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let beside = file.with_file_name(format!("{stem}{SUFFIX}"));
-    let hint = match beside.is_file() {
-        true => format!("did you mean {}?", beside.display()),
-        false => format!("`splay run {}` runs an application", argument_of(file)),
+    let hint = if beside.is_file() {
+        format!("did you mean {}?", beside.display())
+    } else {
+        format!("`splay run {}` runs an application", argument_of(file))
     };
     format!("{} is no test: the name of a test file ends in {SUFFIX}; {hint}", argument_of(file))
 }

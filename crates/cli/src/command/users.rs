@@ -176,9 +176,10 @@ pub fn execute(args: UsersArgs) -> Result<ExitCode, Failure> {
                 user.max_seat_hours.map(|hours| format!("use {hours} seat-hours in 30 days")),
             ];
             let limits: Vec<String> = limits.into_iter().flatten().collect();
-            target.confirm(&match limits.is_empty() {
-                true => format!("{name} has no limit now"),
-                false => format!("{name} may {} now", limits.join(" and ")),
+            target.confirm(&if limits.is_empty() {
+                format!("{name} has no limit now")
+            } else {
+                format!("{name} may {} now", limits.join(" and "))
             })?;
         }
         Some(Action::Me) => {

@@ -103,9 +103,10 @@ pub fn variable(module: &str) -> &str {
 
 /// An entry's name as programs write it: `events.wait`, `Tcp:receive`, `job.me`.
 pub fn full_name(module: &str, entry: &Entry) -> String {
-    match module == GLOBALS || entry.class().is_some() {
-        true => entry.name.clone(),
-        false => format!("{}.{}", variable(module), entry.name),
+    if module == GLOBALS || entry.class().is_some() {
+        entry.name.clone()
+    } else {
+        format!("{}.{}", variable(module), entry.name)
     }
 }
 

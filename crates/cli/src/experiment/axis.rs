@@ -53,9 +53,10 @@ impl Scale {
 
     /// The place of a value: 0 at the first end, 1 at the last. `None`: a logarithmic scale has no place for it.
     pub fn place(&self, value: f64) -> Option<f64> {
-        let place = match self.is_log {
-            true => (value / self.first).ln() / (self.last / self.first).ln(),
-            false => (value - self.first) / (self.last - self.first),
+        let place = if self.is_log {
+            (value / self.first).ln() / (self.last / self.first).ln()
+        } else {
+            (value - self.first) / (self.last - self.first)
         };
         place.is_finite().then_some(place)
     }

@@ -178,11 +178,10 @@ impl Report<'_> {
             PlotKind::Time { y, every } => {
                 let is_counter = self.is_counter(y);
                 let runs = records.iter().map(|record| {
-                    let rows: Vec<(f64, f64)> = match is_counter {
-                        true => figures::counters(&self.store.run(&record.id)).remove(y).unwrap_or_default(),
-                        false => {
-                            self.samples(record, y).map(|sample| (sample.seconds, sample.value)).collect()
-                        }
+                    let rows: Vec<(f64, f64)> = if is_counter {
+                        figures::counters(&self.store.run(&record.id)).remove(y).unwrap_or_default()
+                    } else {
+                        self.samples(record, y).map(|sample| (sample.seconds, sample.value)).collect()
                     };
                     let interval = |seconds: f64| {
                         if *every == 1.0 && is_counter { seconds } else { (seconds / every).floor() * every }
@@ -195,9 +194,10 @@ impl Report<'_> {
                 points
             }
             PlotKind::Key { measure } => {
-                let place = |key: &str| match places.is_empty() {
-                    true => key.parse().ok(),
-                    false => {
+                let place = |key: &str| {
+                    if places.is_empty() {
+                        key.parse().ok()
+                    } else {
                         places.binary_search_by(|place| place.as_str().cmp(key)).ok().map(|at| at as f64)
                     }
                 };

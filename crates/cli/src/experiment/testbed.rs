@@ -79,9 +79,10 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     fs::write(&path, summary.to_string()).map_err(|source| Failure::Write { path, source })?;
     let was_stopped = job.state == JobState::Killed && job.why.starts_with(TIME_LIMIT);
     let broken = job.failed > 0 || job.thread_errors > 0;
-    let why = match broken {
-        true => format!("{} instances failed, {} threads died of an error", job.failed, job.thread_errors),
-        false => job.why,
+    let why = if broken {
+        format!("{} instances failed, {} threads died of an error", job.failed, job.thread_errors)
+    } else {
+        job.why
     };
     Ok(Collected { lost, why, reached_its_time: was_stopped && !broken })
 }

@@ -19,6 +19,9 @@ use super::moments::{MomentKind, StepKind};
 /// An aimed fault lasts from this share of the time of faults to all of it: long enough for a timeout or a lease to expire.
 const SHORTEST_SHARE: f64 = 1.0 / 32.0;
 
+/// Delays go down to this share of the longest. Those below the timeouts of a protocol reorder its messages, and lose none.
+const SHORTEST_DELAY_SHARE: f64 = 1.0 / 8.0;
+
 const MAX_AIMS: u32 = 12;
 
 /// Further kinds of moments are not aimed at.
@@ -32,6 +35,8 @@ pub struct Aim {
     pub skip: u32,
     fault: FaultKind,
     lasts: Duration,
+    /// Longest delay of a message, for that fault.
+    delay: Duration,
     /// A fault of messages concerns all that the node sends, not only those to one node.
     to_all: bool,
 }
@@ -41,7 +46,9 @@ impl Aim {
     pub fn rule(&self, step: &NodeStep<'_>, until: Duration) -> Option<FaultRule> {
         let nodes = node_set([step.node]);
         let end = round_to_millis((step.at + self.lasts).min(until).as_secs_f64());
-        let lasts = end.checked_sub(step.at).filter(|lasts| lasts.as_millis() > 0)?;
+        if end < step.at + Duration::from_millis(1) {
+            return None;
+        }
         let mode = if self.moment.unsynced { CrashMode::Silently } else { CrashMode::Killed };
         let links = || {
             let to = match step.step {
@@ -51,14 +58,13 @@ impl Aim {
             };
             Some(LinkSet { from: nodes.clone(), to, both_ways: false })
         };
-        let delay = round_to_millis(lasts.min(MAX_DELAY).as_secs_f64());
         let fault = match self.fault {
             FaultKind::Restart => Fault::Restart { nodes, mode, keeps_files: true },
             FaultKind::Crash => Fault::Crash { nodes, mode, keeps_files: true },
             FaultKind::Pause => Fault::Pause(nodes),
             FaultKind::Partition => Fault::Partition(vec![nodes, NodeSelector::Rest]),
             FaultKind::Drop => Fault::Drop(links()?),
-            _ => Fault::Delay(links()?, Duration::ZERO, delay),
+            _ => Fault::Delay(links()?, Duration::ZERO, self.delay),
         };
         let when = if fault.is_momentary() { RuleTime::At(step.at) } else { RuleTime::During(step.at, end) };
         Some(FaultRule { before_step: Some(step.number), ..FaultRule::new(when, fault) })
@@ -75,9 +81,15 @@ fn weight(fault: FaultKind, moment: MomentKind) -> f64 {
     };
     match (fault, moment.next) {
         (FaultKind::Restart, _) => of_crashes,
-        (FaultKind::Crash, _) => of_crashes / 8.0,
-        (FaultKind::Pause | FaultKind::Partition | FaultKind::Drop | FaultKind::Delay, StepKind::Send) => 1.0,
-        (FaultKind::Pause | FaultKind::Partition, StepKind::Wait) => 0.5,
+        // A node that stays down also misses what it waits for.
+        (FaultKind::Crash, StepKind::Wait) => 1.0,
+        (FaultKind::Crash, _) => of_crashes / 2.0,
+        (FaultKind::Pause, StepKind::Send | StepKind::Wait) if moment.granted => 6.0,
+        (FaultKind::Pause, StepKind::Send) => 2.0,
+        (FaultKind::Pause, StepKind::Wait) => 1.0,
+        (FaultKind::Delay, StepKind::Send) => 2.0,
+        (FaultKind::Partition | FaultKind::Drop, StepKind::Send) => 1.0,
+        (FaultKind::Partition, StepKind::Wait) => 0.5,
         _ => 0.0,
     }
 }
@@ -95,23 +107,29 @@ struct Target {
 impl Target {
     fn aim(&mut self, until: Duration, random: &mut SplitMix64) -> Aim {
         self.aimed += 1;
+        // A longer pause lets more leases expire, and hides nothing.
+        let skew = if self.fault == FaultKind::Pause { 2 } else { 1 };
         Aim {
             moment: self.moment,
             // Faults slow a protocol down, so late moments may not come.
             skip: (random.unit().powi(2) * f64::from(self.count)) as u32,
             fault: self.fault,
-            lasts: until.mul_f64(SHORTEST_SHARE.powf(random.unit())),
+            lasts: until.mul_f64(SHORTEST_SHARE.powf(random.unit().powi(skew))),
+            delay: round_to_millis(MAX_DELAY.as_secs_f64() * SHORTEST_DELAY_SHARE.powf(random.unit())),
             to_all: random.below(2) == 0,
         }
     }
 }
 
 /// Chooses the target that was aimed at least for its weight.
-fn least_struck<'a>(targets: &'a mut [Target], random: &mut SplitMix64) -> Option<&'a mut Target> {
+fn least_struck<'a>(
+    targets: impl Iterator<Item = &'a mut Target>,
+    random: &mut SplitMix64,
+) -> Option<&'a mut Target> {
     let rank = |target: &'a mut Target| {
         ((f64::from(target.aimed) + random.unit()) / weight(target.fault, target.moment), target)
     };
-    targets.iter_mut().map(rank).min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, target)| target)
+    targets.map(rank).min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, target)| target)
 }
 
 /// All targets of a hunt.
@@ -155,9 +173,15 @@ impl<'a> Targets<'a> {
 
     /// Chooses aims for a new run.
     pub fn usual_aims(&mut self, random: &mut SplitMix64) -> Vec<Aim> {
-        let mut aims = Vec::new();
-        for _ in 0..=random.below(MAX_AIMS) {
-            let Some(target) = least_struck(&mut self.usual, random) else { break };
+        let mut aims: Vec<Aim> = Vec::new();
+        // Faults of different kinds often undo each other: a restart ends the work that a pause has made late.
+        let is_mixed = random.below(4) == 0;
+        // Few aims leave the quiet time that `check.eventually` needs, many try more moments.
+        for _ in 0..f64::from(MAX_AIMS + 1).powf(random.unit()) as u32 {
+            let fits = |target: &&mut Target| {
+                is_mixed || aims.first().is_none_or(|first| first.fault == target.fault)
+            };
+            let Some(target) = least_struck(self.usual.iter_mut().filter(fits), random) else { break };
             let aim = target.aim(self.generator.until, random);
             // Replicas hide the loss of state at one node. So some restarts strike all nodes that pass the moment next.
             let is_wave = aim.fault == FaultKind::Restart && random.below(3) == 0;
@@ -169,7 +193,7 @@ impl<'a> Targets<'a> {
 
     /// Repeats the run that has shown a rare moment, with an aim at it.
     pub fn rare_case(&mut self, random: &mut SplitMix64) -> Option<TestCase> {
-        let target = least_struck(&mut self.rare, random)?;
+        let target = least_struck(self.rare.iter_mut(), random)?;
         Some(TestCase { aims: vec![target.aim(self.generator.until, random)], ..(*target.shown_by).clone() })
     }
 }

@@ -68,9 +68,10 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
         line: 1,
         message: "a run of a corpus begins with a line such as `# seed 17, instances 5`".to_owned(),
     })?;
-    let script = match text.lines().skip(1).all(|line| line.trim().is_empty()) {
-        true => Script::default(),
-        false => Script::parse(&text).map_err(|error| Failure::Source { path: path.to_owned(), error })?,
+    let script = if text.lines().skip(1).all(|line| line.trim().is_empty()) {
+        Script::default()
+    } else {
+        Script::parse(&text).map_err(|error| Failure::Source { path: path.to_owned(), error })?
     };
     Ok(TestCase { seed, instances, latency, script, ..like.clone() })
 }

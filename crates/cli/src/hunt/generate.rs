@@ -148,9 +148,10 @@ impl FaultGenerator {
         // Logarithmic: short faults are as likely as long ones.
         let longest = (self.until.as_secs_f64() - from).max(MIN_SECONDS);
         let lasts = MIN_SECONDS * (longest / MIN_SECONDS).powf(random.unit());
-        let when = match fault.is_momentary() {
-            true => RuleTime::At(round_to_millis(from)),
-            false => RuleTime::During(round_to_millis(from), round_to_millis(from + lasts)),
+        let when = if fault.is_momentary() {
+            RuleTime::At(round_to_millis(from))
+        } else {
+            RuleTime::During(round_to_millis(from), round_to_millis(from + lasts))
         };
         FaultRule::new(when, fault)
     }

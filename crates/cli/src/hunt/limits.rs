@@ -38,9 +38,10 @@ pub struct MostNodes {
 fn fault_kind(name: &str) -> Result<FaultKind, String> {
     let kind = FaultKind::from_str(name.trim(), true)
         .map_err(|_| format!("no kind of faults is called `{name}`"))?;
-    match STRIKING_KINDS.contains(&kind) {
-        true => Ok(kind),
-        false => Err(format!("{name} concerns connections, not nodes")),
+    if STRIKING_KINDS.contains(&kind) {
+        Ok(kind)
+    } else {
+        Err(format!("{name} concerns connections, not nodes"))
     }
 }
 

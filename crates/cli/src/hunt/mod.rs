@@ -99,7 +99,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let own = script(args)?;
     let options = Options::simulated(&args.simulation())?;
     // Errors of the application and the network are reported once, before any runner starts.
-    Program::load(&options.app)?;
+    let program = Program::load(&options.app)?;
     sim::options::network(&options)?;
     let id = format!("{:04x}", rand::random::<u16>());
     let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
@@ -124,7 +124,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         aims: Vec::new(),
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
-    let mut stats = SearchStats::default();
+    let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
     let mut pool = RunnerPool::start(args.jobs.map_or(cores, usize::from), generator, || {
         runner_command(args, &options)
     })?;
@@ -188,6 +188,11 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         () if report.unchecked().is_some() => STATUS_UNCHECKED,
         () => 0,
     }))
+}
+
+/// Whether a program uses `check.unreachable`, which a correct run never calls.
+fn has_unreachable_places(program: &Program) -> bool {
+    String::from_utf8_lossy(&program.text).contains("check.unreachable")
 }
 
 /// Makes the run without generated faults, which shows the moments and the deadlines of the application.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use splay_protocol::faults::{CrashMode, Fault};
-use splay_protocol::script::FaultRule;
+use splay_protocol::script::{FaultRule, RuleTime};
 use splay_runtime::codec::benc::Items;
 use splay_runtime::driver::{FileChange, Step};
 use splay_simulator::recording::hash;
@@ -26,6 +26,8 @@ pub struct MomentKind {
     pub next: StepKind,
     /// The node has written data that a power failure can lose.
     pub unsynced: bool,
+    /// It has just received an answer that grants something, such as a lock or a lease.
+    pub granted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ struct StepName {
     peer: Option<(&'static str, u32)>,
     /// Hash of the text without digits, and of the truth of an answer.
     hash: u64,
+    is_grant: bool,
 }
 
 impl std::fmt::Display for StepName {
@@ -93,6 +96,7 @@ impl Moments {
             hash: previous.hash.rotate_left(1) ^ name.hash,
             next,
             unsynced: step.has_unsynced_data,
+            granted: previous.is_grant,
         };
         let rule = self.count(kind).and_then(|count| self.strike(kind, count, step));
         let begins_here = |rule: &&FaultRule| {
@@ -120,6 +124,14 @@ impl Moments {
     fn strike(&mut self, kind: MomentKind, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
         let index = self.aims.iter().position(|aim| aim.moment == kind && aim.skip < count)?;
         let rule = self.aims[index].rule(step, self.generator.until)?;
+        // Delays do not excuse a missed deadline, so they must not add up.
+        let delays = |rule: &FaultRule| {
+            matches!((&rule.fault, rule.when), (Fault::Delay(..), RuleTime::During(from, to)) if (from..to).contains(&step.at))
+                && rule.stepping_node() == Some(step.node)
+        };
+        if delays(&rule) && self.rules.iter().any(delays) {
+            return None;
+        }
         self.rules.push(rule.clone());
         if !self.generator.allows(&self.rules) {
             self.rules.pop();
@@ -151,7 +163,15 @@ impl Moments {
         };
         let marks = [kind as u8, truth.map_or(2, u8::from)];
         let essence: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_digit()).chain(marks).collect();
-        Some((kind, StepName { text, peer, hash: hash(&essence) as u64 }))
+        Some((
+            kind,
+            StepName {
+                text,
+                peer,
+                hash: hash(&essence) as u64,
+                is_grant: kind == StepKind::Wake && truth == Some(true),
+            },
+        ))
     }
 
     /// Names a message. For an answer, also returns whether it grants something, such as a vote, a lock or a lease.
@@ -161,17 +181,22 @@ impl Moments {
             Some(Meaning::Ping) => ("a ping".to_owned(), None),
             Some(Meaning::Call(call, _)) => (format!("`{}`", call.function), None),
             Some(Meaning::Answer(call, results)) => {
-let mut results = Items::new(results).ok();
-                let mut results = std::iter::from_fn(|| results.as_mut()?.next_item().ok().flatten()).peekable();
-                let grants = results.peek().is_some() && results.all(|value| value.as_bool() != Some(false));
-                (
-                    call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function)),
-                    Some(grants),
-                )
+                let name =
+                    call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function));
+                (name, Some(grants(results)))
             }
             None => (format!("`{}`", first_word(bytes)), None),
         })
     }
+}
+
+/// Whether there are results, and none is false. Of a dictionary, which has a nil among them, the first one counts.
+fn grants(results: &[u8]) -> bool {
+    let Some(mut items) = Items::new(results).ok().filter(|_| results.starts_with(b"l")) else {
+        return matches!(results.strip_prefix(b"di1e"), Some([first, ..]) if !b"fn".contains(first));
+    };
+    let mut values = std::iter::from_fn(|| items.next_item().ok().flatten()).peekable();
+    values.peek().is_some() && values.all(|value| value.as_bool() != Some(false))
 }
 
 /// Says at which moment a fault began: "instance 1 crashed between `decide` to 2 and writing `decisions`".

@@ -189,9 +189,10 @@ impl<'a> HuntReport<'a> {
         if let Some(reason) = self.unchecked() {
             note(&reason);
         }
-        let text = match self.args.json {
-            true => format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form")),
-            false => self.violation.as_ref().map_or(String::new(), |violation| violation.faults.clone()),
+        let text = if self.args.json {
+            format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form"))
+        } else {
+            self.violation.as_ref().map_or(String::new(), |violation| violation.faults.clone())
         };
         if !self.args.json {
             self.print_summary(&unreached);
@@ -214,6 +215,9 @@ impl<'a> HuntReport<'a> {
         complain(&done);
         complain(&format!("violated: {name}: {message}"));
         after.moments.iter().for_each(|moment| complain(moment));
+        if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
+            complain(&format!("last aimed fault of run {}: {moment}", violation.run));
+        }
         if !violation.messages.is_empty() {
             complain(&format!("messages before it:\n{}", violation.messages.join("\n")));
         }

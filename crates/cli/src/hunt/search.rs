@@ -26,7 +26,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 const MUTATION_SHARE: f64 = 0.6;
 
 /// The first runs have only faults at random times, which suffice for plain mistakes.
-const RUNS_WITHOUT_AIMS: u64 = 8;
+const RUNS_WITHOUT_AIMS: u64 = 40;
 
 pub struct Search<'a> {
     /// The run without generated faults; its seed is the first one.
@@ -140,6 +140,15 @@ impl Search<'_> {
         aimed.filter(|case| !case.aims.is_empty()).unwrap_or(plain)
     }
 
+    /// A missed deadline does not count if faults began while it ran. Returns the run without them.
+    fn without_excuse(&self, case: &TestCase, found: &FoundViolation) -> Option<TestCase> {
+        let since = found.at.saturating_sub(found.within?);
+        let mut calm = case.clone();
+        calm.script.faults.retain(|rule| rule.when.start() < since);
+        let has_cause = calm.script.faults.iter().any(|rule| !only_reorders(&rule.fault));
+        (has_cause && calm != *case && self.counts_as_violation(found, &calm.script)).then_some(calm)
+    }
+
     /// A run with new faults at random times, or a variation of an earlier run.
     fn random_case(&self, number: u64, corpus: &Corpus, random: &mut SplitMix64) -> TestCase {
         let first = &self.start;
@@ -165,9 +174,10 @@ impl Search<'_> {
     fn cluster_size(&self, random: &mut SplitMix64) -> u32 {
         let most = self.start.instances;
         let least = (most / 2 + 1).max(SMALLEST_CLUSTER);
-        match self.varies_size && least < most && random.below(4) == 0 {
-            true => least + random.below(most - least),
-            false => most,
+        if self.varies_size && least < most && random.below(4) == 0 {
+            least + random.below(most - least)
+        } else {
+            most
         }
     }
 
@@ -180,6 +190,7 @@ impl Search<'_> {
     ) -> Result<Option<FailingRun>, Failure> {
         let begun = Instant::now();
         let mut corpus = Corpus::default();
+        let mut follow_ups = Vec::new();
         let mut targets = Targets::new(self.generator, &self.start, self.moments);
         let (mut next, mut learned, mut last) = (0, 0, self.runs);
         let mut in_progress: BTreeMap<RunId, u64> = BTreeMap::new();
@@ -191,13 +202,16 @@ impl Search<'_> {
                     && let Some((case, outcome)) = made.remove(&learned)
                 {
                     targets.learn(&case, &outcome.moments);
+                    follow_ups
+                        .extend(outcome.found.as_ref().and_then(|found| self.without_excuse(&case, found)));
                     corpus.learn(case, &outcome);
                     learned += 1;
                 }
                 if learned + LEARNING_DELAY <= next {
                     break;
                 }
-                let case = self.case(next, &corpus, &mut targets);
+                let follow_up = follow_ups.pop_if(|_| next as usize > self.kept.len());
+                let case = follow_up.unwrap_or_else(|| self.case(next, &corpus, &mut targets));
                 in_progress.insert(pool.submit(case, false)?, next);
                 next += 1;
             }

@@ -92,8 +92,8 @@ impl Shrinker<'_> {
     /// moment then comes at another time.
     fn aim_alone(&mut self, case: TestCase, aims: &[Aim]) -> Result<TestCase, Failure> {
         let mut candidates = Vec::new();
-let mut aims = aims.to_vec();
-aims.dedup();
+        let mut aims = aims.to_vec();
+        aims.dedup();
         for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_MOMENTS) {
             candidates.extend(aims.iter().rev().copied().map(|mut aim| {
                 aim.skip = skip;
@@ -169,7 +169,9 @@ aims.dedup();
         let mut idle = 0;
         while self.events > 1 && idle < MAX_IDLE_RUNS && self.runs < MAX_RUNS {
             let limit = (case.limit * 3 / 2).min(max_limit);
-            let generator = FaultGenerator { nodes: case.instances, until: limit, ..self.generator.clone() };
+            // A longer fault than the search allows can break the same check for another reason.
+            let until = limit.min(self.generator.until);
+            let generator = FaultGenerator { nodes: case.instances, until, ..self.generator.clone() };
             // Half of them keep the seed: they equal the run up to the first changed fault.
             let candidates = (0..BATCH_RUNS).map(|number| TestCase {
                 seed: case.seed.wrapping_add(u64::from(number % 2 * random.below(MAX_IDLE_RUNS))),
@@ -267,10 +269,12 @@ aims.dedup();
             let candidates = (0..rules).step_by(size).map(without).collect();
             let (smaller, better) = self.try_cases(case, candidates)?;
             case = smaller;
-            match better {
-                true => parts = parts.saturating_sub(1).max(2).min(case.script.faults.len().max(1)),
-                false if size == 1 => break,
-                false => parts = (parts * 2).min(rules),
+            if better {
+                parts = parts.saturating_sub(1).max(2).min(case.script.faults.len().max(1));
+            } else if size == 1 {
+                break;
+            } else {
+                parts = (parts * 2).min(rules);
             }
         }
         Ok(case)

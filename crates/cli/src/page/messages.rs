@@ -126,7 +126,9 @@ impl Messages {
             Meaning::Free => ("free", false, String::new(), None),
             Meaning::Ping => ("ping", false, String::new(), None),
             Meaning::Call(call, arguments) => ("?", false, listed(arguments), Some(call)),
-            Meaning::Answer(call, results) => ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call),
+            Meaning::Answer(call, results) => {
+                ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
+            }
         };
         let function = call.as_ref().map_or(name, |call| &call.function).into();
         Some(Content { function, answer, text, call: call.map(|call| call.number) })
@@ -137,18 +139,20 @@ impl Messages {
         if self.last.is_empty() {
             return None;
         }
-        Some(match at_end {
-            true => (self.chosen(true).next().map_or(0, |message| message.sent), u64::MAX),
-            false => (0, self.first.last().map_or(0, |message| message.sent)),
+        Some(if at_end {
+            (self.chosen(true).next().map_or(0, |message| message.sent), u64::MAX)
+        } else {
+            (0, self.first.last().map_or(0, |message| message.sent))
         })
     }
 
     fn chosen(&self, at_end: bool) -> Box<dyn Iterator<Item = &Message> + '_> {
-        match at_end {
-            _ if self.last.is_empty() => Box::new(self.first.iter()),
-            false => Box::new(self.first.iter()),
-            true if self.dropped => Box::new(self.last.iter()),
-            true => Box::new(self.first.iter().skip(self.last.len()).chain(&self.last)),
+        if self.last.is_empty() || !at_end {
+            Box::new(self.first.iter())
+        } else if self.dropped {
+            Box::new(self.last.iter())
+        } else {
+            Box::new(self.first.iter().skip(self.last.len()).chain(&self.last))
         }
     }
 
@@ -255,7 +259,7 @@ mod tests {
         let text: Vec<&str> = columns.text.iter().map(|&text| &columns.texts[text as usize][..]).collect();
         assert_eq!(text, ["3", "true", "\"hello world\""]);
         assert_eq!(messages.span(false), None);
-assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
+        assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
     }
 
     #[test]

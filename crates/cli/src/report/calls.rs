@@ -65,7 +65,7 @@ impl Calls {
         if reply.is_some() {
             return Some(Meaning::Answer(self.find(&(to, from, key)), values));
         }
-let mut items = Items::new(values).ok()?;
+        let mut items = Items::new(values).ok()?;
         let function = items.next_item().ok()??.as_bytes().unwrap_or(b"?").escape_ascii().to_string();
         let key = (from, to, key);
         let repeated = self.find(&key).filter(|known| !key.2.is_empty() && *known.function == function);

@@ -173,12 +173,11 @@ fn describe_history(
     let is_transactional = matches!(model, Model::Append | Model::Registers);
     let part = why.part.as_ref().map_or(String::new(), |part| format!(" of {}", shown(part)));
     let total = history.operations().count();
-    let mut explanation = match is_transactional {
-        true => {
-            let anomaly = why.anomaly.map_or(String::new(), |anomaly| format!(": {anomaly}"));
-            format!("no serial order explains the {total} transactions{anomaly}")
-        }
-        false => format!("the {}{part} is not linearizable ({total} operations)", model.name()),
+    let mut explanation = if is_transactional {
+        let anomaly = why.anomaly.map_or(String::new(), |anomaly| format!(": {anomaly}"));
+        format!("no serial order explains the {total} transactions{anomaly}")
+    } else {
+        format!("the {}{part} is not linearizable ({total} operations)", model.name())
     };
     let mut list = |title: &str, operations: &[Operation]| {
         if !operations.is_empty() {

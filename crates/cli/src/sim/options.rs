@@ -151,17 +151,16 @@ pub fn configuration(
     let simulated = options.simulation.as_ref().expect("options of a simulated run");
     let faults = scenario.fault_plan(options.instances, options.seed)?;
     let schedule = simulated.schedule.as_deref().map(schedule).transpose()?;
-    let modes = match options.sandbox {
-        true => {
-            let folder = |instance| files.create(instance);
-            let folders = (1..=options.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
-            let port = options.first_port;
-            let mode = move |position: u32| {
-                InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port))
-            };
-            Modes(Arc::new(mode))
-        }
-        false => Modes::default(),
+    let modes = if options.sandbox {
+        let folder = |instance| files.create(instance);
+        let folders = (1..=options.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
+        let port = options.first_port;
+        let mode = move |position: u32| {
+            InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port))
+        };
+        Modes(Arc::new(mode))
+    } else {
+        Modes::default()
     };
     Ok(SimulationConfig {
         arguments: options.arguments.clone(),

@@ -131,6 +131,8 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
     if args.output.profile {
         profile::write(&take_profile(), results)?;
     }
+    // All instances have ended. To free their common Lua state takes long, and the process is about to end too.
+    std::mem::forget(simulation);
     let (status, drawn) = (reporter.run_state().status(), draw(results.folder(), &options.plot));
     Ok(ExitCode::from(if status == 0 { drawn } else { status }))
 }

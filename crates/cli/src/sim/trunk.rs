@@ -22,7 +22,7 @@ use splay_simulator::simulation::Progress;
 
 use super::args::SimArgs;
 use super::folders::{FilesSnapshot, InstanceFolders, replace_descriptor};
-use super::fork::{fork, leave, own_memory};
+use super::fork::{fork, leave, own_memory, unshare_large_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
@@ -178,6 +178,7 @@ impl Branch {
         let switched = self.snapshot.copy_to(results).and_then(|copy| files.switch_to(&copy, None));
         switched.map_err(|source| Failure::Write { path: results.to_owned(), source })?;
         self.started.write_all(&std::process::id().to_ne_bytes()).map_err(Failure::Worker)?;
+        unshare_large_pages();
         simulation.change_faults(faults);
         reporter.catch_up(reports, reported);
         Ok((files, simulation))

@@ -112,11 +112,10 @@ impl ControllerArgs {
 /// Completes a controller's address: `https://` is optional if there is a port or a dot.
 pub fn address(text: &str) -> Option<String> {
     let text = text.trim_end_matches('/');
-    let url = match text.contains("://") {
-        true => text.to_owned(),
-        false if text.contains(':') || text.contains('.') => format!("https://{text}"),
-        false => return None,
-    };
+    if !text.contains([':', '.']) {
+        return None;
+    }
+    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
     splay_protocol::join::is_controller_url(&url).then_some(url)
 }
 

@@ -206,10 +206,7 @@ impl<'a> Graph<'a> {
                 if *to == start {
                     return Some(self.way_back(start, &came));
                 }
-                match *to < self.transactions {
-                    true => queue.push_back(*to),
-                    false => queue.push_front(*to),
-                }
+                if *to < self.transactions { queue.push_back(*to) } else { queue.push_front(*to) }
             }
         }
         None

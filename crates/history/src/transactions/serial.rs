@@ -183,9 +183,10 @@ impl<'a> Front<'a> {
         while let Some(node) = nodes.pop() {
             for &(to, _) in &self.graph.next[node] {
                 if self.before[to] == 0 {
-                    match to < self.graph.transactions {
-                        true => drop(self.ready.remove(&self.end(to))),
-                        false => nodes.push(to),
+                    if to < self.graph.transactions {
+                        self.ready.remove(&self.end(to));
+                    } else {
+                        nodes.push(to)
                     }
                 }
                 self.before[to] += 1;

@@ -117,11 +117,13 @@ impl Connection {
         }
         // The driver would have reported further bytes.
         self.drained.set(false);
-        let goal = match self.session.borrow().is_amid_request() {
-            true => ReadGoal::Rest,
+        let goal = if self.session.borrow().is_amid_request() {
+            ReadGoal::Rest
+        } else if self.requests_since_receive.get() == 1 {
+            ReadGoal::Request
+        } else {
             // A client with several requests in flight gets more answers together if the server waits.
-            false if self.requests_since_receive.get() != 1 => return false,
-            false => ReadGoal::Request,
+            return false;
         };
         let begun = cx.driver().now();
         if cx.driver().is_virtual() || !self.busy_polling.should_poll(goal, begun) {

@@ -9,6 +9,8 @@ use crate::traffic::engine::error::Error;
 use crate::traffic::engine::hooks::AddrInfo;
 use crate::traffic::engine::options::{Family, Options};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use splay_runtime::driver::Query;
+use splay_runtime::real::look_up;
 
 /// Time in which a connection must succeed.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,8 +59,14 @@ pub(crate) fn resolve(host: &str, port: u16, family: Family) -> Result<SocketAdd
         Family::V6 => address.is_ipv6(),
     };
     let failed = |reason: String| Error::Resolve { host: host.to_owned(), reason };
-    let mut found = (host, port).to_socket_addrs().map_err(|error| failed(error.to_string()))?;
-    found.find(fits).ok_or_else(|| failed("no address of the family asked for".to_owned()))
+    // A name goes to the runtime's name service: on a testbed, this process may not read the settings of the machine's.
+    let found: Vec<SocketAddr> = if host.contains(':') || host.parse::<IpAddr>().is_ok() {
+        (host, port).to_socket_addrs().map_err(|error| failed(error.to_string()))?.collect()
+    } else {
+        let resolved = look_up(&Query::Addresses(host.to_owned())).map_err(failed)?;
+        resolved.addresses.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()
+    };
+    found.into_iter().find(fits).ok_or_else(|| failed("no address of the family asked for".to_owned()))
 }
 
 /// Returns the address that a server binds: the given host, or all addresses.

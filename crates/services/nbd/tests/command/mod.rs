@@ -2,13 +2,16 @@
 //! (packages libnbd-bin, nbdfuse, python3-libnbd, qemu-utils, fio) the tests are skipped, except in CI. If
 //! nbdkit with its Lua plugin is installed, its output is compared.
 
+mod clients;
+mod rbd;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::clients::{Served, client, has, python, succeed};
 use crate::support::{Outcome, Workspace, certificates, eventually, free_ports};
+use clients::{Served, client, has, python, succeed};
 use rustix::process::Signal;
 
 /// A script of nbdkit with a disk in memory.
@@ -122,8 +125,8 @@ fn fio_reads_what_it_wrote() {
 fn a_script_is_called_as_by_nbdkit() {
     let Some(python) = python() else { return };
     let workspace = Workspace::new();
-    workspace.write("log.lua", include_str!("nbd/log.lua"));
-    workspace.write("questions.py", include_str!("nbd/questions.py"));
+    workspace.write("log.lua", include_str!("log.lua"));
+    workspace.write("questions.py", include_str!("questions.py"));
     let command = format!("{python} questions.py \"$uri\"");
     let words = ["log.lua", "some=thing", "a=b=c"];
     for readonly in [false, true] {

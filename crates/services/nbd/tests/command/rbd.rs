@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::clients::{client, has, succeed};
+use super::clients::{client, has, succeed};
 use crate::support::{Outcome, Workspace, eventually, free_ports};
 use rustix::process::Signal;
 

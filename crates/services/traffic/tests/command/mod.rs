@@ -253,7 +253,7 @@ fn mistakes_are_told_in_a_line() {
 #[test]
 fn scripts_find_every_name() {
     let workspace = Workspace::new();
-    workspace.write("names.lua", include_str!("traffic/names.lua"));
+    workspace.write("names.lua", include_str!("names.lua"));
     let outcome = Outcome::of(workspace.splay(&["traffic", "tcp_rr", "--script", "names.lua"])).ended(0);
     assert_eq!(outcome.err, "");
 }

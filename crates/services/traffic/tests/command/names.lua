@@ -25,6 +25,8 @@ each("uint32_ptr scm_timestamping_ptr", function(name)
   return S.types.pt[name:gsub("_ptr$", "")] == _G[name]
 end)
 
+-- splay: allow(unknown-module)
 assert(require "syscall" == S and bit.bor(1, 2) == 3 and table.maxn { 1 } == 1)
+assert(client_socket and server_socket)
 is_client() is_server() tid_iter()
 os.exit(0)

@@ -1,0 +1,72 @@
+//! Tests what pages and recordings know of a run: fates, causes and states. `scripts/check-pages` looks at the pages.
+
+use serde_json::{Value, json};
+
+use crate::support::{Outcome, Workspace};
+
+#[test]
+fn watching_does_not_change_a_run() {
+    // Each look makes strings, tables and a random number, on which the lines of the program depend.
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local keys = {}
+        view = { status = function() return ({ "s" .. math.random(1e6) })[1] end }
+        events.run(function()
+          for n = 1, 9 do
+            events.sleep(math.random())
+            keys["k" .. n .. job.position] = true
+            print(next(keys), {})
+          end
+        end)"#,
+    );
+    for instances in ["3", "70"] {
+        let [plain, watched, recorded] = ["--no-progress", "--page", "--record=run.rec"].map(|option| {
+            Outcome::of(workspace.splay(&["sim", "app.lua", "-q", "-n", instances, option])).ended(0);
+            let figures: Value = serde_json::from_str(&workspace.result("simulation.json")).unwrap();
+            [figures["recording"].clone(), figures["results"].clone()]
+        });
+        assert_eq!([&plain, &plain], [&watched, &recorded]);
+        Outcome::of(workspace.splay(&["replay", "run.rec", "--page=again.html"])).ended(0);
+        assert!(workspace.read("again.html").matches(r#"{"status":"s"#).count() >= 27);
+    }
+}
+
+/// Two messages reach node 1 at one instant. It answers the first through an event, the second from a new thread.
+const CAUSES: &str = r#"require "splay.base"
+local udp, received = require("splay.socket").udp(), 0
+assert(udp:setsockname("*", job.me.port))
+local function send(to) udp:sendto("hello", job.nodes[to].ip, job.nodes[to].port) end
+require("splay.check").expose(function() return { received = received } end)
+events.run(function()
+  events.thread(function() events.wait("first") send(2) events.sleep(1) send(3) end)
+  events.sleep(1)
+  if job.position > 1 then send(1) end
+  while udp:receive() do
+    received = received + 1
+    if received == 1 and job.position == 1 then events.fire("first") end
+    if received == 2 then events.thread(function() send(3) end) end
+  end
+end)"#;
+
+#[test]
+fn recordings_and_pages_have_fates_causes_and_states() {
+    let workspace = Workspace::with(CAUSES);
+    workspace.write("faults", "at 2s drop from {1} to {3}");
+    let words = ["sim", "app.lua", "-n", "3", "--for", "3s", "--faults", "faults", "--record", "run.rec"];
+    Outcome::of(workspace.splay(&words)).ended(0);
+    let listed = Outcome::of(workspace.splay(&["replay", "run.rec", "--list", "--notes", "--instance", "1"]))
+        .ended(0)
+        .out;
+    for line in [
+        "1.020000 [  1] packet   3 to 3 arrives at 1.040000, because of packet 2\n",
+        "1.020000 [  1] packet   4 to 2 arrives at 1.040000, because of packet 1\n",
+        "2.020000 [  1] packet   5 to 3 is lost\n",
+        "0.000000 [  1] state    {\"received\":0}\n",
+        "1.020000 [  1] state    {\"received\":2}\n",
+    ] {
+        assert!(listed.contains(line), "{line}{listed}");
+    }
+    assert!(!Outcome::of(workspace.splay(&["replay", "run.rec", "--list"])).ended(0).out.contains("packet"));
+    Outcome::of(workspace.splay(&["replay", "run.rec", "--page=page.html"])).ended(0);
+    assert!(workspace.read("page.html").contains(&format!("\"cause\":{}", json!([0, 0, 1, 3, 0]))));
+}
