@@ -218,6 +218,23 @@ fn hunt_moments(subjects: &[Subject]) {
 }
 
 #[test]
+fn a_hunt_writes_no_file_of_the_instances_to_the_current_folder() {
+    for position in [1, 2] {
+        let workspace = Workspace::with(&format!(
+            r#"require "splay.base"
+            assert(io.open("state" .. job.position, "w")):close()
+            require "splay.check".always("never", function() return job.position ~= {position} end)
+            events.run(function() events.sleep(5) end)"#
+        ));
+        let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "2", "--json"])).ended(1);
+        let report: Value = serde_json::from_str(&outcome.out).unwrap();
+        assert_eq!(report["violation"]["confirmed"], true);
+        assert_eq!(report["violation"]["after"]["instances"], position);
+        assert!(!workspace.path().join("state1").exists());
+    }
+}
+
+#[test]
 fn decisions_told_before_they_are_durable_are_found() {
     hunt_moments(EARLY_DECISIONS);
 }

@@ -19,7 +19,7 @@ use super::moments::{MomentKind, StepKind};
 /// An aimed fault lasts from this share of the time of faults to all of it: long enough for a timeout or a lease to expire.
 const SHORTEST_SHARE: f64 = 1.0 / 32.0;
 
-/// Delays go down to this share of the longest. Those below the timeouts of a protocol reorder its messages, and lose none.
+/// Delays go down to this share of the longest. Delays below the timeouts of a protocol reorder its messages, and lose none.
 const SHORTEST_DELAY_SHARE: f64 = 1.0 / 8.0;
 
 const MAX_AIMS: u32 = 12;

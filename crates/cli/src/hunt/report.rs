@@ -267,8 +267,9 @@ fn repeats_violation(
     interrupt: &Interrupt,
 ) -> Result<bool, Failure> {
     let temporary = TemporaryFolder::create("hunt")?;
-    let mut command = with_arguments(command(options, temporary.path())?, options);
-    let mut child = command.spawn().map_err(Failure::Worker)?;
+    let mut command = command(options, temporary.path())?;
+    command.arg("--own-files");
+    let mut child = with_arguments(command, options).spawn().map_err(Failure::Worker)?;
     let status = interrupt.wait(&mut child).map_err(Failure::Worker)?;
     if status.code() != Some(STATUS_INSTANCE_FAILED.into()) || failures {
         return Ok(status.code() == Some(STATUS_INSTANCE_FAILED.into()));

@@ -140,6 +140,9 @@ pub struct SimArgs {
     /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
     #[arg(long, hide = true)]
     pub trunk: bool,
+    /// Write no file of the instances to the current folder: a hunt confirms its violation with this run.
+    #[arg(long, hide = true)]
+    pub own_files: bool,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -158,6 +161,7 @@ impl SimArgs {
             verify: false,
             seeds: None,
             trunk: false,
+            own_files: false,
             output: OutputArgs { quiet: true, ..OutputArgs::default() },
         }
     }

@@ -81,7 +81,7 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
             branch.adopt(faults, results.folder(), &mut lock(&reporter))?
         }
         None => {
-            let files = InstanceFolders::within(results.folder(), false)?;
+            let files = InstanceFolders::within(results.folder(), args.own_files)?;
             let config = options::configuration(&options, &scenario, program, network, &files)?;
             let reports = lock(&reporter).reports();
             (files, Simulation::new(config, recorder, sink(&reports))?)
@@ -114,8 +114,10 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
             repeat_message(&options, first.at, &chosen)
         })
     })?;
-    for (name, path) in simulation.result_files() {
-        std::fs::copy(&path, &name).map_err(|source| Failure::Write { path: name, source })?;
+    if !args.own_files {
+        for (name, path) in simulation.result_files() {
+            std::fs::copy(&path, &name).map_err(|source| Failure::Write { path: name, source })?;
+        }
     }
     if let Some(capture) = capture {
         capture.borrow_mut().finish()?;
