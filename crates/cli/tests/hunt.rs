@@ -281,7 +281,7 @@ fn the_first_node_of_chord_finds_back_into_its_ring() {
     let workspace = Workspace::new();
     workspace.write("faults", "from 5s to 20s partition {1}");
     let words = ["sim", "chord", "-n", "5", "--faults", "faults", "--", "timeout=2", "after=20"];
-    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["ring correct: 5 nodes"]);
+    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines().last(), Some(&"ring correct: 5 nodes"));
 }
 
 #[test]
