@@ -251,6 +251,8 @@ impl Storage {
     pub(super) fn take_log_room(&mut self, bytes: u64) {
         let taken = disk_bytes(bytes) + BLOCK_OVERHEAD;
         self.disk.database = self.disk.database.saturating_sub(taken);
+        // Both are usually on one disk.
+        self.disk.results = self.disk.results.saturating_sub(disk_bytes(bytes));
     }
 
     /// Takes space of the database for views. False if there is none.
@@ -292,6 +294,16 @@ mod tests {
 
     fn stored(job: &str, owner: &str, ended_us: Option<Micros>, log_bytes: u64) -> StoredJob {
         StoredJob { job: job.into(), owner: owner.into(), ended_us, log_bytes, result_bytes: 0 }
+    }
+
+    #[test]
+    fn log_lines_make_the_share_of_results_smaller_before_the_next_look_at_the_disk() {
+        const MB: u64 = 1 << 20;
+        let mut storage = Storage::new(StorageLimits::default());
+        storage.disk = DiskRoom { database: 60 * MB, reusable: true, results: 60 * MB };
+        storage.take_log_room(20 * MB);
+        assert_eq!(storage.result_shortage("ann", 10 * MB), None);
+        assert!(storage.result_shortage("ann", 11 * MB).is_some());
     }
 
     fn storage(total_logs: u64) -> Storage {
