@@ -29,7 +29,7 @@ pub fn runs_threads(facts: &Facts) -> bool {
 /// Finds threads that never run, because the instance ends with its main chunk.
 fn never_run(view: &View<'_>, findings: &mut Vec<Finding>) {
     let facts = view.facts;
-    if facts.returns || view.program.runs_threads || view.program.is_dynamic {
+    if facts.returns || view.program.runs_threads() || view.program.is_dynamic() {
         return;
     }
     let starters = [("splay.events", "thread"), ("splay.events", "periodic")];
@@ -90,7 +90,7 @@ impl Seeker<'_> {
         }
         let remote =
             RPC_MODULES.contains(&module.canonical().as_str()) && RPC_FUNCTIONS.contains(&function.as_str());
-        if !remote || call.method.is_some() || self.view.program.is_dynamic {
+        if !remote || call.method.is_some() || self.view.program.is_dynamic() {
             return;
         }
         // Either `call(node, what)` or `call(ip, port, what)`.
@@ -101,7 +101,7 @@ impl Seeker<'_> {
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) || self.view.is_defined(name) {
             return;
         }
-        let functions = self.view.program.assigned.keys().copied();
+        let functions = self.view.program.globals();
         let hint =
             most_similar(name, functions).map(|name| format!("did you mean `{name}`?")).or_else(|| {
                 let local = self.view.facts.local_names.contains(name);

@@ -18,7 +18,7 @@ fn did_you_mean<'a>(name: &str, candidates: impl Iterator<Item = &'a str>) -> Op
 }
 
 fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
-    if view.program.is_dynamic {
+    if view.program.is_dynamic() {
         return;
     }
     for (name, at) in &view.facts.reads {
@@ -35,7 +35,7 @@ fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
             }
             _ => {
                 let known = view.runtime.globals.iter().map(String::as_str);
-                let assigned = view.program.assigned.keys().copied();
+                let assigned = view.program.globals();
                 let locals = view.facts.local_names.iter().map(String::as_str);
                 did_you_mean(name, known.chain(assigned).chain(locals)).or_else(|| {
                     let local = view.facts.local_names.contains(name);
@@ -52,7 +52,7 @@ fn accidental(view: &View<'_>, findings: &mut Vec<Finding>) {
     let mut reported = std::collections::BTreeSet::new();
     for assigned in view.facts.assigned.iter().filter(|assigned| assigned.in_function && !assigned.function) {
         let name = assigned.name.as_str();
-        let meant = view.runtime.globals.contains(name) || view.program.assigned.get(name) == Some(&true);
+        let meant = view.runtime.globals.contains(name) || view.program.declares(name);
         if meant || !reported.insert(name) {
             continue;
         }
@@ -86,11 +86,10 @@ const WRAPPED: [&str; 3] = ["infos", "limits", "stats"];
 fn members(view: &View<'_>, findings: &mut Vec<Finding>) {
     for (module, name, at) in &view.facts.members {
         let own = (module.canonical(), name.clone());
-        let absent = view.runtime.absent.contains(&(module.clone(), name.clone()))
-            && !view.program.own_members.contains(&own);
+        let absent =
+            view.runtime.absent.contains(&(module.clone(), name.clone())) && !view.program.owns_member(&own);
         // If the program replaces a global, its members are the program's own.
-        let replaced =
-            matches!(module, Module::Global(global) if view.program.assigned.contains_key(global.as_str()));
+        let replaced = matches!(module, Module::Global(global) if view.program.assigns(global));
         let wrapped = own.0 == "splay.socket" && WRAPPED.contains(&name.as_str());
         if !absent || replaced || wrapped || view.facts.optional.contains(at) {
             continue;

@@ -22,7 +22,7 @@ use splay_runtime::program::{Program, ProgramError};
 
 pub use self::facts::Facts;
 pub use self::runtime::{RuntimeNames, RuntimeQuery, is_library, query_runtime};
-pub use self::surroundings::Surroundings;
+pub use self::surroundings::{FactIndex, Surroundings};
 pub use self::tree::Position;
 
 use self::names::Names;
@@ -205,8 +205,9 @@ struct View<'a> {
 impl View<'_> {
     fn is_defined(&self, name: &str) -> bool {
         // `require` makes these globals, as luacrypto and JSON4Lua do.
-        let is_required = || matches!(name, "crypto" | "json") && self.program.requires.contains(name);
-        self.runtime.globals.contains(name) || self.program.assigned.contains_key(name) || is_required()
+        let is_required =
+            || matches!(name, "crypto" | "json") && self.program.libraries().any(|library| library == name);
+        self.runtime.globals.contains(name) || self.program.assigns(name) || is_required()
     }
 }
 

@@ -1,11 +1,10 @@
 //! `splay check`: reads the files, passes them to [`crate::check`] and prints the findings.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use anstyle::{AnsiColor, Style};
@@ -15,8 +14,7 @@ use splay_runtime::program::ProgramError;
 use splay_services::Scripts;
 
 use crate::check::{
-    Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, Surroundings, is_library,
-    query_runtime,
+    FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
 };
 use crate::command::search;
 use crate::failure::{Failure, complain};
@@ -134,9 +132,8 @@ fn counted(count: usize, what: &str) -> String {
 struct Library {
     sources: Vec<(PathBuf, Source)>,
     numbers: BTreeMap<PathBuf, usize>,
-    /// By file: the files that it requires, and those that require it.
+    /// By file: the files that it requires.
     requires: Vec<Vec<usize>>,
-    required_by: Vec<Vec<usize>>,
 }
 
 /// Files that the same kind of instance runs: one instance answers the questions of all.
@@ -160,35 +157,29 @@ impl Library {
             library.numbers.insert(path.clone(), library.sources.len());
             library.sources.push((path, source));
         }
-        library.required_by = vec![Vec::new(); required.len()];
-        for (number, files) in required.iter().enumerate() {
-            let others: Vec<usize> = files.iter().map(|path| library.numbers[path]).collect();
-            others.iter().for_each(|&other| library.required_by[other].push(number));
-            library.requires.push(others);
+        for files in required {
+            library.requires.push(files.iter().map(|path| library.numbers[path]).collect());
         }
         Ok(library)
     }
 
     /// Checks the files with these numbers.
     fn check(&self, files: &[usize]) -> Result<Vec<Vec<Finding>>, Failure> {
-        let mut known: HashMap<Vec<usize>, Rc<Surroundings<'_>>> = HashMap::new();
+        let index = FactIndex::of(self.sources.iter().map(|(_, source)| source.facts()), &self.requires);
         let mut programs = Vec::new();
         let mut queries: BTreeMap<InstanceKind, RuntimeQuery> = BTreeMap::new();
         for &file in files {
-            let program = known.entry(self.program(file)).or_insert_with_key(|files| {
-                let facts = files.iter().filter_map(|&number| self.sources[number].1.facts());
-                Rc::new(Surroundings::of(facts))
-            });
+            let program = index.program(file);
             let (path, source) = &self.sources[file];
             let mut query = source.query();
-            query.libraries.extend(program.libraries.iter().map(|name| (*name).to_owned()));
+            query.libraries.extend(program.libraries().map(str::to_owned));
             let kind = (query.scripts.map(std::ptr::from_ref), query.libraries.clone(), folder(path));
             query.folder = Some(kind.2.clone());
             match queries.get_mut(&kind) {
                 Some(all) => all.add(query),
                 None => drop(queries.insert(kind.clone(), query)),
             }
-            programs.push((program.clone(), kind));
+            programs.push((program, kind));
         }
         let mut answers: BTreeMap<&InstanceKind, RuntimeNames> = BTreeMap::new();
         for (kind, query) in &queries {
@@ -198,19 +189,6 @@ impl Library {
         Ok(checked
             .map(|(&file, (program, kind))| self.sources[file].1.check(program, &answers[kind]))
             .collect())
-    }
-
-    /// Numbers of the files of the same program: this one, those that require it, and all that these require.
-    fn program(&self, file: usize) -> Vec<usize> {
-        let mut is_found = vec![false; self.sources.len()];
-        let mut left = vec![file];
-        left.extend(&self.required_by[file]);
-        while let Some(next) = left.pop() {
-            if !std::mem::replace(&mut is_found[next], true) {
-                left.extend(&self.requires[next]);
-            }
-        }
-        (0..is_found.len()).filter(|&number| is_found[number]).collect()
     }
 }
 
