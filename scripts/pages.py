@@ -7,7 +7,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from playwright.sync_api import Browser, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
 
 ADDRESS, TOKEN = os.environ["SPLAY_CONTROLLER"], os.environ["SPLAY_TOKEN"]
 
@@ -138,6 +138,20 @@ def look_at_lists(page: Page) -> None:
     expect(page.locator("tbody tr")).to_have_count(3)
 
 
+def look_at_a_wrong_clock(page: Page) -> None:
+    """The splayds share the controller's clock, so the answer of the API is changed on its way."""
+
+    def set_back(route: Route) -> None:
+        splayds = route.fetch().json()
+        splayds[0]["status"]["clock"] = [-10_800, 0.001]
+        route.fulfill(json=splayds)
+
+    page.route("**/api/v1/splayds*", set_back)
+    page.get_by_role("link", name="Splayds").click()
+    expect(page.get_by_text(re.compile("clock 3.* behind"))).to_have_count(1)
+    page.unroute_all(behavior="wait")
+
+
 def main() -> None:
     job = submit()
     with sync_playwright() as playwright:
@@ -156,6 +170,7 @@ def main() -> None:
             end_job(page)
             look_at_lists(page)
             look_at_older_jobs(page)
+            look_at_a_wrong_clock(page)
         finally:
             if folder := os.environ.get("SPLAY_SCREENSHOTS"):
                 page.screenshot(path=Path(folder, "last.png"), full_page=True)

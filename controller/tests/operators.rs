@@ -8,9 +8,12 @@ use hyper::Method;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::{Value, json};
+use splay_protocol::session::{Clock, Status, ToController};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::harness::identity::send_message;
+use crate::harness::scripted::ScriptedSplayd;
 use crate::harness::{Client, Controller, InstanceBehaviour, config, job, until};
 
 async fn add_user(admin: &Client, name: &str) -> Client {
@@ -271,5 +274,21 @@ async fn the_dashboard_asks_for_figures_that_exist_and_rates_of_counters() {
         }
     }
     assert!(rates >= 2, "{rates}");
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clock_that_is_behind_has_one_sign_everywhere() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let client = &controller.client;
+    let mut splayd = ScriptedSplayd::enrol(&controller, "late", 1).await;
+    let clock = Some(Clock { offset_us: 10_800_000_000, round_trip_us: 2000 });
+    let status = ToController::Status(Status { clock, ..Status::default() });
+    send_message(&mut splayd.socket, &status).await.unwrap();
+    until("its status", async || client.get("/splayds").await[0]["status"].is_object()).await;
+    assert_eq!(client.get("/splayds").await[0]["status"]["clock"], json!([-10_800.0, 0.001]));
+    let metrics = client.send(Method::GET, "/metrics", None).await.text();
+    assert!(metrics.contains("splay_splayd_clock_ahead_seconds{splayd=\"late\"} -10800\n"), "{metrics}");
     controller.stop().await;
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::fake::{FakeController, SplaydProcess, job};
+use rustix::process::{Pid, Signal, kill_process};
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::*;
 
@@ -185,4 +186,29 @@ async fn jobd_runs_as_the_configured_user() {
     controller.done(&mut session, "j1").await;
     assert!(controller.reports.iter().any(|report| matches!(report.event, Event::Result(_))));
     assert_eq!(controller.ends()[&1].ending, Ending::Finished);
+}
+
+/// Computes for 0.8 s of processor time without a wait.
+const COMPUTING: &str = "local begin = os.clock() while os.clock() - begin < 0.8 do end";
+
+#[tokio::test]
+async fn time_without_a_core_does_not_count_as_computing() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    let mut order = job("j1", 1, COMPUTING);
+    order.limits.slice_milliseconds = 2000;
+    controller.start(&mut session, &order, COMPUTING, Duration::ZERO).await;
+    let jobd = Pid::from_raw(splayd.jobd_pids()[0] as i32).unwrap();
+    // As on a busy machine, the job gets a tenth of a core.
+    for _ in 0..20 {
+        for (signal, milliseconds) in [(Signal::STOP, 180), (Signal::CONT, 20)] {
+            let _ = kill_process(jobd, signal);
+            tokio::time::sleep(Duration::from_millis(milliseconds)).await;
+        }
+    }
+    controller.done(&mut session, "j1").await;
+    let end = &controller.ends()[&1];
+    assert_eq!(end.ending, Ending::Finished, "{}", end.detail);
 }

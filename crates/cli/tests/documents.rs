@@ -139,3 +139,12 @@ fn files_are_completed_as_files() {
         assert!(script.contains(line), "{line}: {script}");
     }
 }
+
+#[test]
+fn kubernetes_repeats_evicted_parts_and_no_failed_ones() {
+    let manifest = include_str!("../../../packaging/kubernetes/experiment.yaml");
+    let condition = |action: &str| manifest.split_once(&format!("- action: {action}\n"))?.1.lines().next();
+    assert!(condition("Ignore").unwrap().contains("DisruptionTarget"));
+    // A part with a failed run ends with status 1.
+    assert!(condition("FailIndex").unwrap().contains("operator: In, values: [1, "));
+}
