@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{FallocateFlags, fallocate};
+use tokio::time::Instant;
 
-use crate::hub::Hub;
-use crate::state::{DiskRoom, Event};
+use crate::state::DiskRoom;
 use crate::store::Store;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -35,6 +35,9 @@ pub fn reserve_of(total: u64, reserve: Option<u64>) -> u64 {
 
 /// The log says that a full disk has room again when there is this much.
 const RESUME_BYTES: u64 = 1 << 20;
+
+/// With less free space, the write-ahead log of SQLite is emptied at each look. It keeps its largest size otherwise.
+const SCARCE_BYTES: u64 = 2 * RESERVE_BYTES;
 
 /// A file that takes space for nothing. When other programs have filled the disk, its removal lets the controller start, and
 /// remove data.
@@ -73,45 +76,58 @@ fn database_room((free, total): (u64, u64), reusable: u64, reserve: Option<u64>)
     (free.saturating_sub(reserve) + if can_write { reusable } else { 0 }, can_write)
 }
 
-/// Folders whose disks are watched.
-#[derive(Debug, Clone)]
-pub struct WatchedFolders {
+/// Measures the room of the disks. The hub does so between two commits: a figure that had waited in its queue would not count
+/// the reports before it, and their space would be given away twice.
+#[derive(Debug)]
+pub struct DiskWatch {
     /// Data folder; `None`: the database is elsewhere.
-    pub data: Option<PathBuf>,
+    data: Option<PathBuf>,
     /// Folder of result files; `None`: they are in the database.
-    pub results: Option<PathBuf>,
+    results: Option<PathBuf>,
+    reserve: Option<u64>,
+    next_look: Instant,
+    was_full: bool,
 }
 
-/// Tells the state how much room the disks have, so that it can stop in time between two looks. Ends with the hub.
-pub async fn watch_disk(hub: Hub, store: Store, folders: WatchedFolders, reserve: Option<u64>) {
-    let ballast = folders.data.as_deref().map(Ballast::in_folder);
-    let mut was_full = false;
-    loop {
-        if let Some(ballast) = &ballast {
-            ballast.adjust();
+impl DiskWatch {
+    /// Watches the disks of the data folder and of the result files. The first look is due at once.
+    pub fn new(data: Option<PathBuf>, results: Option<PathBuf>, reserve: Option<u64>) -> DiskWatch {
+        DiskWatch { data, results, reserve, next_look: Instant::now(), was_full: false }
+    }
+
+    /// Time at which the next look is due.
+    pub fn next_look(&self) -> Instant {
+        self.next_look
+    }
+
+    /// Returns the room for logs and results.
+    pub async fn look(&mut self, store: &Store) -> DiskRoom {
+        if let Some(data) = &self.data {
+            Ballast::in_folder(data).adjust();
+            if space(data).is_some_and(|(free, _)| free < SCARCE_BYTES) {
+                store.shrink_write_ahead_log().await;
+            }
         }
         let reusable = store.reusable_bytes().await.unwrap_or(0);
-        let data = folders.data.as_deref().and_then(space);
+        let data = self.data.as_deref().and_then(space);
         let (database, reusable) =
-            data.map_or((u64::MAX, true), |space| database_room(space, reusable, reserve));
+            data.map_or((u64::MAX, true), |space| database_room(space, reusable, self.reserve));
         // The folder appears with the first result.
-        let results = folders.results.as_deref().and_then(|folder| folder.ancestors().find_map(space));
+        let results = self.results.as_deref().and_then(|folder| folder.ancestors().find_map(space));
         let results =
-            results.map_or(u64::MAX, |(free, total)| free.saturating_sub(reserve_of(total, reserve)));
-        let least = if was_full { RESUME_BYTES } else { 1 };
+            results.map_or(u64::MAX, |(free, total)| free.saturating_sub(reserve_of(total, self.reserve)));
+        let least = if self.was_full { RESUME_BYTES } else { 1 };
         let full = database.min(results) < least;
-        if full != was_full {
+        if full != self.was_full {
             if full {
                 tracing::error!("the disk is nearly full: logs and results are not stored any more")
             } else {
                 tracing::info!("the disk has room: logs and results are stored again")
             }
-            was_full = full;
+            self.was_full = full;
         }
-        if hub.apply(Event::DiskRoom(DiskRoom { database, reusable, results })).await.is_err() {
-            return;
-        }
-        tokio::time::sleep(INTERVAL).await;
+        self.next_look = Instant::now() + INTERVAL;
+        DiskRoom { database, reusable, results }
     }
 }
 

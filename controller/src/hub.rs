@@ -11,6 +11,7 @@ use splay_protocol::session::{LogBatch, Refused, RefusedCode, Settings, ToSplayd
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::clock::now_us;
+use crate::disk::DiskWatch;
 use crate::result_files::{ResultStorage, store_result_part};
 use crate::state::{Action, Event, Micros, Rejected, SharedNodeList, State};
 use crate::store::{Commit, Store, StoreError};
@@ -97,6 +98,7 @@ struct HubTask {
     next_session: u64,
     settings: Settings,
     results: ResultStorage,
+    disks: DiskWatch,
     feed: broadcast::Sender<JobFeed>,
     /// Number of the last block of log lines, in the order in which they are stored.
     last_arrival: u64,
@@ -118,6 +120,7 @@ impl Hub {
         store: Store,
         settings: Settings,
         results: ResultStorage,
+        disks: DiskWatch,
         stop: watch::Receiver<bool>,
     ) -> (Hub, tokio::task::JoinHandle<Result<(), StoreError>>) {
         let (inputs, received) = mpsc::channel(1024);
@@ -130,6 +133,7 @@ impl Hub {
             next_session: 0,
             settings,
             results,
+            disks,
             feed: feed.clone(),
             last_arrival: 0,
             unknown_jobs: HashSet::new(),
@@ -217,7 +221,10 @@ impl HubTask {
             let mut answers = Vec::new();
             let first = tokio::select! {
                 biased;
-                _ = stop.wait_for(|stop| *stop) => break,
+                _ = async { stop.wait_for(|stop| *stop).await.is_ok() } => break,
+                () = tokio::time::sleep_until(self.disks.next_look()) => {
+                    Some(HubInput::Event(Event::DiskRoom(self.disks.look(&self.store).await), None))
+                }
                 input = inputs.recv() => match input {
                     Some(input) => Some(input),
                     None => break,
@@ -443,9 +450,7 @@ impl HubTask {
                     if !std::mem::replace(&mut told, true) {
                         tracing::error!("the controller waits for space on its disk: {error}");
                     }
-                    if let Err(error) = self.store.shrink_write_ahead_log().await {
-                        tracing::debug!("the write-ahead log stays as it is: {error}");
-                    }
+                    self.store.shrink_write_ahead_log().await;
                     tokio::time::sleep(FULL_DISK_PAUSE).await;
                 }
                 result => return result,

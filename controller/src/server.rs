@@ -22,7 +22,7 @@ use crate::api::{self, ApiConfig, ApiState};
 use crate::cleanup::remove_expired;
 use crate::clock::now_us;
 use crate::config::Config;
-use crate::disk::{Ballast, WatchedFolders, watch_disk};
+use crate::disk::{Ballast, DiskWatch};
 use crate::hub::Hub;
 use crate::leader_proxy::LeaderProxy;
 use crate::peer::PeerAddress;
@@ -299,7 +299,10 @@ impl ControllerNode {
             folder: config.results.clone().or_else(in_data),
             max_file_bytes: config.max_result_bytes,
         };
-        let (hub, owner) = Hub::start(state, store.clone(), settings.clone(), results.clone(), stopping);
+        let data = (!store.is_shared()).then(|| config.data.clone());
+        let disks = DiskWatch::new(data.clone(), results.folder.clone(), config.min_free_disk_bytes);
+        let (hub, owner) =
+            Hub::start(state, store.clone(), settings.clone(), results.clone(), disks, stopping);
         // The hub has just started, and the limits are no event that could be refused.
         let _ = hub.apply(Event::UserLimits(api::user_limits(store).await?)).await;
         if let Err(error) = api::release_jobs_of_removed_users(store, &hub).await {
@@ -323,12 +326,10 @@ impl ControllerNode {
             url: self.url.clone(),
             fingerprint: crate::tls::token_fingerprint(config).unwrap_or_else(|_| fingerprint.clone()),
             settings: Settings { blacklist: Vec::new(), ..settings },
-            data: (!store.is_shared()).then(|| config.data.clone()),
+            data,
         };
         let keep = RetentionRules { jobs: config.retention.jobs, days: config.retention.days };
         let cleanup = tokio::spawn(remove_expired(hub.clone(), store.clone(), keep));
-        let folders = WatchedFolders { data: limits.data.clone(), results: limits.results.folder.clone() };
-        tokio::spawn(watch_disk(hub.clone(), store.clone(), folders, config.min_free_disk_bytes));
         let leader =
             Leader { url: config.url_for_controllers(self.address), fingerprint, secret: random_secret() };
         // The router must be ready before the others forward requests here.

@@ -85,6 +85,8 @@ const MIGRATIONS: [&str; 9] = [
     include_str!("../../migrations/0009_leadership.sql"),
 ];
 
+const WAIT_FOR_LOCKS: &str = "PRAGMA busy_timeout = 10000";
+
 /// The database. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Store {
@@ -159,8 +161,8 @@ impl Store {
                 Box::pin(async move {
                     if !postgres {
                         // A commit must be on disk before the controller acknowledges a report.
-                        let pragmas = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 10000";
-                        connection.execute(pragmas).await?;
+                        connection.execute("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL").await?;
+                        connection.execute(WAIT_FOR_LOCKS).await?;
                     }
                     Ok(())
                 })
@@ -229,7 +231,8 @@ impl Store {
             return Ok(0);
         }
         let text = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
-        Ok(sqlx::query(text).fetch_one(&self.read).await?.try_get::<i64, _>(0)? as u64)
+        // The hub asks, and must not wait for the connections of users.
+        Ok(sqlx::query(text).fetch_one(&self.write).await?.try_get::<i64, _>(0)? as u64)
     }
 
     /// Begins a change. Fails if another controller has taken the lead: this one may have been stopped for a while, or a
@@ -246,12 +249,19 @@ impl Store {
         Ok(transaction)
     }
 
-    /// Moves the write-ahead log of SQLite into the database, so that its space can be used again.
-    pub async fn shrink_write_ahead_log(&self) -> Result<()> {
-        if !self.postgres {
-            self.write.execute("PRAGMA wal_checkpoint(TRUNCATE)").await?;
+    /// Moves the write-ahead log of SQLite into the database, so that its space can be used again. If a reader needs the log or the
+    /// database has no room, the log stays.
+    pub async fn shrink_write_ahead_log(&self) {
+        if self.postgres {
+            return;
         }
-        Ok(())
+        let Ok(mut connection) = self.write.acquire().await else { return };
+        // A backup reads for minutes, and no change must wait for it.
+        for statement in ["PRAGMA busy_timeout = 0", "PRAGMA wal_checkpoint(TRUNCATE)", WAIT_FOR_LOCKS] {
+            if let Err(error) = connection.execute(statement).await {
+                tracing::debug!("{statement}: {error}");
+            }
+        }
     }
 
     /// Returns an error if the database does not answer.
