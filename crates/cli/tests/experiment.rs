@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Outcome, Workspace, eventually};
+use crate::support::{Outcome, Workspace, eventually, has_namespaces};
 
 /// Every instance calls a random one and measures how long that takes.
 const PROGRAM: &str = r#"require "splay.base"
@@ -106,7 +106,25 @@ fn killed_and_divided_runs_are_the_same_table() {
     }
 }
 
-/// Two containers with one host name and one folder do the same at the same time.
+/// Pods of one index have the same host name, process identifier, folder and part.
+#[test]
+fn twin_containers_record_the_values_of_one() {
+    if !has_namespaces() {
+        return println!("skipped: needs namespaces");
+    }
+    let workspace = workspace();
+    let whole = experiment(&workspace, &["run", "calls.toml"]).ended(0);
+    let twins = [(); 3].map(|()| {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--pid", "--fork", "--mount-proc", env!("CARGO_BIN_EXE_splay")]);
+        command.args(["experiment", "run", "calls.toml", "--runs", "shared", "--part", "1/1"]);
+        command.current_dir(workspace.path()).spawn().unwrap()
+    });
+    let statuses = twins.map(|mut twin| twin.wait().unwrap().code());
+    let shown = experiment(&workspace, &["show", "calls.toml", "--runs", "shared"]);
+    assert_eq!((shown.out, statuses), (whole.out, [Some(0); 3]));
+}
+
 #[test]
 fn a_run_belongs_to_one_process() {
     let workspace = workspace();

@@ -28,6 +28,7 @@ mod support;
 mod swarm;
 mod test;
 mod testbed;
+mod testbed_mishaps;
 mod testbed_terminal;
 mod topology;
 mod trace;

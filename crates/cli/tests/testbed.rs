@@ -274,58 +274,6 @@ fn churn_is_replayed_and_a_killed_controller_comes_back() {
 }
 
 #[test]
-fn a_job_that_lost_its_threads_is_no_success() {
-    let workspace = Workspace::new();
-    workspace.write("lost.lua", "require 'splay.base'\nevents.run(function() error('on purpose') end)");
-    // A single argument is a line for the shell.
-    let line = "splay submit lost.lua -n 3 --wait; echo status $?; splay job $(splay jobs --json | \
-                grep -o '\"id\": \"[^\"]*' | cut -d '\"' -f 4)";
-    programs();
-    let mut command = workspace.splay(&["up", "-n", "1", "--exec", line]);
-    command.env("XDG_CONFIG_HOME", workspace.path()).timeout(Duration::from_secs(60));
-    let outcome = Outcome::of(command).ended(0);
-    assert!(
-        outcome.err.contains(" ended: 3 instances, 0 finished, 3 failed; 3 threads died of errors\n"),
-        "{outcome:#?}"
-    );
-    assert!(outcome.out.contains("status 1\n"), "{outcome:#?}");
-    let ended = |line: &&str| line.contains(" finished ") && line.ends_with("a thread died of an error");
-    assert_eq!(outcome.out.lines().filter(ended).count(), 3, "{outcome:#?}");
-}
-
-#[test]
-fn all_lines_come_although_the_job_has_long_ended() {
-    let workspace = Workspace::new();
-    workspace.write("many.lua", "for n = 1, 20000 do print(n .. (' '):rep(60)) end");
-    // The lines wait in the command for longer than it waits for further ones.
-    let outcome = inside(&workspace, 1, "splay submit many.lua --wait | (sleep 13; wc -l)").ended(0);
-    assert_eq!(outcome.out.trim(), "20000", "{outcome:#?}");
-}
-
-#[test]
-fn no_instance_counts_twice_after_a_splayd_has_crashed() {
-    let workspace = Workspace::new();
-    workspace.write("alive.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
-    workspace.write("six.trace", &"0 20\n".repeat(6));
-    let script = "\
-        id=$(splay submit alive.lua --churn six.trace --detach)\n\
-        until splay job $id | grep -q '6 running'; do sleep 0.1; done\n\
-        sleep 4\n\
-        kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
-        splay logs $id -f > /dev/null\n\
-        splay job $id --json > job.json\n\
-        splay job $id --counters --json > counters.json\n";
-    inside(&workspace, 3, script).ended(0);
-    let read =
-        |name: &str| -> serde_json::Value { serde_json::from_str(&workspace.read(name)).expect("JSON") };
-    let moved = read("job.json")["churn"]["moved"].as_u64();
-    assert!(moved.is_some_and(|moved| moved > 0), "{:#}", read("job.json"));
-    let live = |row: &serde_json::Value| row["live"].as_u64().expect("a number");
-    let live: Vec<u64> = read("counters.json").as_array().expect("rows").iter().map(live).collect();
-    assert!(live.len() > 10 && live.iter().all(|live| *live <= 6) && live.contains(&6), "{live:?}");
-}
-
-#[test]
 fn nothing_is_left() {
     use rustix::process::Signal;
     let workspace = Workspace::new();

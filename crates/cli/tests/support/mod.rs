@@ -218,3 +218,9 @@ fn range_of_ports() -> (u16, File) {
     });
     locked.expect("fewer than fifty tests at a time")
 }
+
+/// True if `unshare` can give a process its own mounts and process identifiers, as a container has them.
+pub fn has_namespaces() -> bool {
+    let words = ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"];
+    std::process::Command::new("unshare").args(words).output().is_ok_and(|output| output.status.success())
+}

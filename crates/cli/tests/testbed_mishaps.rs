@@ -1,0 +1,104 @@
+//! Tests that a testbed tells the truth after mishaps: dead threads, slow readers, crashed splayds and changed machines.
+
+use std::time::Duration;
+
+use crate::support::testbed::{inside, programs};
+use crate::support::{Outcome, Workspace, has_namespaces};
+
+#[test]
+fn a_job_that_lost_its_threads_is_no_success() {
+    let workspace = Workspace::new();
+    workspace.write("lost.lua", "require 'splay.base'\nevents.run(function() error('on purpose') end)");
+    // A single argument is a line for the shell.
+    let line = "splay submit lost.lua -n 3 --wait; echo status $?; splay job $(splay jobs --json | \
+                grep -o '\"id\": \"[^\"]*' | cut -d '\"' -f 4)";
+    programs();
+    let mut command = workspace.splay(&["up", "-n", "1", "--exec", line]);
+    command.env("XDG_CONFIG_HOME", workspace.path()).timeout(Duration::from_secs(60));
+    let outcome = Outcome::of(command).ended(0);
+    assert!(
+        outcome.err.contains(" ended: 3 instances, 0 finished, 3 failed; 3 threads died of errors\n"),
+        "{outcome:#?}"
+    );
+    assert!(outcome.out.contains("status 1\n"), "{outcome:#?}");
+    assert!(!outcome.out.contains("3 finished"), "{outcome:#?}");
+    let ended = |line: &&str| line.contains(" finished ") && line.ends_with("a thread died of an error");
+    assert_eq!(outcome.out.lines().filter(ended).count(), 3, "{outcome:#?}");
+}
+
+#[test]
+fn all_lines_come_although_the_job_has_long_ended() {
+    let workspace = Workspace::new();
+    workspace.write("many.lua", "for n = 1, 20000 do print(n) end");
+    // The reader stops near the end, when the command knows that the job has ended. It stops for longer than the command waits
+    // for further lines.
+    let script =
+        "splay submit many.lua -n 20 --wait | awk 'NR == 390000 { system(\"sleep 13\") } END { print NR }'";
+    let outcome = inside(&workspace, 2, script).ended(0);
+    assert_eq!(outcome.out.trim(), "400000", "{outcome:#?}");
+}
+
+#[test]
+fn no_instance_counts_twice_after_a_splayd_has_crashed() {
+    let workspace = Workspace::new();
+    workspace.write("alive.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
+    workspace.write("six.trace", &"0 20\n".repeat(6));
+    // The instances move to a splayd that has had none of the job.
+    let script = "\
+        splay node splayd-2 --drain\n\
+        id=$(splay submit alive.lua --churn six.trace --detach)\n\
+        until splay job $id | grep -q '6 running'; do sleep 0.1; done\n\
+        splay node splayd-2 --undrain\n\
+        sleep 7\n\
+        kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
+        splay logs $id -f > /dev/null\n\
+        splay job $id --json > job.json\n\
+        splay job $id --counters --json > counters.json\n";
+    inside(&workspace, 2, script).ended(0);
+    let read =
+        |name: &str| -> serde_json::Value { serde_json::from_str(&workspace.read(name)).expect("JSON") };
+    let moved = read("job.json")["churn"]["moved"].as_u64();
+    assert!(moved.is_some_and(|moved| moved > 0), "{:#}", read("job.json"));
+    let live = |row: &serde_json::Value| row["live"].as_u64().expect("a number");
+    let live: Vec<u64> = read("counters.json").as_array().expect("rows").iter().map(live).collect();
+    assert!(live.len() > 10 && live.iter().all(|live| *live <= 6) && live.contains(&6), "{live:?}");
+}
+
+/// Gives a testbed an `/etc` of its own. Another file takes the place of `/etc/hosts` while a job runs.
+const REPLACE_HOSTS: &str = r#"
+mkdir etc
+cp /etc/passwd /etc/group /etc/ld.so.cache etc
+echo 'hosts: files' >etc/nsswitch.conf
+echo '127.0.0.8 moving.example' >etc/hosts
+mount --bind etc /etc
+"$0" up -n 1 --exec sh -ec '
+  id=$(splay submit app.lua --detach)
+  until splay logs $id | grep -q before; do sleep 0.1; done
+  echo 127.0.0.9 moving.example >etc/hosts.new
+  mv etc/hosts.new etc/hosts
+  splay logs $id -f'
+"#;
+
+#[test]
+fn a_running_job_finds_names_after_their_file_was_replaced() {
+    if !rustix::process::geteuid().is_root() || !has_namespaces() {
+        return println!("skipped: only root can give splayd another /etc");
+    }
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local function address() return tostring((socket.dns.toip("moving.example"))) end
+        events.run(function()
+          print("before " .. address())
+          while address() == "127.0.0.8" do events.sleep(0.1) end
+          print("after " .. address())
+        end)"#,
+    );
+    let mut command = assert_cmd::Command::new("unshare");
+    command.args(["--mount", "sh", "-ec", REPLACE_HOSTS]).arg(programs()).current_dir(workspace.path());
+    command.env("XDG_CONFIG_HOME", workspace.path()).timeout(Duration::from_secs(120));
+    let outcome = Outcome::of(command).ended(0);
+    assert!(
+        outcome.out.contains("before 127.0.0.8") && outcome.out.contains("after 127.0.0.9"),
+        "{outcome:#?}"
+    );
+}
