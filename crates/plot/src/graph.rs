@@ -164,7 +164,8 @@ impl<'a> Picture<'a> {
             base * f64::clamp(0.35 + 0.65 * (vertex.known_by as f64 / mean.max(0.5)).sqrt(), 0.45, 2.2)
         };
         let radii: Vec<f64> = graph.vertices.iter().map(radius).collect();
-        let side = f64::clamp(n.sqrt() * 78.0, 420.0, 1500.0);
+        // Thousands of nodes need a larger picture, or they could not be separated.
+        let side = f64::clamp(n.sqrt() * 78.0, 420.0, 1500.0).max(n.sqrt() * 28.0);
         let links: Vec<(usize, usize)> = graph.edges.iter().map(|edge| (edge.from, edge.to)).collect();
         let places = layout::place_nodes(&radii, &links, side);
         let font = f64::clamp(base * 1.25, 9.0, 12.5);
