@@ -405,6 +405,10 @@ only = { size = 4 }
         "{wrong:#?}"
     );
 
+    workspace.write("paper.csv", "Size;App;Total\r\n1;cheap;100,5\r\n4k;dear;1\r\n");
+    let saved = experiment(&workspace, &["show", "cost.toml"]).ended(0);
+    assert!(saved.out.contains(" 100.5 ") && saved.err.contains("paper.csv:3: left out"), "{saved:#?}");
+
     // Everything that the file names is in the archive.
     workspace.write("paper.csv", "size,app,total\n1,cheap,100\n");
     experiment(&workspace, &["pack", "cost.toml"]).ended(0);

@@ -11,6 +11,7 @@ pub mod join;
 pub mod limits;
 pub mod list;
 pub mod log_lines;
+pub mod named_columns;
 pub mod node;
 pub mod quantity;
 pub mod scenario;

@@ -324,6 +324,7 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
         let name = report.name_of(at);
         complain(&match (all, far) {
             (0, _) => format!("{name}: no own value is where the reference has one"),
+            (1, 0) => format!("{name}: the value is within {tolerance} of the reference"),
             (_, 0) => format!("{name}: {all} values are within {tolerance} of the reference"),
             _ => format!("{name}: {far} of {all} values are further than {tolerance} from the reference"),
         });

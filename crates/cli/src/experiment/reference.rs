@@ -6,10 +6,13 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use splay_protocol::named_columns::{NamedColumns, WrongLine};
+use splay_protocol::text::decode;
+
 use super::chart::{Chart, Line, Point, Source, Style};
 use super::file::Experiment;
 use super::plot::{Plot, Reference, ReferenceSource};
-use crate::failure::Failure;
+use crate::failure::{Failure, complain};
 
 /// The program that computes a formula.
 const FORMULA: &str = include_str!("formula.lua");
@@ -20,6 +23,8 @@ const STEPS: u32 = 60;
 /// A value of others.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Value {
+    /// Its line in the file.
+    pub line: u32,
     /// The text of x, which can name a place.
     pub x: String,
     pub y: f64,
@@ -52,40 +57,37 @@ pub fn read_values(
         line: plot.line,
         message: format!("`reference`: {message}"),
     };
-    let text = std::fs::read(&path).map_err(|error| wrong(format!("{}: {error}", path.display())))?;
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
-    let mut reader = csv::ReaderBuilder::new().comment(Some(b'#')).trim(csv::Trim::All).from_reader(text);
-    let failed = |error: csv::Error| wrong(format!("{}: {error}", path.display()));
-    let columns = reader.headers().map_err(failed)?.clone();
+    let shown = path.display();
+    let at_line = |(line, message): WrongLine| wrong(format!("{shown}:{line}: {message}"));
+    let text = std::fs::read(&path).map_err(|error| error.to_string()).and_then(decode);
+    let text = text.map_err(|error| wrong(format!("{shown}: {error}")))?;
+    let table = NamedColumns::parse(&text).map_err(at_line)?;
     let column = |name: &str| {
-        columns.iter().position(|column| column == name).ok_or_else(|| {
-            let known = columns.iter().collect::<Vec<_>>().join(", ");
-            wrong(format!("{} has no column `{name}`, but {known}", path.display()))
-        })
+        let missing = || wrong(format!("{shown} has no column `{name}`, but {}", table.names.join(", ")));
+        table.column(name).ok_or_else(missing)
     };
     let (x, y) = (column(names[0])?, column(names[1])?);
-    let factors: Vec<(usize, &str)> = columns
-        .iter()
-        .enumerate()
-        .filter(|(at, name)| *at != x && *at != y && experiment.factor(name).is_some())
-        .collect();
-    let mut values = Vec::new();
-    for row in reader.records() {
-        let row = row.map_err(failed)?;
-        let cell = |at: usize| row.get(at).unwrap_or_default();
-        // Without a value, the others do not tell it.
-        if cell(y).is_empty() {
-            continue;
+    let (places, numbers) = (table.cells(x).map_err(at_line)?, table.cells(y).map_err(at_line)?);
+    let mut factors = Vec::new();
+    for (at, name) in table.names.iter().enumerate().filter(|(at, _)| ![x, y].contains(at)) {
+        if let Some(factor) = experiment.factor(name).or_else(|| experiment.factor(&name.to_lowercase())) {
+            factors.push((&factor.name, table.cells(at).map_err(at_line)?));
         }
-        let line = row.position().map_or(0, csv::Position::line);
-        let number = cell(y).parse().ok().filter(|value: &f64| value.is_finite());
-        let message = || wrong(format!("{}:{line}: `{}` is not a number", path.display(), cell(y)));
-        let levels = factors.iter().map(|(at, name)| ((*name).to_owned(), cell(*at).to_owned()));
+    }
+    let mut values = Vec::new();
+    // Without a value, the others do not tell it.
+    for (row, cell) in numbers.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
+        let line = table.rows[row].0;
+        let number = cell.parse().ok().filter(|value: &f64| value.is_finite());
         values.push(Value {
-            x: cell(x).to_owned(),
-            y: number.ok_or_else(message)?,
-            levels: levels.collect(),
+            line,
+            x: places[row].clone(),
+            y: number.ok_or_else(|| at_line((line, format!("`{cell}` is not a number"))))?,
+            levels: factors.iter().map(|(name, cells)| ((*name).clone(), cells[row].clone())).collect(),
         });
+    }
+    if values.is_empty() {
+        return Err(wrong(format!("{shown} has no value in the column `{}`", names[1])));
     }
     Ok(values)
 }
@@ -156,6 +158,13 @@ impl Chart {
                     })
                 };
                 let values: Vec<&Value> = values.iter().filter(is_shown).collect();
+                for Value { line, x, .. } in &values {
+                    if place_of(x, &self.places).is_none() {
+                        complain(&format!(
+                            "{file}:{line}: left out: the plot has no place `{x}` on its axis"
+                        ));
+                    }
+                }
                 self.add_values(plot, reference, &values, compares, &mut compared);
             }
             ReferenceSource::Formula(formula) => {
