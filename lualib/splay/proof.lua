@@ -88,13 +88,13 @@ end
 ---@field every number? shortest time between two attempts in seconds, default 1
 ---@field stay boolean? true: all instances keep running after the verdict
 
--- Ends many nodes at the same time. A busy node may need a second call.
+-- Ends many nodes at the same time. A busy node or a broken connection needs a second call.
 local function dismiss(rpc, list)
   for _ = 1, 2 do
     local silent = {}
     parallel.each(list, function(node)
       local ok, reason = rpc.acall(node, { "events.exit" }, 2)
-      if not ok and reason == "timeout" then silent[#silent + 1] = node end
+      if not ok and reason ~= "connection refused" then silent[#silent + 1] = node end
     end)
     list = silent
   end

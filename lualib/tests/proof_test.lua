@@ -105,6 +105,21 @@ describe("judge", function()
     expect(ended).equal(1)
   end)
 
+  it("calls a node again whose connection broke, but none that is gone", function()
+    for reason, expected in pairs { closed = 2, timeout = 2, ["connection refused"] = 1 } do
+      local calls = 0
+      local function acall()
+        calls = calls + 1
+        return false, reason
+      end
+      judged(1, {
+        what = "ring", rpc = { acall = acall }, every = 0.01,
+        property = function() return true, "two", { { ip = "127.0.0.1", port = 24733 } } end,
+      })
+      expect(calls).equal(expected)
+    end
+  end)
+
   it("keeps the others waiting as long as the first one judges", function()
     local old_sleep, slept = events.sleep, 0
     expect(rpc.server(node.port)).truthy()
