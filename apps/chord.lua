@@ -3,7 +3,8 @@
 -- I. Stoica et al., "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications",
 -- IEEE/ACM Transactions on Networking 11(1), 2003. The program implements the pseudocode of figure
 -- 6 with the successor list of section IV-E.3. Left out: moving keys, voluntary departure.
--- As in the paper, two rings that a long partition has separated do not merge again.
+-- As in the paper, two rings do not merge. A long partition can split the ring, and so can pauses
+-- above `timeout` while it has only a few nodes.
 --
 -- Run:    splay run apps/chord.lua -n 50
 --    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
