@@ -15,6 +15,7 @@
 -- Parameters: neighbours=32     nodes that a node measures, fewer in small jobs
 --             cc=0.25, ce=0.25  constants of the paper
 --             period=0.05       seconds between two measurements; more for over 150 nodes
+--             samples=200       measurements of each node before the verdict
 --             synthetic=true    whether the hidden map defines the delays
 --             bound=0.2         limit of the median relative error
 --             crash=0           probability that a node crashes
@@ -35,7 +36,7 @@ job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 local total = job.total or #job.nodes
 local p = cli.parameters {
   neighbours = 32, cc = 0.25, ce = 0.25, period = math.max(0.05, total / 3000), synthetic = true,
-  bound = 0.2, crash = 0, stay = false,
+  samples = 200, bound = 0.2, crash = 0, stay = false,
 }
 rpc.settings.default_timeout = 2
 rpc.settings.retry_number = 0 -- an answer to a retransmission would be timed wrongly
@@ -111,7 +112,7 @@ view = {
 
 -- Check ---------------------------------------------------------------------------------------
 
-local learning = 200 * p.period -- time for so many samples
+local learning = p.samples * p.period
 local crash_time = p.crash > 0 and learning / 2 or 0
 
 -- The relative errors this node makes in predicting its distance from nodes.

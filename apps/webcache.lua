@@ -17,6 +17,7 @@
 --             objects=100  number of objects; a node requests the n-th with a probability like 1/n
 --             crash=0      share of the nodes that crash within 15 seconds
 --             stay         keep all nodes running after the verdict
+-- Measures: the `hit_ratio`: the share of the requests for which the origin sends no object.
 -- Prints: `cache correct: 50 nodes, 2000 requests: 21% here, 68% at home, 3% renewed, 8% from the
 --    origin` or `cache wrong: reason`, once, on the first node, which is also the origin.
 -- Proves: All answers equal the objects of the origin byte for byte. This includes a second round,
@@ -214,6 +215,7 @@ local function property()
   if pages < sum.origin or pages > sum.origin and p.crash == 0 then
     return nil, ("the origin sent %d pages, %d were received"):format(pages, sum.origin)
   end
+  require "splay.measure"("hit_ratio", 1 - sum.origin / all)
   local share = {}
   for _, from in ipairs { "here", "home", "renewed", "origin" } do
     share[#share + 1] = ("%.0f%%"):format(100 * sum[from] / all)

@@ -10,6 +10,7 @@ mod documents;
 mod experiment;
 mod explore;
 mod faults;
+mod figures;
 mod guide;
 mod hunt;
 mod lua;

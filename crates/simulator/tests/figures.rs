@@ -1,5 +1,5 @@
 //! The published figures of the applications, in small: what a run measures is near what the paper has. The
-//! experiments in apps/NAME/ repeat the figures in full.
+//! experiments in apps/NAME/ repeat the figures in full. Those with cheap runs are tested by name, in `splay-cli`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_protocol::churn::ChurnTrace;
 use splay_protocol::scenario::{FaultPlan, ScenarioConfig};
 use splay_protocol::script::Script;
 use splay_runtime::host::Report;
@@ -22,16 +23,21 @@ struct Means(BTreeMap<String, (f64, f64)>);
 impl Means {
     /// Runs an application with delays of 1 ms, until it ends or for `seconds`.
     fn of(app: &str, instances: u32, arguments: &[&str], faults: &str, seconds: u64) -> Means {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app);
         let plan = (!faults.is_empty()).then(|| {
             let script = Script::parse(faults).expect("a script");
             FaultPlan::new(&script, instances, Some(1)).expect("a plan")
         });
+        let scenario = ScenarioConfig { churn: None, faults: plan, grace: Duration::ZERO };
+        Means::under(scenario, app, instances, arguments, seconds)
+    }
+
+    fn under(scenario: ScenarioConfig, app: &str, instances: u32, arguments: &[&str], seconds: u64) -> Means {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app);
         let config = SimulationConfig {
             arguments: arguments.iter().map(ToString::to_string).collect(),
             instances,
             network: NetworkConfig { latency: Duration::from_millis(1), ..NetworkConfig::default() },
-            scenario: ScenarioConfig { churn: None, faults: plan, grace: Duration::ZERO },
+            scenario,
             ..SimulationConfig::new(Arc::new(Program::load(&file).expect("program loads")))
         };
         let sums: Rc<RefCell<BTreeMap<String, (f64, f64)>>> = Rc::default();
@@ -85,6 +91,21 @@ fn chord_lookups_survive_failures() {
     means.near("lost", 0.3, 0.08);
     // Table II has 2.0 with ten times as many nodes, which take 1.4 times as many hops.
     means.near("timeouts", 1.4, 0.5);
+}
+
+#[test]
+fn chord_lookups_survive_churn() {
+    // The paper's highest rate for each node: every 25 s, one of 100 fails and a new one joins.
+    let times = || (0..40).map(|change| 1400 + 25 * change);
+    let leaving = times().map(|at| format!("0 {at}\n"));
+    let joining = times().map(|at| format!("{at} 3000\n"));
+    let trace = "0 3000\n".repeat(60) + &leaving.chain(joining).collect::<String>();
+    let churn = Some(ChurnTrace::parse(&trace).expect("a trace").schedule());
+    let scenario = ScenarioConfig { churn, faults: None, grace: Duration::ZERO };
+    let arguments = ["r=20", "period=30", "timeout=0.5", "after=1500", "during=900", "lookups=30"];
+    let means = Means::under(scenario, "chord.lua", 140, &arguments, 2900);
+    means.near("failed", 0.0015, 0.0015);
+    assert!(means.mean("timeouts") > 0.0, "lookups meet failed nodes");
 }
 
 #[test]
@@ -147,6 +168,15 @@ fn hyparview_reaches_the_survivors() {
 }
 
 #[test]
+fn hyparview_is_like_a_random_graph_of_degree_five() {
+    let means = Means::of("hyparview.lua", 300, &["flood", "sample=20"], "", 300);
+    // Table 1 has 6.4 and 9.0 for 10,000 nodes. Each hop less reaches a quarter of them: 2.5 hops for 300.
+    means.near("path", 3.9, 0.3);
+    means.near("last_hop", 6.5, 1.2);
+    means.near("clustering", 0.0, 0.04);
+}
+
+#[test]
 fn plumtree_sends_hardly_any_copy_twice() {
     let redundancy = |flood| {
         Means::of("hyparview.lua", 200, &["sample=10", "messages=30", flood], "", 300).mean("redundancy")
@@ -166,6 +196,18 @@ fn kademlia_stays_below_its_bound() {
 fn pastry_has_the_hops_of_its_paper() {
     let means = Means::of("pastry.lua", 64, &["lookups=10", "after=30"], "", 100);
     means.near("hops", 1.5, 0.15);
+}
+
+#[test]
+fn failures_cost_pastry_few_hops_until_it_repairs_its_tables() {
+    let hops = |more: &[&str], faults| {
+        Means::of("pastry.lua", 300, &[&["period=5", "lookups=10"], more].concat(), faults, 400).mean("hops")
+    };
+    let before = hops(&["after=100"], "");
+    let failed = hops(&["after=101"], "at 100s crash 10%") / before;
+    let repaired = hops(&["after=150", "warmup=40"], "at 100s crash 10%") / before;
+    // The paper has 2.96 and 2.74 hops for 2.73, among 5000 nodes. In a small ring the leaf sets hide most failures.
+    assert!((0.97..1.09).contains(&failed) && (repaired - 1.0).abs() < 0.03, "{failed} {repaired}");
 }
 
 #[test]
@@ -198,15 +240,15 @@ fn scribe_delays_messages_little() {
 }
 
 #[test]
-fn splitstream_nodes_are_inside_one_tree() {
-    let means = Means::of("splitstream.lua", 64, &[], "", 200);
-    means.near("trees", 0.75, 0.4);
+fn the_nodes_of_a_swarm_send_most_of_what_they_receive() {
+    let means = Means::of("swarm.lua", 20, &[], "", 200);
+    means.near("ratio", 0.8, 0.2);
+    // The first node needs a second to send the file once, and would need 19 for all.
+    assert!((1.0..10.0).contains(&means.mean("download")), "{}", means.mean("download"));
 }
 
 #[test]
-fn partial_quorums_read_stale_values() {
-    let stale = |r, w| Means::of("kvstore.lua", 20, &["reads=20", r, w], "", 100).mean("stale");
-    assert_eq!(stale("r=2", "w=2"), 0.0);
-    // With equal delays, a read reaches the other replicas just after the write, or together with it.
-    assert!(stale("r=1", "w=1") < 0.4);
+fn squirrel_hits_as_often_as_one_large_cache() {
+    // Of 800 requests, only the first for each version misses: ten objects, of which five change.
+    Means::of("webcache.lua", 20, &["objects=10"], "", 200).near("hit_ratio", 1.0 - 15.0 / 800.0, 1e-9);
 }
