@@ -1,5 +1,5 @@
 //! The published figures of the applications, in small: what a run measures is near what the paper has. The
-//! experiments in apps/NAME/ repeat the figures in full. Those with cheap runs are tested by name, in `splay-cli`.
+//! experiments in apps/NAME/ repeat the figures in full. `splay-cli` tests the cheap ones by name.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
