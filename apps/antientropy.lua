@@ -3,7 +3,8 @@
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
 -- program implements anti-entropy by push, pull or both. It compares checksums before whole
 -- databases (section 1.3). It deletes entries by death certificates with a fixed threshold (section
--- 2). Left out: recent update lists, peeling back, dormant death certificates.
+-- 2). The deleting node keeps a dormant certificate (2.1). Left out: recent update lists, peeling
+-- back.
 --
 -- Run:    splay run apps/antientropy.lua -n 50      (a head list of all nodes)
 --    or:  splay lua apps/antientropy.lua POSITION TOTAL, once per node
@@ -47,6 +48,7 @@ rpc.settings.default_timeout = 3
 -- no value; it has an age instead.
 local entries, stamps = {}, {}
 local buried = {} -- when the certificates were written, by the clock of this node
+local dormant = {} -- certificates of this node, which wake up when an obsolete entry returns
 local latest, sum = 0, 0 -- highest stamp seen; checksum of all entries
 
 -- Equal databases have equal sums, others probably not.
@@ -58,6 +60,9 @@ end
 
 local function accept(key, entry)
   latest = math.max(latest, entry.stamp)
+  if dormant[key] and entry.stamp < dormant[key].stamp then
+    entry = misc.merge({ age = 0 }, dormant[key])
+  end
   if entry.stamp <= (stamps[key] or 0) or entry.age and entry.age > p.keep then return end
   replace(key, entry)
   if entry.age then buried[key] = misc.time() - entry.age end
@@ -71,7 +76,10 @@ function write(key, value)
     age = value == nil and 0 or nil })
 end
 
-local function delete(key) write(key, nil) end
+local function delete(key)
+  write(key, nil)
+  dormant[key] = entries[key]
+end
 
 function read(key) return entries[key] and entries[key].value end
 
@@ -131,16 +139,18 @@ view = {
 
 local writing = 2 * p.writes * p.period
 local crash_time = p.crash > 0 and writing or 0
-local began, changed = misc.time(), nil -- start; last change of the database
+local began, changed = misc.time(), 0 -- start; last change of the database
+-- A restarted node has forgotten its stamps, so it writes under a new name.
+local name = ("%d.%d"):format(job.position, math.random(1e6))
 
 local function write_all()
   for i = 1, p.writes do
     events.sleep(2 * p.period * math.random())
-    write("entry " .. job.position, i)
+    write("entry " .. name, i)
     if i == 1 then write("shared", "by " .. job.position) end
-    if i == 1 and job.position % 2 == 0 then write("temporary " .. job.position, "soon gone") end
+    if i == 1 and job.position % 2 == 0 then write("temporary " .. name, "soon gone") end
   end
-  if job.position % 2 == 0 then delete("temporary " .. job.position) end
+  if job.position % 2 == 0 then delete("temporary " .. name) end
 end
 
 local function watch()
@@ -150,7 +160,7 @@ local function watch()
   until not events.sleep(p.period / 5)
 end
 
-function report() return { position = job.position, sum = sum, changed = changed } end
+function report() return { position = job.position, name = name, sum = sum, changed = changed } end
 
 local function property()
   local alive, reason = proof.alive(rpc, p.crash)
@@ -165,8 +175,8 @@ local function property()
   for _, one in ipairs(reports) do
     local i = one.position
     if i > p.writers then break end
-    if read("entry " .. i) ~= p.writes then return nil, "entry " .. i .. " is old" end
-    if read("temporary " .. i) then return nil, "temporary " .. i .. " is still there" end
+    if read("entry " .. one.name) ~= p.writes then return nil, "entry " .. i .. " is old" end
+    if read("temporary " .. one.name) then return nil, "temporary " .. i .. " is still there" end
   end
   if not read("shared") then return nil, "the shared entry is missing" end
   return true, ("%d nodes, %d entries, equal after %.1f s"):format(

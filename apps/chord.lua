@@ -3,8 +3,8 @@
 -- I. Stoica et al., "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications",
 -- IEEE/ACM Transactions on Networking 11(1), 2003. The program implements the pseudocode of figure
 -- 6 with the successor list of section IV-E.3. Left out: moving keys, voluntary departure.
--- As in the paper, two rings do not merge. A long partition can split the ring, and so can pauses
--- above `timeout` while it has only a few nodes.
+-- Added: a node looks itself up through the first node from time to time, so that the rings of a
+-- partition merge again.
 --
 -- Run:    splay run apps/chord.lua -n 50
 --    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
@@ -89,22 +89,20 @@ end
 
 local function join(known) successors = { find_successor(n.id, known) or n } end
 
-local lost -- the last silent successor: the first node has no other to join through
+local stranger -- a possible successor from `check_ring`
 
 function stabilize()
-  -- Alone, it would take itself for its neighbours for ever.
-  if successors[1].id == n.id and job.position > 1 then join(job.nodes()[1]) end
-  if successors[1].id == n.id and job.position == 1 and lost then join(lost) end
   local successor = successors[1]
   local ok, result = rpc.acall(successor, "predecessor")
   if not ok then
-    lost = successor
     nodes.remove(successors, successor)
     successors[1] = successors[1] or n -- then predecessors lead back into the ring
     return stabilize() -- with the next one
   end
   local x = result[1]
   if x and between(x.id, n.id, successor.id) then successor = x end
+  if stranger and between(stranger.id, n.id, successor.id) then successor = stranger end
+  stranger = nil
   ok, result = rpc.acall(successor, { "notify", n })
   if ok then successors = { successor, unpack(result[1], 1, p.r - 1) } end
 end
@@ -132,6 +130,15 @@ end
 
 local function check_predecessor()
   if predecessor and not rpc.ping(predecessor) then predecessor = nil end
+end
+
+-- If the first node is in another ring, the lookup finds a successor there, and stabilization zips
+-- both rings together. The first node gets about one lookup in a round, and those of lonely nodes.
+local function check_ring()
+  local alone = successors[1].id == n.id
+  if job.position > 1 and (alone or math.random(total) == 1) then
+    stranger = find_successor(n.id, job.nodes()[1])
+  end
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -242,5 +249,5 @@ events.run(function()
   stabilize() -- makes the node known
   events.periodic(p.period, stabilize)
   events.periodic(p.period, fix_fingers)
-  events.periodic(p.period, check_predecessor)
+  events.periodic(p.period, { check_predecessor, check_ring })
 end)

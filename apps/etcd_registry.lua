@@ -26,8 +26,8 @@
 -- Prints: `service correct: 20 nodes, 7 terms, ...` or `service wrong: reason`. Then all nodes end.
 -- Proves: The resource never refuses the work of a leader, and never gets work from two leaders of
 --    one term. After each leader ends or crashes, another one leads within three lifetimes of a
---    key. In the end, the registry contains exactly the live nodes, and the watcher has seen every
---    crash.
+--    key; a hunt measures this after its faults. In the end, the registry contains exactly the live
+--    nodes, and the watcher has seen every crash.
 require "splay.base"
 local rpc = require "splay.rpc"
 local cli, proof = require "splay.cli", require "splay.proof"
@@ -139,6 +139,7 @@ events.run(function()
   if me == 1 then
     if place then assert(etcd.serve(place)) end
     watch()
+    if proof.after_faults() then seen.gap, seen.last, seen.terms = 0, misc.time(), 0 end
     events.sleep(p.seconds)
   else
     cli.crash(p.crash, p.seconds * 0.6, 3)

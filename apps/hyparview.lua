@@ -6,7 +6,8 @@
 -- the repair from the passive view. From "Epidemic Broadcast Trees", SRDS 2007 (Plumtree), by the
 -- same authors, it implements eager and lazy push, graft and prune, and tree optimization. A
 -- call to a closed port fails at once, as a broken TCP connection does. In every round, neighbours
--- ask each other whether they still are neighbours. Left out: voluntary departure, several
+-- ask each other whether they still are neighbours. Added: a failed node that answers again becomes
+-- a neighbour, so the overlay merges after a partition. Left out: voluntary departure, several
 -- announcements in one message.
 --
 -- Run:    splay run apps/hyparview.lua -n 50        (a head list: all nodes join through the first)
@@ -98,6 +99,14 @@ function disconnect(from) leave(from) end
 
 function connect(from) add_active(from) end
 
+local function befriend(node)
+  if same(node, me) or nodes.find(active, node) then return end
+  add_active(node)
+  send(node, "connect")
+end
+
+local suspect = require("splay.suspects").watch(rpc, p.period, befriend)
+
 function join(new)
   add_active(new)
   for _, node in ipairs(nodes.without(active, new)) do send(node, "forward_join", new, p.arwl) end
@@ -105,11 +114,7 @@ end
 
 function forward_join(from, new, steps)
   local next_hop = pick(nodes.without(active, from, new))
-  if steps == 0 or not next_hop then
-    if same(new, me) or nodes.find(active, new) then return end
-    add_active(new)
-    return send(new, "connect")
-  end
+  if steps == 0 or not next_hop then return befriend(new) end
   if steps == p.prwl then add_passive(new) end
   send(next_hop, "forward_join", new, steps - 1)
 end
@@ -130,12 +135,13 @@ local function repair()
   for _, node in ipairs(misc.shuffle(passive)) do
     if #active >= p.active then break end
     local ok, results = rpc.acall(node, { "neighbour", me, #active == 0 })
-    if not ok then nodes.remove(passive, node) elseif results[1] then add_active(node) end
+    if not ok then failed(node) elseif results[1] then add_active(node) end
   end
   repairing = false
 end
 
 failed = function(node)
+  suspect(node)
   nodes.remove(passive, node)
   if nodes.remove(active, node) then
     neighbour_down(node)

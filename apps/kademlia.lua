@@ -4,9 +4,10 @@
 -- P. Maymounkov, D. Mazieres, "Kademlia: A Peer-to-peer Information System Based on the XOR
 -- Metric", IPTPS 2002. The program implements k-buckets with eviction by ping (section 2.2). It
 -- makes parallel lookups, stores values and finds them, with a copy on the closest node that lacked
--- the value. It refreshes buckets, republishes values and lets them expire (2.3, 2.5). Left out:
--- splitting of the bucket tree beyond one bucket for each distance (2.4), accelerated lookups
--- (4.2), immediate copies to new nodes (republishing reaches them).
+-- the value. It refreshes buckets, republishes values and lets them expire (2.3, 2.5). It keeps
+-- stale contacts beside the buckets until they answer again (4.1). Left out: splitting of the
+-- bucket tree beyond one bucket for each distance (2.4), accelerated lookups (4.2), immediate
+-- copies to new nodes (republishing reaches them).
 --
 -- Run:    splay run apps/kademlia.lua -n 50     (a head list: all nodes join through the first)
 --    or:  splay lua apps/kademlia.lua POSITION TOTAL, once per node
@@ -76,10 +77,13 @@ local function update(contact)
   end
 end
 
-local function forget(contact)
+-- A silent contact is only stale: the connection of this node may be down.
+local suspect = require("splay.suspects").watch(rpc, 1, update)
+
+local function mark_stale(contact)
   local bucket = buckets[index_of(contact.id)]
   local at = bucket and position_in(bucket, contact.id)
-  if at then table.remove(bucket, at) end
+  if at then suspect(table.remove(bucket, at)) end
 end
 
 -- The bucket that an identifier belongs to has the closest contacts. The buckets behind it follow,
@@ -124,7 +128,7 @@ end
 
 local function call(contact, name, ...)
   local ok, results = rpc.acall(contact, { name, n, ... })
-  if ok then update(contact) else forget(contact) end
+  if ok then update(contact) else mark_stale(contact) end
   return ok and (results[1] or true)
 end
 

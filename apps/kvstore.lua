@@ -25,10 +25,11 @@
 -- Measures: with `reads`, `stale`: 1 if a read misses the write that was acknowledged just before,
 --    else 0.
 -- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. Then all nodes end.
--- Proves: A read at any node returns all writes that were acknowledged before. The client of each
---    node writes a key of its own and shares a cart with other clients. Meanwhile, every tenth node
---    is silent for a while. In the end, no cart lacks an item. The first N live nodes of each key
---    hold the same versions of it. No hint waits for a live node.
+-- Proves: A read at any node returns all writes that were acknowledged before, unless one of the
+--    two needed other nodes than the key's first N for its quorum. The client of each node writes a
+--    key of its own and shares a cart with other clients. Meanwhile, every tenth node is silent for
+--    a while. In the end, no cart lacks an item. The first N live nodes of each key hold the same
+--    versions of it. No hint waits for a live node.
 require "splay.base"
 local rpc, nodes = require "splay.rpc", require "splay.nodes"
 local cli, dht = require "splay.cli", require "splay.dht"
@@ -41,6 +42,7 @@ local p = cli.parameters { n = 3, r = 2, w = 2, tokens = 16, period = 0.5, timeo
   reads = 0, crash = 0, stay = false }
 local me, total = job.position, job.total or #job.nodes
 p.n, p.r, p.w = math.min(p.n, total), math.min(p.r, total), math.min(p.w, total)
+require("splay.check").assume_no("crash restart", "replicas keep their versions in memory")
 
 -- Protocol ------------------------------------------------------------------------------------
 
@@ -69,8 +71,9 @@ local function call(position, what, timeout)
   if position == me then return true, _G[what[1]](unpack(what, 2, 5)) end
   if suspected[position] then return false end
   local ok, results = rpc.acall(nodes.at(position), what, timeout or p.timeout)
-  if not ok then suspected[position] = true end
-  return ok, ok and results[1]
+  if ok then return true, unpack(results) end
+  suspected[position] = true
+  return false
 end
 
 local function probe()
@@ -168,6 +171,13 @@ local function quorum(key, enough, question)
   return #answers >= enough and answers or nil
 end
 
+-- Whether a quorum is complete only with substitutes. It need not overlap with other quorums.
+local function is_sloppy(answers, enough)
+  local own = 0
+  for _, answer in ipairs(answers) do own = own + (answer.missed_by and 0 or 1) end
+  return own < math.min(enough, #answers)
+end
+
 -- Once all have answered, those that lack a version get it.
 local function repair(key, answers)
   while answers.pending > 0 do events.wait(answers) end
@@ -181,7 +191,8 @@ local function repair(key, answers)
   end
 end
 
--- The values of a key, several after a conflict, and their context for `put`; or nil.
+-- The values of a key, several after a conflict, their context for `put`, and whether the quorum
+-- was sloppy; or nil.
 function get(key)
   local answers = quorum(key, p.r, function() return { "fetch", key } end)
   if not answers then return nil, "unavailable" end
@@ -189,7 +200,7 @@ function get(key)
   for _, answer in ipairs(answers) do versions = merge(versions, answer.versions) end
   for i, version in ipairs(versions) do values[i] = version.value end
   events.thread(function() repair(key, answers) end)
-  return values, context_of(versions)
+  return values, context_of(versions), is_sloppy(answers, p.r)
 end
 
 -- Makes a version; runs on a node that holds the key.
@@ -204,14 +215,16 @@ function coordinate(key, value, context)
   keep(key, { { value = value, node = me, number = clock, past = context or {} } })
   local versions = store[key]
   local function question(missed_by) return { "keep", key, versions, missed_by } end
-  return quorum(key, p.w, question) ~= nil
+  local answers = quorum(key, p.w, question)
+  return answers ~= nil, answers and is_sloppy(answers, p.w)
 end
 
--- Writes a value in place of those that the context has seen; true if it is acknowledged.
+-- Writes a value in place of those that the context has seen; whether it is acknowledged, and
+-- whether the quorum was sloppy.
 function put(key, value, context)
   for _, position in ipairs(preference_list(key, 3 * p.n)) do
-    local ok, done = call(position, { "coordinate", key, value, context }, 4 * p.timeout)
-    if ok then return done end
+    local ok, done, sloppy = call(position, { "coordinate", key, value, context }, 4 * p.timeout)
+    if ok then return done, sloppy end
   end
   return false
 end
@@ -297,14 +310,14 @@ end
 
 -- Adds an item to what a key holds, in place of all conflicting versions, until acknowledged.
 local function add(key, item)
-  repeat
-    local values, context = at_random("get", key)
-    local items = items_of(values)
-    items[item] = true
-  until at_random("put", key, items, context)
+  local values, context = at_random("get", key)
+  local items = items_of(values)
+  items[item] = true
+  local _, sloppy_write = at_random("put", key, items, context)
   writes = writes + 1
   acked[#acked + 1] = { key, item }
-  if not items_of(at_random("get", key))[item] then
+  local read, _, sloppy_read = at_random("get", key)
+  if not items_of(read)[item] and not sloppy_write and not sloppy_read then
     problem = ("item %s is not in %s"):format(item, key)
   end
 end

@@ -8,6 +8,7 @@
 --
 -- Run:    splay run apps/nbd_replicas.lua -n 5      (a head list of all nodes)
 --    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and beside it nbdinfo nbd://localhost:PORT
+-- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
 -- Parameters: size=4194304  size of the disk in bytes
 --             port=0        port of the front end; 0: port of the first node plus number of nodes
 --             timeout=2     seconds for the answer of a replica
@@ -30,6 +31,7 @@ local p = cli.parameters { size = 4194304, port = 0, timeout = 2, writes = 60, k
 local me, total = job.position, job.total or #job.nodes
 local majority = math.floor(total / 2) + 1
 local BLOCK, EMPTY = 4096, ("\0"):rep(4096)
+require("splay.check").assume_no("crash restart", "replicas keep their blocks in memory")
 
 -- Replicas ------------------------------------------------------------------------------------
 
@@ -61,7 +63,8 @@ end
 
 -- Front end -----------------------------------------------------------------------------------
 
-local silent = {} -- nodes that did not answer
+local silent = {} -- nodes that did not answer, until they do
+local suspect = require("splay.suspects").watch(rpc, 0.5, function(node) silent[node] = nil end)
 local written = 0 -- number of the last write
 local late = 0 -- answers that were older than the newest
 
@@ -73,9 +76,12 @@ local function ask(...)
       local ok, results
       if position == me then
         ok, results = true, { _G[call[1]](unpack(call, 2)) }
-      elseif not silent[position] then
+      elseif not silent[node] then
         ok, results = rpc.acall(node, call, p.timeout)
-        silent[position] = not ok
+        if not ok then
+          silent[node] = true
+          suspect(node)
+        end
       end
       if ok then answers[#answers + 1] = results[1] or true else missing = missing + 1 end
       events.fire(changed)
@@ -141,38 +147,53 @@ local port = p.port > 0 and p.port or job.first.port + total
 local outcome -- of the client: true, or what is wrong
 local time = p.writes * 0.1 -- seconds that the client takes at least
 
+local connection, failure
+
+-- Repeats a request of the client until it succeeds: a majority may be out of reach for a while.
+local function request(what, method, ...)
+  while true do
+    local result, reason
+    if not connection then connection, reason = nbd.connect(job.me.ip, port) end
+    if connection then result, reason = connection[method](connection, ...) end
+    failure = not result and what .. ": " .. reason or nil
+    if result then return result end
+    if connection then connection:close() end
+    connection = nil
+    events.sleep(0.5)
+  end
+end
+
 local function client()
-  local c, reason = nbd.connect(job.me.ip, port)
-  if not c then return reason end
+  local pieces_of_disk = p.size / 512
   local model = {} -- by piece of 512 bytes
   for i = 1, p.writes do
-    local piece = math.random(0, c.size / 512 - 9)
+    local piece = math.random(0, pieces_of_disk - 9)
     local data = ("%08d"):format(i):rep(64 * math.random(9))
-    local ok, why = c:pwrite(data, piece * 512)
-    if not ok then return ("write %d: %s"):format(i, why) end
+    request("write " .. i, "pwrite", data, piece * 512)
     for j = 0, #data / 512 - 1 do model[piece + j] = data:sub(j * 512 + 1, (j + 1) * 512) end
     for _, at in ipairs(misc.random_pick(misc.table_keyset(model), 3)) do
-      local read, lost = c:pread(512, at * 512)
-      if read ~= model[at] then return ("piece %d: %s"):format(at, lost or "another") end
+      local what = "piece " .. at
+      if request(what, "pread", 512, at * 512) ~= model[at] then return what .. ": another" end
     end
     events.sleep(0.1)
   end
-  for first = 0, c.size / 512 - 1, 256 do
+  for first = 0, pieces_of_disk - 1, 256 do
     local pieces = {}
-    for piece = first, math.min(first + 256, c.size / 512) - 1 do
+    for piece = first, math.min(first + 256, pieces_of_disk) - 1 do
       pieces[#pieces + 1] = model[piece] or EMPTY:sub(1, 512)
     end
-    local read, lost = c:pread(#pieces * 512, first * 512)
-    if read ~= table.concat(pieces) then
-      return ("from piece %d in the end: %s"):format(first, lost or "others")
-    end
+    local what = ("from piece %d in the end"):format(first)
+    local read = request(what, "pread", #pieces * 512, first * 512)
+    if read ~= table.concat(pieces) then return what .. ": others" end
   end
-  c:close()
+  connection:close()
   return true
 end
 
 local function property()
-  if outcome == nil then return nil, "the client has not finished" end
+  if outcome == nil then -- on the slow networks of a hunt, it takes minutes
+    return nil, failure or "the client has not finished", proof.after_faults() and "unfinished"
+  end
   if outcome ~= true then return nil, outcome end
   local count = math.ceil(p.size / BLOCK)
   local replies, alive = parallel.ask(rpc, job.nodes, { "newest", 0, count })

@@ -36,6 +36,7 @@ local p = cli.parameters { n = 3, rounds = 10, pause = 0.3, timeout = 2,
 p.n = math.min(p.n, total)
 local majority = math.floor(p.n / 2) + 1
 local UNKNOWN = -errno.ETIMEDOUT -- it may have been done
+require("splay.check").assume_no("crash restart", "replicas keep objects and promises in memory")
 
 -- Placement -----------------------------------------------------------------------------------
 
@@ -85,7 +86,8 @@ end
 
 -- Ships changes, nothing (false), or the whole object; whether a majority has it.
 local function replicate(oid, ballot, changes)
-  local have = copies:ship(others(oid), oid, ballot, changes)
+  local have, refused = copies:ship(others(oid), oid, ballot, changes)
+  if refused then ballots[oid] = nil end -- that replica follows only a higher ballot
   return have ~= nil and 1 + misc.size(have) >= majority
 end
 

@@ -4,7 +4,9 @@
 -- large-scale peer-to-peer systems", Middleware 2001. Identifiers have 128 bits in digits of 4. The
 -- program implements the routing table, the leaf set, the routing procedure (section 2.3) and the
 -- arrival and departure of nodes (2.4). A closer node replaces an entry of the table for short
--- routes (2.5). Left out: the neighborhood set (any known node serves as a start), malicious nodes.
+-- routes (2.5). Rings merge after a partition because nodes ping those that they have dropped,
+-- where the paper searches by IP multicast. Left out: the neighborhood set (any known node serves
+-- as a start), malicious nodes.
 --
 -- Run:    splay run apps/pastry.lua -n 50 [-- crash=0.1 leafs=16 ...]
 --    or:  splay lua apps/pastry.lua POSITION TOTAL, once per node
@@ -164,7 +166,13 @@ local function repair_entry(number, d)
   end
 end
 
+local suspect = require("splay.suspects").watch(rpc, settings.period, function(node)
+  M.greet(node)
+  exchange(node)
+end)
+
 function forget(node)
+  suspect(node)
   silent[node.id] = misc.time() + 20 * settings.timeout
   local number, d = place(node)
   local entry = M.entry(number, d)
@@ -317,6 +325,7 @@ end
 local function join(known)
   while not joined do
     local ok, result = rpc.acall(known, { "pastry.admit", me, 1 }, settings.timeout)
+    if not ok then suspect { ip = known.ip, port = known.port, id = dht.hex_id(known, bits) } end
     if ok and result[1] and not joined then events.wait("pastry.joined", settings.timeout) end
     if not joined then
       events.sleep(settings.period)
@@ -474,7 +483,7 @@ local function property()
     if not found or found.id ~= right.id then
       problem = ("lookup of %s leads to %s"):format(key, found and found.id or "nobody")
     end
-    hops = hops + (n or 0)
+    hops = hops + (found and n or 0)
   end)
   if problem then return nil, problem end
   if hops / asked > math.log(#nodes) / math.log(16) + 2 then

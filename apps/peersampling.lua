@@ -2,7 +2,8 @@
 --
 -- M. Jelasity et al., "Gossip-based Peer Sampling", ACM Transactions on Computer Systems 25(3),
 -- 2007. The library `splay.peer_sampling` implements the framework of figure 1, and other
--- applications use it. This program runs the library alone under any of its policies.
+-- applications use it. This program runs the library alone under any of its policies. Added: a
+-- silent partner returns to the view when it answers again, so views merge after a partition.
 --
 -- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
 --    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
@@ -43,6 +44,7 @@ rpc.settings.default_timeout = 2
 
 local sampling = require("splay.peer_sampling").new {
   me = job.me, rpc = rpc, c = c, H = p.H, S = p.S, pull = p.pull, tail = p.tail, period = p.period,
+  rejoin = true,
 }
 
 function exchange_views(received) return sampling:answer(received) end

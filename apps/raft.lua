@@ -39,6 +39,8 @@ local spread = tonumber(p.spread) or timeout * math.max(1, total / 10)
 local packet, largest = 6000, 1500 -- bytes of a message, of a command
 local keep = 8 -- entries that stay in the log beneath a snapshot, for followers a little behind
 
+if p.files == "" then check.assume_no("crash restart", "without `files`, the log is in memory") end
+
 -- Protocol ------------------------------------------------------------------------------------
 
 -- A server is identified by its position in the job. An entry has its term and `config`, `register`
@@ -360,6 +362,7 @@ function change_config(server, present)
   if role ~= "leader" or joining or config_index > commit_index
     or term_at(commit_index) ~= term then return false, leader end
   if member(server) == present then return true, present end
+  if not present and #config == 1 then return true, true end -- somebody has to be left
   if present then
     joining, next_index[server], match_index[server] = server, nil, nil
     replicate_to(server)
@@ -402,7 +405,7 @@ view = {
 
 local history, leaders, installed = {}, {}, 0
 local elected, answers = check.history("leaders", "map"), check.history("answers", "map")
-local acked, finished, failing, counter = {}, false, false, nil
+local round, failing = { acked = 0 }, false -- of the client: its `counter`, whether it `finished`
 local run_time = 100 * p.period + clients / 20 -- seconds that the clients take
 
 -- The digest is that of all entries up to this one.
@@ -429,23 +432,30 @@ local function ask(...)
   end
 end
 
-local function client()
-  local session = ask("register_client")
+local function client(own)
+  local session, name = ask("register_client"), own.counter
   for i = 1, p.requests do
-    local name = counter -- it changes when the first node starts again
-    acked[i] = ask("execute", session, i, { "add", name, 1 })
-    answers:invoke("cas", name .. " = " .. tostring(acked[i]), nil, me):ok(true)
-    if math.random() < 0.2 and ask("execute", session, i, { "add", name, 1 }) ~= acked[i] then
+    local value = ask("execute", session, i, { "add", name, 1 })
+    own.acked = i
+    answers:invoke("cas", name .. " = " .. tostring(value), nil, me):ok(true)
+    if math.random() < 0.2 and ask("execute", session, i, { "add", name, 1 }) ~= value then
       check.unreachable("a second answer", "to client " .. me)
     end
     events.sleep(math.random() * 2 * run_time / p.requests)
   end
-  finished = true
+  own.finished = true
 end
 
 function begin(name)
-  if not counter then events.thread(client) end
-  counter = name
+  local own = { counter = name, acked = 0 }
+  round = own
+  events.thread(function() client(own) end)
+end
+
+-- Starts all clients on a new counter: the files may know an earlier one.
+local function begin_round()
+  begin("count " .. misc.time())
+  parallel.ask(rpc, nodes.without(job.nodes, job.me), { "begin", round.counter })
 end
 
 function fail_for(seconds)
@@ -465,15 +475,15 @@ end
 
 function report()
   local log = machine or { data = {} } -- clients have no state machine
-  return { finished = finished, acked = #acked, leaders = leaders, installed = installed,
-    index = log.index, digest = log.digest, value = log.data[counter or ""] }
+  return { round = round, leaders = leaders, installed = installed,
+    index = log.index, digest = log.digest, value = log.data[round.counter or ""] }
 end
 
 -- The first node crashes servers and changes the configuration.
 local crashed, changed = 0, false
 local function disturb()
   events.sleep(2 * timeout)
-  parallel.ask(rpc, job.nodes, { "begin", "count " .. misc.time() }) -- files may know another
+  begin_round()
   events.sleep(run_time / 4)
   if rpc.ping(job.nodes[total], timeout) then ask("change_config", total, true) end
   events.sleep(run_time / 4)
@@ -487,9 +497,12 @@ local function disturb()
   events.sleep(6 * timeout + spread)
   ask("register_client")
   local first = believed
-  if total > 1 then ask("change_config", first, false) end -- somebody has to be left
+  ask("change_config", first, false)
   events.sleep(2 * timeout)
   ask("change_config", first, true)
+  for server = 1, proof.after_faults() and total or 0 do -- faults may have left servers outside
+    ask("change_config", server, true)
+  end
   changed = true
 end
 
@@ -498,11 +511,14 @@ local function property()
   local reports, count = parallel.ask(rpc, job.nodes, "report")
   local value, snapshots, first = 0, 0, report()
   for i, r in pairs(reports) do
-    if not r.finished then return nil, ("client %d lacks answers"):format(i) end
+    if r.round.counter ~= round.counter then begin_round() end -- a restart has lost its count
+    if r.round.counter ~= round.counter or not r.round.finished then
+      return nil, ("client %d lacks answers"):format(i)
+    end
     if i <= total and (r.index ~= first.index or r.digest ~= first.digest) then
       return nil, ("server %d has not applied what others have"):format(i)
     end
-    value = value + r.acked
+    value = value + r.round.acked
     for term, server in pairs(r.leaders) do saw_leader(term, server) end
     snapshots = snapshots + r.installed
   end

@@ -22,6 +22,7 @@
 -- Run:    splay run apps/rbd.lua -n 5     (a head list of all nodes; the first one stays)
 --    or:  splay sim apps/rbd.lua -n 7 --seeds 1-20 --faults trouble.txt
 --    or:  splay run apps/rbd.lua -n 5 -- serve, and beside it nbdinfo nbd://127.0.0.1:PORT
+-- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
 -- Parameters: size=4194304  size of the disk in bytes
 --             extent=65536  size of an extent in bytes
 --             n=3           copies of an extent
@@ -56,6 +57,7 @@ local p = cli.parameters { size = 4194304, extent = 65536, n = 3,
   crash = 0, serve = false }
 local n = math.min(p.n, total)
 local majority = math.floor(n / 2) + 1
+check.assume_no("crash restart", "the map and the extents are in memory")
 
 -- The map in etcd: the live nodes, and the primary and the members of each extent ---------------
 
@@ -287,15 +289,20 @@ local function use(c)
   end
   local what = not data and "failed" or writes and "writes" or "reads"
   report[what] = report[what] + 1
+  return data
 end
 
 local function be_client(port, over)
-  local c = assert(nbd.connect(job.me.ip, port))
+  local c
   while misc.time() < over do
-    use(c)
+    c = c or nbd.connect(job.me.ip, port)
+    if c and not use(c) then -- the connection may be broken
+      c:close()
+      c = nil
+    end
     events.sleep(2 * p.pause * math.random())
   end
-  c:close()
+  if c then c:close() end
   report.running = report.running - 1
 end
 
@@ -318,7 +325,9 @@ local function property()
   parallel.each(extents, function(extent)
     local read, data = pcall(disk.pread, nil, p.extent, extent * p.extent)
     if not read then wrong = data.message return end
-    local members = peers(misc.table_keyset(look(tostring(extent)).members))
+    local entry = look(tostring(extent))
+    if not entry then wrong = "the map does not answer" return end
+    local members = peers(misc.table_keyset(entry.members))
     local found, answered = parallel.ask(rpc, members, { "digest_of", tostring(extent) })
     if answered + 1 < majority then wrong = "extent " .. extent .. " is too rare" end
     for _, other in pairs(found) do

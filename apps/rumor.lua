@@ -37,6 +37,7 @@ local p = cli.parameters {
 }
 local nodes = require "splay.nodes"
 rpc.settings.default_timeout = 2
+require("splay.check").assume_no("partition crash restart", "a rumor that has died never returns")
 
 -- Protocol ------------------------------------------------------------------------------------
 
@@ -105,8 +106,11 @@ function contact(news, known)
   return needed, answer
 end
 
+local calling = false -- a node makes one contact at a time: it needs the feedback of the last one
+
 local function gossip()
   end_round()
+  if calling then return end
   local pushes, pulls = p.mode ~= "pull", p.mode ~= "push"
   local news, known = pushes and hot_rumors() or {}, nil
   if pulls then
@@ -116,7 +120,9 @@ local function gossip()
     return
   end
   local partner = nodes.random(1)[1]
+  calling = true
   local needed, answer = rpc.call(partner, { "contact", news, known })
+  calling = false
   if not needed then return end -- it has not been met
   for name in pairs(news) do
     sent = sent + 1

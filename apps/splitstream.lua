@@ -24,7 +24,7 @@
 --    node is an inner node of at most 2 trees on average.
 require "splay.base"
 local crypto = require "crypto"
-local rpc = require "splay.urpc"
+local parallel, rpc = require "splay.parallel", require "splay.urpc"
 local pastry = require "pastry"
 local scribe = require "scribe"
 
@@ -35,6 +35,7 @@ splitstream = M -- the other nodes call functions by name
 
 local stripes = 16 -- one for each value of the first digit
 local block_size = 4096 -- bytes: a remote call over UDP carries 8 kB at most
+local window = 8 -- requests for lost blocks in flight
 local have, missing = {}, nil -- numbers of the blocks written; how many are not
 local file, active -- where they are written; whether blocks have come lately
 M.info = nil -- what is known of the file: size and digest
@@ -73,13 +74,19 @@ local function repair(open)
     if info and not M.info then begin(info, open()) end
     return
   end
+  local wanted, silent = {}, false
   for number = 1, math.ceil(M.info.size / block_size) do
-    local data = not have[number] and rpc.call(node, { "splitstream.block", number }, 3)
+    if not have[number] then wanted[#wanted + 1] = number end
+  end
+  parallel.each(wanted, function(number)
+    if silent or have[number] then return end
+    local data, reason = rpc.call(node, { "splitstream.block", number }, 3)
+    silent = silent or reason ~= nil
     if data and not have[number] then
       write(number, data)
       M.repaired = M.repaired + 1
     end
-  end
+  end, window)
 end
 
 -- Receives the file that will come under a name; `open` returns the file to write.
@@ -133,13 +140,15 @@ end
 -- Check ---------------------------------------------------------------------------------------
 
 local cli, proof = require "splay.cli", require "splay.proof"
-local parallel = require "splay.parallel"
 
 local total = job.total or #job.nodes
 local p = cli.parameters {
   file = "", size = 512, to = "", rate = math.min(1024, 2 ^ 15 / total), limit = 90 + total / 4,
   crash = 0, stay = false,
 }
+if p.file == "" then
+  require("splay.check").assume_no("crash:1 restart:1", "the first node has the only original")
+end
 local crash_time = p.crash > 0 and 15 or 0 -- seconds within which instances crash
 local started, start_time = misc.time(), 6 + pastry.join_time(total)
 

@@ -93,7 +93,7 @@ local function merge(...)
   return merged
 end
 
-local sampling = peer_sampling.new { me = me, rpc = rpc, period = p.period }
+local sampling = peer_sampling.new { me = me, rpc = rpc, period = p.period, rejoin = true }
 
 function exchange_views(received) return sampling:answer(received) end
 

@@ -2,6 +2,7 @@
 --
 -- Run:    splay run apps/traffic_matrix.lua -n 4
 --    or:  splay sim apps/traffic_matrix.lua -n 8 --topology star:n=8,latency=20ms,bandwidth=10Mbps
+-- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
 -- Parameters: nodes=8      number of nodes to measure, from the first one; 0: all; a pair takes 2 s
 --             length=1     seconds of each test
 --             out=         prefix of the files OUT.csv, OUT-latency.svg and OUT-bandwidth.svg

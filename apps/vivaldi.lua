@@ -133,7 +133,7 @@ local function property()
       if e >= 0 then errors[#errors + 1] = e end
     end
   end, 8)
-  if #errors < 4 * #alive and #alive > 4 then return nil, "nodes do not answer" end
+  if #errors < (#alive > 4 and 4 * #alive or 1) then return nil, "nodes do not answer" end
   local half, most = stats.percentile(errors, 50, 90)
   local text = ("%d nodes, relative error: 50 %% %.3f, 90 %% %.3f (%d pairs)"):format(
     #alive, half, most, #errors)

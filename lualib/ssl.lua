@@ -24,7 +24,7 @@ local M = { _VERSION = "1.3.2" }
 --- server. A server with "peer" checks the certificates of clients that have one; with
 --- `{ "peer", "fail_if_no_peer_cert" }` it refuses the others
 ---@field cafile string? PEM file with trusted certificates, of authorities or of the other side;
---- default the authorities of the web
+--- default the authorities of the web. One with `CA:FALSE` counts only for itself
 ---@field certificate string? PEM file with the own certificate and its chain
 ---@field key string? PEM file with the own private key, not encrypted
 ---@field ca string? the trusted certificates themselves, in place of a file

@@ -50,7 +50,7 @@ pub enum TlsError {
     #[error("make a certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// The key does not belong to the certificate.
-    #[error("certificate and key do not fit: {0}")]
+    #[error("certificate and key do not fit: {}", splay_trust::explain_settings(.0))]
     Fit(#[from] rustls::Error),
 }
 

@@ -239,8 +239,9 @@ events = nil
 
 --- Flushes a file and waits until the data are on the disk, so that they survive a failure of the
 --- machine. `file:sync()` does the same. Given a name, it also makes the name durable: call it
---- after `os.rename`. Other threads of the instance wait meanwhile. In a simulation it takes no
---- time.
+--- after `os.rename`. After `os.remove`, call it with the name of the folder, such as `"."`. Other
+--- threads of the instance wait meanwhile. In a simulation it takes no time, and limits what a
+--- [power failure](../simulation.md#files) loses.
 ---
 --- ```lua
 --- local name = os.tmpname()
@@ -251,7 +252,7 @@ events = nil
 --- ```
 ---
 --- Errors: `nil, "reason"`, such as for a missing file. Raises an error for a closed file.
----@param file (file*|string)? file, or name of a file; default the default output file
+---@param file (file*|string)? file, or name of a file or folder; default the default output file
 ---@return true? ok nil after an error
 ---@return string? reason
 ---@return integer? code

@@ -147,6 +147,26 @@ function M.reachable(name)
   end
 end
 
+--- Declares faults that the protocol does not tolerate. `splay hunt` leaves them out and prints the
+--- reason, unless `--kinds` is given. Call it when the program starts. Other commands ignore it.
+---
+--- ```lua
+--- check.assume_no("crash restart", "replicas keep their data in memory")
+--- check.assume_no("pause:1", "the first node has to renew the lease")
+--- ```
+---
+--- Errors: raises an error if the kinds or the reason are missing. A hunt refuses an unknown kind.
+--- Since: 0.3
+---@param faults string kinds of `--kinds`, separated by spaces; `KIND:LIST` concerns only these
+--- instances, as in `--spare`
+---@param reason string why the protocol cannot survive them
+function M.assume_no(faults, reason)
+  if type(faults) ~= "string" or not faults:find("%S") or type(reason) ~= "string" then
+    error("bad argument to 'assume_no' (kinds of faults and a reason expected)", 2)
+  end
+  core.assumes(faults, reason)
+end
+
 --- Publishes the state of this instance for conditions over all instances (`check.global`).
 ---
 --- `check.expose(function() return { term = 3, leader = true } end)`

@@ -122,7 +122,8 @@ end
 
 --- Opens a journal, or creates an empty one. If bytes form no complete record, they move to the end
 --- of the file `NAME.damaged`. The cause can be damage, or a crash during `append`. A warning in
---- the log and the third result name these bytes. All other records remain.
+--- the log and the third result name these bytes. All other records remain. The returned records
+--- are on the disk.
 ---
 --- `local log, records, damage = journal.open("empty")`
 --- `records  --> {}`
@@ -153,7 +154,10 @@ function M.open(name)
   if damage or version < VERSION and not journal.empty then
     ok, reason = journal:replace(records)
   else
-    journal.file, reason = io.open(name, "ab")
+    -- A program that was killed in `append` or `replace` can leave records that are not durable.
+    ok = journal.empty
+    if not ok then ok, reason = io.sync(name) end
+    if ok then journal.file, reason = io.open(name, "ab") end
     ok = journal.file
   end
   if not ok then return nil, reason end

@@ -31,6 +31,8 @@ local M = {}
 ---@field pull boolean? whether the partner returns entries, default true
 ---@field tail boolean? true: exchange with the oldest entry; false: with a random one; default true
 ---@field period number? seconds between two exchanges, default 1
+---@field rejoin boolean? true: a partner that was dropped as silent returns to the view when it
+--- answers again, so that views merge after a partition; default false
 
 ---@class splay.peer_sampling.entry: splay.Node
 ---@field age number rounds since the node sent this entry about itself
@@ -52,6 +54,11 @@ function M.new(settings)
     call = "exchange_views", c = 8, H = 1, pull = true, tail = true, period = 1, view = {},
   }), Sampling)
   s.S = s.S or math.max(0, math.floor(s.c / 2) - s.H)
+  if s.rejoin then
+    s.suspect = require("splay.suspects").watch(s.rpc, s.period, function(node)
+      s:select({ misc.merge({ age = 0 }, node) }, {})
+    end)
+  end
   return s
 end
 
@@ -155,6 +162,7 @@ function Sampling:exchange()
   local ok, results = self.rpc.acall(partner, { self.call, buffer })
   if not ok then
     nodes.remove(self.view, partner)
+    if self.suspect then self.suspect(partner) end
   elseif self.pull then
     self:select(results[1], sent)
   end

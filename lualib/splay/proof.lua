@@ -13,9 +13,16 @@
 --- ```
 ---
 --- Since: 0.1
+local core = require "splay.check_core"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"
 
 local M = {}
+
+-- Seconds between two retransmissions of TCP, at most.
+local MAX_BACKOFF = 120
+
+-- Seconds that a hunt adds for an unfinished property: its networks are up to 15 times as slow.
+local MAX_OVERTIME = 600
 
 --- Returns the nodes that answer, in the order of the list. If `crash` is above 0, silent nodes
 --- count as crashed. Otherwise a single silent node makes the function fail.
@@ -77,6 +84,35 @@ function M.explore(rpc, first, call, timeout)
   return found
 end
 
+--- Waits until the faults of a hunt have ended, and returns whether the run belongs to a hunt.
+--- Other runs do not wait, unless they have `splay sim --judge-after`. A property uses the function
+--- for claims that hold only without faults, such as a bound on a delay.
+---
+--- `proof.after_faults()  --> false`
+---
+--- Errors: none.
+--- Since: 0.3
+---@async
+---@return boolean hunted
+function M.after_faults()
+  local left = core.judge_after()
+  if left and left > 0 then require("splay.events").sleep(left) end
+  return left ~= nil
+end
+
+-- Seconds until a hunt's faults are over for TCP too: a connection can stay silent for as long
+-- again as it was cut.
+local function recovery_time()
+  local left, whole = core.judge_after()
+  return left and left + math.min(whole, MAX_BACKOFF) or 0
+end
+
+local function overtime(detail)
+  return detail == "unfinished" and core.judge_after() and MAX_OVERTIME or 0
+end
+
+local function are_faults_over() return (core.judge_after() or 0) == 0 end
+
 ---@class splay.proof.settings
 ---@field what string name of the subject, the first word of the verdict
 ---@field rpc table the module with which the nodes serve calls
@@ -130,6 +166,10 @@ end
 --- On the other instances the function waits until the first instance ends them. From 30 s after
 --- the limit they exit with status 1, unless the first instance is still judging.
 ---
+--- In `splay hunt`, a verdict that is not correct, or missing, is a violation. Only attempts that
+--- begin after the last fault count, so the judge tries a property again that held earlier. The
+--- limit begins when TCP has had the time to retransmit. An unfinished property gets 600 s more.
+---
 --- ```lua
 --- local function closed() return true, "all there" end
 --- proof.judge { what = "ring", rpc = rpc, property = closed, limit = 60, stay = true }
@@ -142,21 +182,29 @@ end
 function M.judge(settings)
   local job, now = _G.job, require("splay.misc").time
   local sleep = require("splay.events").sleep
-  local limit = settings.limit or 60 + (job.total or #job.nodes) / 10
+  local limit = recovery_time() + (settings.limit or 60 + (job.total or #job.nodes) / 10)
+  core.awaits_verdict()
   if job.position > 1 then return wait_for_the_end(settings, limit) end
   local over, pause = now() + limit, settings.every or 1
   local returned, ok, text, detail
   job.judges = true -- the other instances read it by remote call
   repeat
     sleep(pause)
-    local begun = now()
+    local begun, counts = now(), are_faults_over()
     returned, ok, text, detail = pcall(settings.property)
     pause = math.max(settings.every or 1, now() - begun) -- half of the time for the application
-  until not returned or ok or now() > over
-  job.judges = nil
-  if not returned then error(ok, 0) end
+    if returned and ok and not counts then M.after_faults() end
+  until counts and (not returned or ok or now() > over + overtime(detail))
+  -- It stays set while this instance ends the others, or they would exit with status 1 meanwhile.
+  if not returned or settings.stay then job.judges = nil end
+  if not returned then
+    core.verdict(false, ("%s raised an error: %s"):format(settings.what, tostring(ok)))
+    error(ok, 0)
+  end
   local verdict = ok and "correct" or detail == "unfinished" and detail or "wrong"
-  print(("%s %s: %s"):format(settings.what, verdict, text or "no reason given"))
+  local line = ("%s %s: %s"):format(settings.what, verdict, text or "no reason given")
+  print(line)
+  core.verdict(ok, line)
   if settings.stay then return end
   local ended = type(detail) == "table" and detail or job.nodes
   dismiss(settings.rpc, nodes.without(ended, job.me))

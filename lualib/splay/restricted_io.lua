@@ -11,7 +11,7 @@
 --- Manual: 'splay.restricted_io'
 -- Confined programs can also use `setfenv` and change `string`, `table` and `io`. Therefore, this
 -- file stores all functions in locals at load, and never returns a real file handle.
-local md5 = require("splay.md5_core").hex
+local md5, tell = require("splay.md5_core").hex, require("splay.disk_core").tell
 local real, real_remove, real_rename = io, os.remove, os.rename
 local real_open, real_execute = io.open, os.execute
 local type, tostring, pairs, ipairs, select = type, tostring, pairs, ipairs, select
@@ -91,29 +91,39 @@ local function locate(name)
   return name, hash, path
 end
 
--- The index keeps the hashes between runs, one per line: "+hash" or "-hash".
-local index_lines = 0
+-- The index keeps the hashes between runs, one per line: "+hash" or "-hash". It may list files
+-- that do not exist.
+local index_lines, index_synced = 0, true
+
+local function index_path() return settings.directory .. "/pfs_index" end
 
 local function write_index()
   if settings.hashes then return end
-  local file = real_open(settings.directory .. "/pfs_index", "w")
+  local new = index_path() .. ".new"
+  local file = real_open(new, "w")
   if not file then return end
-  index_lines = 0
+  index_lines, index_synced = 0, false
   for hash in pairs(records) do
     file:write("+", hash, "\n")
     index_lines = index_lines + 1
   end
+  if file:sync() then real_rename(new, index_path()) end
   file:close()
 end
 
 local function note(sign, hash)
   if settings.hashes then return end
-  if index_lines > 2 * files + 64 then return write_index() end
-  local file = real_open(settings.directory .. "/pfs_index", "a")
+  if index_lines > 2 * files + 64 then write_index() end
+  local file = real_open(index_path(), "a")
   if not file then return end
   file:write(sign, hash, "\n")
   file:close()
-  index_lines = index_lines + 1
+  index_lines, index_synced = index_lines + 1, false
+end
+
+-- A file is durable only together with its line in the index.
+local function sync_index()
+  index_synced = index_synced or real.sync(index_path())
 end
 
 -- Counts again without dropped objects that the program did not close.
@@ -375,7 +385,8 @@ function File:write(...)
     length = length + #part
   end
   local record = state.record
-  local position = state.append and record.size or state.position or state.handle:seek("cur", 0)
+  local position = state.append and record.size or state.position or tell(state.handle)
+    or state.handle:seek("cur", 0)
   local growth = position + length - record.size
   if length == 0 or growth < 0 then growth = 0 end
   local limit = settings.max_size
@@ -476,6 +487,7 @@ function File:sync()
   local handle = state_of(self).handle
   local fault, fault_code = disk_fault("write")
   if fault then return nil, fault, fault_code end
+  sync_index()
   return handle:sync()
 end
 
@@ -587,12 +599,13 @@ function M.write(...) return of_default("write", M.output(), ...) end
 ---@return string? reason
 function M.flush() return of_default("flush", M.output()) end
 --- Makes a file durable, like `File:sync`. Given a name, it also makes the name durable: call it
---- after `io.rename`.
+--- after `io.rename`. After `io.remove`, call it with `"."`.
 ---
 --- ```lua
 --- io.open("new", "w"):close()
 --- io.rename("new", "votes")
 --- io.sync("votes")  --> true
+--- io.sync(".")      --> true
 --- ```
 ---
 --- Errors: `nil, "no default file"`, `nil, "NAME: No such file or directory"` and others.
@@ -605,10 +618,15 @@ function M.sync(file)
   if type(file) ~= "string" then
     error(format("bad argument #1 to 'sync' (file or name expected, got %s)", type(file)), 2)
   end
-  if not M.exists(file) then return nil, file .. ": No such file or directory", 2 end
-  local _, hash, given = locate(file)
-  if given then return true end
-  local ok, _, code = real.sync(path_of(hash))
+  local path = settings and file == "." and settings.directory
+  if M.exists(file) then
+    local _, hash, given = locate(file)
+    if given then return true end
+    path = path_of(hash)
+  end
+  if not path then return nil, file .. ": No such file or directory", 2 end
+  sync_index()
+  local ok, _, code = real.sync(path)
   if not ok then return nil, file .. ": cannot sync", code end
   return true
 end
@@ -717,14 +735,14 @@ function M.rename(old, new)
     record, reason = adopt(old, from, given)
     if not record then return nil, old .. ": " .. reason end
   end
+  if not records[to] then note("+", to) end
+  sync_index()
   local ok = real_rename(path_of(from), path_of(to))
   if not ok then return nil, old .. ": cannot rename" end
   if settings.sent and settings.sent(old) then removed[from] = true end
   forget(to)
   records[from], records[to] = nil, record
   named(record, new)
-  note("+", to)
-  note("-", from)
   return true
 end
 

@@ -6,35 +6,35 @@
 -- when it is killed.
 local core = require "splay.disk_core"
 local type, select, error, pcall, pairs = type, select, error, pcall, pairs
-local sub, concat = string.sub, table.concat
+local sub, format = string.sub, string.format
 
 -- By file: its number on the disk, and whether its buffer has bytes.
 local numbers = setmetatable({}, { __mode = "k" })
 local filled = setmetatable({}, { __mode = "k" })
+-- By file without a number, such as a folder or a file that is only read: its name.
+local names = setmetatable({}, { __mode = "k" })
 
 -- The methods of LuaJIT's files, and those of the files that the program opens.
-local plain = getmetatable(io.stdin)
+local plain
 local File = {}
 local set_metatable = debug.setmetatable
 
--- Returns the text of a valid call of `file:write`.
-local function text_of(...)
-  for i = 1, select("#", ...) do
-    local kind = type((select(i, ...)))
-    if kind ~= "string" and kind ~= "number" then return nil end
-  end
-  return concat { ... }
+local BAD_ARGUMENT = "bad argument #%d to 'write' (string expected, got %s)"
+
+-- Passes the first `count` bytes of a file's buffer to the operating system; nil: all.
+local function pass_on(file, count)
+  local bytes = core.take(numbers[file], count)
+  if not bytes then return true end
+  local ok, reason, code = plain.write(file, bytes)
+  if ok then ok, reason, code = plain.flush(file) end
+  return ok, reason, code
 end
 
 -- Empties the buffer of a file.
 local function write_out(file)
   if not filled[file] then return true end
   filled[file] = nil
-  local bytes = core.take(numbers[file])
-  if not bytes then return true end
-  local ok, reason, code = plain.write(file, bytes)
-  if ok then ok, reason, code = plain.flush(file) end
-  return ok, reason, code
+  return pass_on(file)
 end
 
 -- Forgets a file that is about to be closed.
@@ -55,23 +55,29 @@ local function make_methods(file_type)
 
   function File.write(file, ...)
     local number = numbers[file]
-    local text = number and text_of(...)
-    if not text or text == "" then return plain.write(file, ...) end
-    local position = not filled[file] and plain.seek(file, "cur") or nil
-    filled[file] = true
-    if core.write(number, text, position) then
-      local ok, reason, code = write_out(file)
-      if not ok then return nil, reason, code end
+    if not number then return plain.write(file, ...) end
+    for i = 1, select("#", ...) do
+      local part = select(i, ...)
+      local kind = type(part)
+      if kind ~= "string" and kind ~= "number" then error(format(BAD_ARGUMENT, i, kind), 2) end
+      local position = not filled[file] and plain.seek(file, "cur") or nil
+      local due, kept = core.write(number, part .. "", position)
+      filled[file] = kept > 0 or nil
+      if due > 0 then
+        local ok, reason, code = pass_on(file, due)
+        if not ok then return nil, reason, code end
+      end
     end
     return plain.write(file)
   end
 
   for _, name in pairs { "flush", "read", "seek", "lines" } do
-    local method = plain[name]
+    local method, moves = plain[name], name ~= "flush"
     File[name] = function(file, ...)
-      if filled[file] then
+      if numbers[file] then
         local ok, reason, code = write_out(file)
         if not ok then return nil, reason, code end
+        if moves then core.moved(numbers[file], name) end
       end
       return method(file, ...)
     end
@@ -79,17 +85,18 @@ local function make_methods(file_type)
 
   function File.setvbuf(file, mode, ...)
     if numbers[file] then
-      write_out(file)
-      core.buffering(numbers[file], mode, ...)
+      if mode == "no" then write_out(file) end
+      core.buffering(numbers[file], mode)
     end
     return plain.setvbuf(file, mode, ...)
   end
 
   function File.sync(file)
     if not numbers[file] then
-      -- Data that cannot be lost are durable.
-      if file_type(file) == "file" then return true end
-      error("attempt to use a closed file", 2)
+      if file_type(file) ~= "file" then error("attempt to use a closed file", 2) end
+      -- If the name is gone, the file has nothing to lose under it.
+      core.sync(names[file])
+      return true
     end
     local ok, reason, code = write_out(file)
     if not ok then return nil, reason, code end
@@ -117,6 +124,8 @@ end
 ---@param replaced table the functions of LuaJIT that were replaced
 return function(io, replaced)
   local M, close, flush = {}, io.close, io.flush
+  -- The program may have replaced the global `io`.
+  plain = getmetatable(replaced.input())
   make_methods(io.type)
 
   function M.open(name, mode)
@@ -131,6 +140,7 @@ return function(io, replaced)
     file, reason, code = replaced.open(path, mode)
     if not file then return nil, name .. sub(reason, #path + 1), code end
     numbers[file] = core.open(path, mode)
+    if not numbers[file] then names[file] = name end
     set_metatable(file, File)
     return file
   end

@@ -117,6 +117,16 @@ describe("handshakes", function()
     expect({ first, second }).same { { true }, { true } }
   end)
 
+  it("name the remedy for a certificate of version 1", function()
+    for _, mode in ipairs { "server", "client" } do
+      local context, reason = ssl.newcontext {
+        mode = mode, certificate_pem = identity.version_1, key_pem = identity.key,
+      }
+      expect(context).is_nil()
+      expect(reason).matches("version 1 is not supported; .* openssl x509 %-req %-extfile")
+    end
+  end)
+
   it("name an encrypted key as the reason", function()
     local encrypted = identity.own_key:gsub("PRIVATE", "ENCRYPTED PRIVATE")
     local context, reason = ssl.newcontext {

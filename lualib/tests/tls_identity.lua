@@ -44,4 +44,14 @@ KH+Bvb+ETvwm/Y3dwZ1r0+BWE9BuGy+1NGFW88UI
 MC4CAQAwBQYDK2VwBCIEIHjXxDeIxDbN5ALyOR7GE0JPfEpecSpfBTUf6469Xvbk
 -----END PRIVATE KEY-----
 ]],
+  -- A certificate of X.509 version 1 for `key`, as `openssl x509 -req` of OpenSSL 3.0 makes it.
+  version_1 = [[
+-----BEGIN CERTIFICATE-----
+MIHRMIGEAgEBMAUGAytlcDAUMRIwEAYDVQQDDAlsb2NhbGhvc3QwIBcNMjYxMjI1
+MjAyNzU2WhgPMjEyNjEyMDEyMDI3NTZaMBQxEjAQBgNVBAMMCWxvY2FsaG9zdDAq
+MAUGAytlcAMhAIqCyjCAeddAOs++NRs70pkSRk5iQKoGlm9j+ObUXjq0MAUGAytl
+cANBAP4bMpNukf4N6FEmkLpnVkESweUrCE0qab3Z00S+2XJ7Gs3oY83R8mydP2wT
+nPIKMpktdUdFeHxHTWq38sG8Vwg=
+-----END CERTIFICATE-----
+]],
 }

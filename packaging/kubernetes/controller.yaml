@@ -1,4 +1,4 @@
-# The controller. One replica: its state is in the volume. The nodes need the image `splay:0.2.0`: load it into
+# The controller. One replica: its state is in the volume. The nodes need the image `splay:0.3.0`: load it into
 # them, or push it to a registry and write its name there into `image`.
 apiVersion: v1
 kind: Namespace
@@ -39,7 +39,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: controller
-          image: splay:0.2.0
+          image: splay:0.3.0
           imagePullPolicy: IfNotPresent
           args: [splay-controller, serve, --config, /etc/splay/controller.toml]
           ports:

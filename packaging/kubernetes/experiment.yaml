@@ -30,7 +30,7 @@ spec:
         fsGroup: 10001
       containers:
         - name: splay
-          image: splay:0.2.0
+          image: splay:0.3.0
           imagePullPolicy: IfNotPresent
           workingDir: /experiments
           command: [sh, -c]

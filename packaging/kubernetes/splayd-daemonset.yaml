@@ -24,7 +24,7 @@ spec:
       initContainers:
         # The folder on the node belongs to root when it is made.
         - name: folder
-          image: splay:0.2.0
+          image: splay:0.3.0
           imagePullPolicy: IfNotPresent
           command: [chown, "10001", /var/lib/splay]
           securityContext:
@@ -34,7 +34,7 @@ spec:
             - {name: data, mountPath: /var/lib/splay}
       containers:
         - name: splayd
-          image: splay:0.2.0
+          image: splay:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - splayd

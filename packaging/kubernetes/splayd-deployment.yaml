@@ -28,7 +28,7 @@ spec:
             matchLabels: {app: splayd-pods}
       containers:
         - name: splayd
-          image: splay:0.2.0
+          image: splay:0.3.0
           imagePullPolicy: IfNotPresent
           args:
             - splayd

@@ -21,7 +21,8 @@ events.run(function()
   for n = 1, p.calls do
     local start = misc.time()
     assert(rpc.call(job.nodes[math.random(#job.nodes)], { "echo", n }))
-    measure("delay", misc.time() - start, "call " .. n)
+    -- The clock has a resolution of 0.1 microseconds.
+    measure("delay", math.floor((misc.time() - start) * 1e6 + 0.5) / 1e6, "call " .. n)
   end
 end)
 "#;

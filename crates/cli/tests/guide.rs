@@ -26,7 +26,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{Outcome, Workspace, free_ports};
+use crate::support::{Outcome, Workspace, free_ports, is_installed};
 use assert_cmd::Command;
 use page::{Block, Page};
 
@@ -128,7 +128,7 @@ fn run(page: &Page) -> Result<(), String> {
             continue;
         }
         if let Some(program) = block.value("needs")
-            && !installed(program)
+            && !is_installed(program)
         {
             skipped = true;
             continue;
@@ -165,21 +165,6 @@ fn run(page: &Page) -> Result<(), String> {
 #[allow(clippy::disallowed_methods)]
 fn selected() -> Option<String> {
     std::env::var("GUIDE_TEST").ok()
-}
-
-/// Whether a program that a block needs is there.
-#[allow(clippy::disallowed_methods)]
-fn installed(program: &str) -> bool {
-    let found = std::process::Command::new("sh").args(["-c", &format!("command -v {program}")]).output();
-    let found = found.is_ok_and(|output| output.status.success());
-    assert!(found || std::env::var_os("CI").is_none(), "{program} is missing");
-    if !found {
-        #[expect(clippy::print_stderr, reason = "who runs the tests should know")]
-        {
-            eprintln!("skipped: {program} is missing");
-        }
-    }
-    found
 }
 
 /// Puts the file of a listing into the folder.

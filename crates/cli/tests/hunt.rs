@@ -1,215 +1,16 @@
-//! Tests `splay hunt`: it finds planted bugs, and reports none in correct programs.
+//! Tests `splay hunt`: its options and reports here, and in the modules that it finds planted bugs and reports none in correct programs.
 //!
-//! A planted bug replaces a few lines of an application in `apps/`, or is a parameter of a program in
-//! `tests/hunt/`. Some are searched each time. `SPLAY_LONG_TESTS=1 cargo nextest run -p splay-cli hunt::
-//! --no-capture` searches all of them, runs the correct programs for as long, and prints a table.
+//! Each program has a quick test and a long one. `cargo nextest run --release -p splay-cli --run-ignored only hunt:: --no-capture`
+//! runs the long ones, and prints a row for each hunt.
 
-use std::path::Path;
-use std::time::Duration;
+mod applications;
+mod guide;
+mod planted;
+mod subject;
+mod verdicts;
 
 use crate::support::{Outcome, Workspace};
 use serde_json::Value;
-
-/// A program with the options for its hunt.
-struct Subject {
-    /// Name of the file in `apps/` or `tests/hunt/`.
-    file: &'static str,
-    words: &'static [&'static str],
-    arguments: &'static [&'static str],
-    bugs: &'static [Bug],
-}
-
-/// A planted bug.
-struct Bug {
-    name: &'static str,
-    /// Lines to replace, and their replacement; `None`: the program has a parameter `bug`.
-    patch: Option<(&'static str, &'static str)>,
-}
-
-const fn switched(name: &'static str) -> Bug {
-    Bug { name, patch: None }
-}
-
-const fn patched(name: &'static str, from: &'static str, to: &'static str) -> Bug {
-    Bug { name, patch: Some((from, to)) }
-}
-
-const SUBJECTS: &[Subject] = &[
-    Subject {
-        file: "tests/hunt/twophase.lua",
-        words: &["-n", "3", "--for", "30s", "--sandbox"],
-        arguments: &[],
-        bugs: &[switched("silence"), switched("impatient"), switched("once")],
-    },
-    Subject {
-        file: "tests/hunt/register.lua",
-        words: &["-n", "4", "--for", "20s", "--sandbox"],
-        arguments: &[],
-        bugs: &[switched("quorum"), switched("clock"), switched("forget")],
-    },
-    // With three nodes, two are a majority: data that one of them lacks is easily missed.
-    Subject {
-        file: "tests/hunt/register.lua",
-        words: &["-n", "3", "--for", "20s", "--sandbox"],
-        arguments: &[],
-        bugs: &[switched("read")],
-    },
-    Subject {
-        file: "tests/hunt/election.lua",
-        words: &["-n", "4", "--for", "20s", "--sandbox"],
-        arguments: &[],
-        bugs: &[switched("quorum"), switched("forget"), switched("late")],
-    },
-    Subject {
-        file: "apps/raft.lua",
-        words: &["-n", "5", "--for", "30s", "--sandbox"],
-        arguments: &["files=raft"],
-        bugs: &[
-            patched(
-                "half of the votes",
-                "disk.term == term and votes > #config / 2",
-                "disk.term == term and votes >= #config / 2",
-            ),
-            patched(
-                "a repeated command",
-                "if entry.sequence > session.sequence then",
-                "if entry.sequence >= session.sequence then",
-            ),
-        ],
-    },
-    Subject {
-        file: "apps/chord.lua",
-        words: &["-n", "6", "--for", "66s", "--failures", "--kinds", "pause,loss,delay,drop"],
-        arguments: &["timeout=2"],
-        bugs: &[patched(
-            "a node that stays alone",
-            "if successors[1].id == n.id and job.position > 1 then",
-            "if false then",
-        )],
-    },
-    Subject {
-        file: "apps/antientropy.lua",
-        words: &["-n", "4", "--for", "80s", "--failures", "--kinds", "pause,loss,delay,drop,partition,reset"],
-        arguments: &[],
-        bugs: &[patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20")],
-    },
-    // Its guarantees hold as long as no live node is considered dead.
-    Subject {
-        file: "apps/kvstore.lua",
-        words: &["-n", "5", "--for", "110s", "--failures", "--kinds", "delay,reorder,reset"],
-        arguments: &["timeout=6"],
-        bugs: &[
-            patched(
-                "a write replaces what its client has not seen",
-                "number = clock, past = context or {} } })",
-                "number = clock, past = context_of(fetch(key)) } })",
-            ),
-            patched(
-                "a write is acknowledged by one node less",
-                "return quorum(key, p.w, question) ~= nil",
-                "return quorum(key, p.w - 1, question) ~= nil",
-            ),
-        ],
-    },
-];
-
-/// Programs in `tests/hunt/moments/` whose bug needs a fault at the right moment.
-macro_rules! of_moments {
-    ($($name:literal),*) => {
-        &[$(Subject {
-            file: concat!("tests/hunt/moments/", $name, ".lua"),
-            words: &["-n", "3"],
-            arguments: &[],
-            bugs: &[switched("true")],
-        }),*]
-    };
-}
-
-const EARLY_DECISIONS: &[Subject] = of_moments!("commit", "vote", "sequencer");
-const EARLY_ACKNOWLEDGEMENTS: &[Subject] = of_moments!("store", "broker", "backup");
-const LATE_LEASES: &[Subject] = of_moments!("writer", "worker", "cache");
-const EARLY_RENAMES: &[Subject] = of_moments!("epoch", "snapshot", "manifest");
-
-/// Greatest number of runs for a bug.
-const MAX_RUNS: &str = "1500";
-
-/// Least number of runs for a correct program.
-const MIN_RUNS_WITHOUT_BUG: u64 = 100;
-
-/// Correct programs that get only the runs which their bugs needed, because longer hunts reach their limits. Long cuts and pauses
-/// split Chord into two rings. After a long cut, TCP waits beyond the time that anti-entropy has for its verdict.
-const WITH_LIMITS: [&str; 2] = ["apps/chord.lua", "apps/antientropy.lua"];
-
-impl Subject {
-    /// Writes the program with the bug into a folder of its own.
-    fn workspace(&self, bug: Option<&Bug>) -> Workspace {
-        let crate_folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let root =
-            if self.file.starts_with("apps/") { crate_folder.join("../..") } else { crate_folder.into() };
-        let mut source = std::fs::read_to_string(root.join(self.file)).expect(self.file);
-        if let Some(Bug { name, patch: Some((from, to)) }) = bug {
-            let times = source.matches(from).count();
-            assert_eq!(times, 1, "{}: `{name}` no longer applies: {from}", self.file);
-            source = source.replace(from, to);
-        }
-        Workspace::with(&source)
-    }
-
-    fn hunt(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
-        let workspace = self.workspace(bug);
-        let switch = bug.filter(|bug| bug.patch.is_none()).map(|bug| format!("bug={}", bug.name));
-        let mut words = vec!["hunt", "app.lua", "--json"];
-        words.extend(self.words);
-        words.extend(more);
-        words.push("--");
-        words.extend(self.arguments);
-        words.extend(switch.as_deref());
-        let mut command = workspace.splay(&words);
-        command.timeout(Duration::from_secs(1800));
-        let outcome = Outcome::of(command);
-        let report =
-            serde_json::from_str(&outcome.out).unwrap_or_else(|error| panic!("{error}: {outcome:?}"));
-        (outcome, report)
-    }
-}
-
-fn named(file: &str, bug: &str) -> (&'static Subject, &'static Bug) {
-    let subject = SUBJECTS.iter().find(|subject| subject.file.ends_with(file)).expect("a program");
-    (subject, subject.bugs.iter().find(|known| known.name == bug).expect("a bug of it"))
-}
-
-/// Number of fault events.
-fn events(size: &Value) -> u64 {
-    let of = |kind: &str| size["events"][kind].as_u64().expect("a number");
-    of("strikes") + of("messages")
-}
-
-#[test]
-fn a_bug_is_found_whatever_the_number_of_cores() {
-    let (subject, bug) = named("twophase.lua", "silence");
-    // Seeds that find the bugs after few runs.
-    let (outcome, first) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "1"]);
-    outcome.ended(1);
-    let (outcome, second) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "3"]);
-    outcome.ended(1);
-    let [first, second] = [first, second].map(|report| report["violation"].clone());
-    assert_eq!(first["name"], "all or nothing");
-    assert_eq!(first["confirmed"], true);
-    assert!(events(&first["after"]) * 10 <= events(&first["before"]), "{first}");
-    for same in ["run", "message", "at_seconds", "faults", "before", "after"] {
-        assert_eq!(first[same], second[same], "{same}");
-    }
-}
-
-/// Each bug is found within 200 runs, and as many runs find nothing in the correct program.
-fn hunt_moments(subjects: &[Subject]) {
-    for subject in subjects {
-        let (outcome, report) = subject.hunt(subject.bugs.first(), &["--seeds", "200"]);
-        outcome.ended(1);
-        assert_eq!(report["violation"]["confirmed"], true, "{}", subject.file);
-        subject.hunt(None, &["--seeds", &report["violation"]["run"].to_string()]).0.ended(0);
-    }
-}
 
 #[test]
 fn a_hunt_writes_no_file_of_the_instances_to_the_current_folder() {
@@ -226,48 +27,6 @@ fn a_hunt_writes_no_file_of_the_instances_to_the_current_folder() {
         assert_eq!(report["violation"]["after"]["instances"], position);
         assert!(!workspace.path().join("state1").exists());
     }
-}
-
-#[test]
-fn decisions_told_before_they_are_durable_are_found() {
-    hunt_moments(EARLY_DECISIONS);
-}
-
-#[test]
-fn acknowledgements_before_the_write_are_found() {
-    hunt_moments(EARLY_ACKNOWLEDGEMENTS);
-}
-
-#[test]
-fn leases_used_after_a_pause_are_found() {
-    hunt_moments(LATE_LEASES);
-}
-
-#[test]
-fn files_renamed_before_they_are_synced_are_found() {
-    hunt_moments(EARLY_RENAMES);
-}
-
-#[test]
-fn the_report_names_the_moment_and_spared_nodes_stay_up() {
-    let workspace = EARLY_DECISIONS[1].workspace(None);
-    let hunt = |option| {
-        Outcome::of(workspace.splay(&[
-            "hunt",
-            "app.lua",
-            "-n3",
-            "--seeds=60",
-            "--kinds=restart",
-            option,
-            "--",
-            "bug=true",
-        ]))
-    };
-    let found = hunt("--sandbox").ended(1);
-    let moment = found.err.lines().find(|line| line.contains(" s, instance 1 ")).expect("a moment");
-    assert!(moment.contains(" between ") && moment.contains("writing `votes`"), "{moment}");
-    assert!(found.out.contains("restart {1}") && found.out.contains("before step"), "{found:?}");
-    hunt("--spare=1").ended(0);
 }
 
 #[test]
@@ -367,15 +126,6 @@ fn a_condition_gets_time_without_faults() {
 }
 
 #[test]
-fn nothing_is_found_where_nothing_is_wrong() {
-    let (subject, _) = named("twophase.lua", "silence");
-    let (outcome, report) = subject.hunt(None, &["--seeds", "20"]);
-    outcome.ended(0);
-    assert_eq!((&report["runs"], &report["violation"]), (&20.into(), &Value::Null));
-    assert!(report["states"].as_u64().unwrap() > 100, "{report}");
-}
-
-#[test]
 fn invalid_hunts_are_rejected() {
     let workspace =
         Workspace::with("require 'splay.base' events.run(function() events.sleep(1) error('oh') end)");
@@ -389,59 +139,4 @@ fn invalid_hunts_are_rejected() {
         Outcome::of(workspace.splay(&["hunt", "app.lua", words[0], words[1]])).ended(2);
     }
     Outcome::of(workspace.splay(&["hunt", "none.lua"])).ended(3);
-}
-
-/// Processor time of this process's ended children, in seconds.
-fn used() -> f64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
-    let fields: Vec<&str> = stat.rsplit(") ").next().unwrap().split(' ').collect();
-    fields[13..15].iter().map(|ticks| ticks.parse::<f64>().unwrap() / 100.0).sum()
-}
-
-#[test]
-fn planted_bugs_are_found() {
-    if std::env::var_os("SPLAY_LONG_TESTS").is_none() {
-        // Even without a hunt, all patches must apply.
-        SUBJECTS
-            .iter()
-            .for_each(|subject| subject.bugs.iter().for_each(|bug| drop(subject.workspace(Some(bug)))));
-        return;
-    }
-    let (mut all, mut found, mut large, mut small) = (0, 0, 0, 0);
-    println!(
-        "| program | bug | runs | processor time | instances | fault events |\n|---|---|---|---|---|---|"
-    );
-    for subject in
-        [SUBJECTS, EARLY_DECISIONS, EARLY_ACKNOWLEDGEMENTS, LATE_LEASES, EARLY_RENAMES].into_iter().flatten()
-    {
-        let mut most = if WITH_LIMITS.contains(&subject.file) { 1 } else { MIN_RUNS_WITHOUT_BUG };
-        for bug in subject.bugs {
-            let begun = used();
-            let (outcome, report) = subject.hunt(Some(bug), &["--seeds", MAX_RUNS]);
-            let (taken, hit) = (used() - begun, &report["violation"]);
-            all += 1;
-            let name = Path::new(subject.file).file_stem().unwrap().to_string_lossy();
-            if outcome.status != Some(1) {
-                println!("| {name} | {} | not in {MAX_RUNS} | {taken:.0} s | | |", bug.name);
-                continue;
-            }
-            let (before, after, run) = (events(&hit["before"]), events(&hit["after"]), &hit["run"]);
-            found += 1;
-            most = most.max(run.as_u64().expect("a number"));
-            // Of fewer than ten events, a tenth is none.
-            large += u32::from(before >= 10);
-            small += u32::from(before >= 10 && after * 10 <= before);
-            let instances = (&hit["before"]["instances"], &hit["after"]["instances"]);
-            println!(
-                "| {name} | {} | {run} | {taken:.0} s | {} to {} | {before} to {after} |",
-                bug.name, instances.0, instances.1
-            );
-        }
-        // A correct program gets as many runs as its bugs needed.
-        let (outcome, report) = subject.hunt(None, &["--seeds", &most.to_string()]);
-        println!("{}, unbroken: {} runs, {}", subject.file, report["runs"], report["violation"]);
-        outcome.ended(0);
-    }
-    println!("{found} of {all} found; of {large} with ten fault events or more {small} shrunk to a tenth");
-    assert_eq!(found, all);
 }

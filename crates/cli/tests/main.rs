@@ -11,13 +11,16 @@ mod experiment;
 mod explore;
 mod faults;
 mod figures;
+mod files;
 mod guide;
 mod hunt;
 mod lua;
+mod network;
 mod new;
 mod plot;
 mod reference;
 mod released;
+mod released_runs;
 mod repl;
 mod run;
 mod run_messages;
@@ -31,9 +34,11 @@ mod test;
 mod testbed;
 mod testbed_mishaps;
 mod testbed_terminal;
+mod tls;
 mod topology;
 mod trace;
 mod upkeep;
+mod valgrind;
 mod watching;
 
 // A module for the command of each service, from `crates/services/*/tests/command`.

@@ -107,8 +107,9 @@ fn simulations_run_on_topologies() {
         (&["--topology", "two.csv"], "after 0.070"),
         (&["--topology", "star:latency=40ms"], "after 0.080"),
         (&["--latency", "uniform(50ms,50ms)"], "after 0.050"),
-        // One byte at 100 bits per second takes 80 ms.
-        (&["--bandwidth", "100bps"], "after 0.100"),
+        // One byte at 100 bits per second takes 80 ms, and its 28 bytes of headers 2.24 s.
+        (&["--bandwidth", "100bps", "--tcp", "ideal"], "after 0.100"),
+        (&["--bandwidth", "100bps"], "after 2.340"),
     ] {
         sim(options).success().stdout(contains(reported));
     }

@@ -199,6 +199,11 @@ impl Scenario {
         self.active_faults().any(|fault| matches!(fault, Fault::Crash { nodes, .. } if nodes.contains(node)))
     }
 
+    /// Whether a crash or restart has stopped a node, and is to start it again.
+    fn awaits_start(&self, node: u32) -> bool {
+        self.restarting.contains_key(&node) || self.crashed.values().any(|nodes| nodes.contains(&node))
+    }
+
     /// Orders the start of a node. Where the schedule or a crash keeps the node down, the order only stops it.
     pub fn start(&self, node: u32, keeps_files: bool) -> Order {
         let is_up = self.churn.as_ref().is_none_or(|churn| churn.is_live(node));
@@ -257,6 +262,9 @@ impl Scenario {
                 orders.extend(nodes.into_iter().map(Order::Resume));
             }
             Effect::Down(mode) if begins => {
+                // A node that waits for its start is down until the last of its crashes ends.
+                let waiting: Vec<u32> =
+                    nodes.iter().copied().filter(|&node| self.awaits_start(node)).collect();
                 nodes.retain(|&node| is_live(node));
                 orders.extend(nodes.iter().map(|&node| match mode {
                     CrashMode::Gracefully => Order::Leave(node, self.grace),
@@ -265,6 +273,7 @@ impl Scenario {
                 if restarts {
                     self.restarting.extend(nodes.into_iter().map(|node| (node, keeps_files)));
                 } else if self.faults.as_ref().is_some_and(|plan| plan.ends(id)) {
+                    nodes.extend(waiting);
                     self.crashed.insert(id, nodes.into_iter().collect());
                 }
             }

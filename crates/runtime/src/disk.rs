@@ -1,7 +1,9 @@
 //! The disk of a simulated instance. Its files are files of the machine. A crash of the program loses the
-//! bytes in the buffers of its open files. A power failure also loses a random part of the bytes that it wrote
-//! but did not sync. The names of files are durable at once.
+//! bytes in the buffers of its open files. A power failure also loses a random part of the writes and of the changes
+//! of names that it did not sync.
 
+mod buffer;
+mod names;
 mod own_folder;
 
 use std::cell::RefCell;
@@ -11,10 +13,10 @@ use std::path::{Path, PathBuf};
 
 use splay_protocol::seed::SplitMix64;
 
+pub use buffer::Buffering;
+use buffer::{BUFFER_BYTES, WriteBuffer};
+use names::{NameHolder, UnsyncedNames};
 pub use own_folder::{Access, FileUse, OwnFolder};
-
-/// Buffer of an open file, as in the C library.
-pub const BUFFER_BYTES: usize = 4096;
 
 /// Writes to a file that a power failure can undo. Of more, the oldest are durable: an operating system also
 /// writes them after a while.
@@ -34,8 +36,13 @@ pub struct SimulatedDisk {
 #[derive(Debug, Default)]
 struct DiskState {
     files: Vec<FileLog>,
-    /// Index of the file with a path.
+    /// Index of the file with an [absolute] path.
     by_path: BTreeMap<PathBuf, usize>,
+    names: UnsyncedNames,
+    /// The holder of the name that the program is about to open, if that creates or empties a file.
+    opening: Option<NameHolder>,
+    /// The program is killed, and changes no file.
+    is_killed: bool,
     open: BTreeMap<u64, OpenFile>,
     next_number: u64,
     /// Names that a sandboxed program uses, by the names of the files in its folder.
@@ -67,21 +74,19 @@ struct OpenFile {
     /// Index of its [`FileLog`].
     file: usize,
     appends: bool,
-    buffer: Vec<u8>,
+    reads: bool,
+    buffer: WriteBuffer,
     /// Position of the buffer in the file.
     at: u64,
-    buffering: Buffering,
+    /// The last movement since the last write.
+    movement: Option<Movement>,
 }
 
-/// When the bytes of a buffer go to the operating system.
+/// An operation that sets the position in an open file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Buffering {
-    /// After each write.
-    None,
-    /// At the end of a line.
-    Line,
-    /// When so many bytes are in the buffer.
-    Full(usize),
+pub enum Movement {
+    Seek,
+    Read,
 }
 
 impl SimulatedDisk {
@@ -91,87 +96,97 @@ impl SimulatedDisk {
         SimulatedDisk { own_folder, state: RefCell::new(DiskState { next_number, ..DiskState::default() }) }
     }
 
-    /// Notes that a file was opened for writing, and returns its number. Returns `None` if it is no regular
-    /// file: a crash has no effect on others.
-    pub fn open(&self, path: &Path, access: Access) -> Option<u64> {
-        let metadata = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
+    /// Notes that the file at a [path](SimulatedDisk::path) was opened for writing, and returns its number. Returns `None`
+    /// if it is no regular file: a crash has no effect on others.
+    pub fn open(&self, path: &Path, access: Access, reads: bool) -> Option<u64> {
         let mut state = self.state.borrow_mut();
-        let file = state.by_path.get(path).copied().unwrap_or(state.files.len());
-        if file == state.files.len() {
-            state.by_path.insert(path.to_owned(), file);
-            state.files.push(FileLog {
-                path: Some(path.to_owned()),
-                bytes: metadata.len(),
-                unsynced: VecDeque::new(),
-            });
+        let before = state.opening.take();
+        let metadata = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
+        let path = absolute(path);
+        if let Some(before) = before {
+            state.log_name(path.clone(), None, before);
         }
+        let file = state.index_of(&path);
         let log = &mut state.files[file];
-        // The file is empty because it was truncated, or another one had this name.
+        // Another program has shortened or replaced the file.
         if metadata.len() < log.bytes {
             log.unsynced.clear();
         }
         log.bytes = metadata.len();
         let number = state.next_number;
         state.next_number += 1;
-        let open = OpenFile {
-            file,
-            appends: access == Access::Append,
-            buffer: Vec::new(),
-            at: 0,
-            buffering: Buffering::Full(BUFFER_BYTES),
-        };
+        let appends = access == Access::Append;
+        let open = OpenFile { file, appends, reads, buffer: WriteBuffer::new(), at: 0, movement: None };
         state.open.insert(number, open);
         Some(number)
     }
 
     /// Adds bytes to the buffer of an open file. `at` is the position in the file, needed if the buffer is
-    /// empty. Returns whether the buffer is due: see [`SimulatedDisk::take`].
-    pub fn buffer(&self, number: u64, bytes: &[u8], at: Option<u64>) -> bool {
-        let mut state = self.state.borrow_mut();
-        let Some(open) = state.open.get_mut(&number) else { return false };
-        if let (true, Some(at)) = (open.buffer.is_empty(), at) {
-            open.at = at;
+    /// empty. Returns the number of bytes that the caller has to [take](SimulatedDisk::take), and of those that stay.
+    pub fn buffer(&self, number: u64, bytes: &[u8], at: Option<u64>) -> (usize, usize) {
+        let state = &mut *self.state.borrow_mut();
+        let Some(open) = state.open.get_mut(&number) else { return (0, 0) };
+        open.at = at.unwrap_or(open.at);
+        if let Some(movement) = open.movement.take() {
+            // The C library has read the block of the position into the buffer.
+            let size = state.files[open.file].bytes;
+            let has_block = match movement {
+                Movement::Seek => open.reads && open.at <= size,
+                Movement::Read => open.reads && open.at < size,
+            };
+            open.buffer.restart(if has_block { open.at as usize % BUFFER_BYTES } else { 0 });
         }
-        open.buffer.extend_from_slice(bytes);
-        match open.buffering {
-            Buffering::None => true,
-            Buffering::Line => bytes.contains(&b'\n'),
-            Buffering::Full(size) => open.buffer.len() >= size,
-        }
+        let due = open.buffer.write(bytes);
+        (due, open.buffer.len() - due)
     }
 
-    /// Takes the bytes in the buffer of an open file. The caller writes them to the file.
-    pub fn take(&self, number: u64) -> Option<Vec<u8>> {
-        let mut state = self.state.borrow_mut();
-        let state = &mut *state;
-        let open = state.open.get_mut(&number).filter(|open| !open.buffer.is_empty())?;
-        let bytes = std::mem::take(&mut open.buffer);
+    /// Takes at most `count` bytes from the buffer of an open file. The caller writes them to the file.
+    pub fn take(&self, number: u64, count: usize) -> Option<Vec<u8>> {
+        let state = &mut *self.state.borrow_mut();
+        let open = state.open.get_mut(&number).filter(|open| open.buffer.len() > 0)?;
+        let bytes = open.buffer.take(count);
         let file = &mut state.files[open.file];
-        let at = if open.appends { file.bytes } else { open.at };
-        file.log(at, bytes.len() as u64);
+        file.log(if open.appends { file.bytes } else { open.at }, bytes.len() as u64);
+        open.at += bytes.len() as u64;
         Some(bytes)
+    }
+
+    /// Notes a movement in an open file. Its buffer is empty.
+    pub fn note_movement(&self, number: u64, movement: Movement) {
+        if let Some(open) = self.state.borrow_mut().open.get_mut(&number) {
+            open.movement = Some(movement);
+        }
     }
 
     pub fn set_buffering(&self, number: u64, buffering: Buffering) {
         if let Some(open) = self.state.borrow_mut().open.get_mut(&number) {
-            open.buffering = buffering;
+            open.buffer.set_buffering(buffering);
         }
     }
 
-    /// Makes all bytes of an open file durable that are not in a buffer.
+    /// Makes all bytes of an open file durable that are not in a buffer. Its name becomes durable too, as in ext4, XFS and
+    /// Btrfs. POSIX does not promise that.
     pub fn sync(&self, number: u64) {
-        let mut state = self.state.borrow_mut();
-        if let Some(file) = state.open.get(&number).map(|open| open.file) {
-            state.files[file].unsynced.clear();
+        let state = &mut *self.state.borrow_mut();
+        if let Some(open) = state.open.get(&number) {
+            let file = &mut state.files[open.file];
+            file.unsynced.clear();
+            state.names.sync(|change| Some(&change.path) == file.path.as_ref());
         }
     }
 
-    /// As [`SimulatedDisk::sync`], for the file with a name.
-    pub fn sync_path(&self, path: &Path) {
+    /// Makes the file or folder with a name durable, and the folder that contains it.
+    pub fn sync_name(&self, name: &Path) -> io::Result<()> {
+        self.check_alive()?;
+        std::fs::metadata(self.visible_path(name))?;
+        let own = self.own_folder.as_ref().and_then(|folder| folder.own_path(name));
+        let path = absolute(own.as_deref().unwrap_or(name));
         let mut state = self.state.borrow_mut();
-        if let Some(&file) = state.by_path.get(path) {
+        if let Some(&file) = state.by_path.get(&path) {
             state.files[file].unsynced.clear();
         }
+        state.names.sync(|change| path.ancestors().take(2).any(|folder| change.is_in(folder)));
+        Ok(())
     }
 
     /// Notes that a file was closed. Its buffer is empty.
@@ -186,7 +201,7 @@ impl SimulatedDisk {
 
     /// The name of a file for people.
     pub fn shown_name(&self, path: &Path) -> PathBuf {
-        let name = Path::new(path.file_name().unwrap_or_default());
+        let name = path.file_name().map_or(path, Path::new);
         self.state.borrow().aliases.get(name).map_or(name, |alias| alias).to_owned()
     }
 
@@ -196,48 +211,69 @@ impl SimulatedDisk {
         state.files[state.open.get(&number)?.file].path.clone()
     }
 
-    /// Whether a power failure can lose data that a crash of the program keeps.
+    /// Whether a power failure can lose data or names that a crash of the program keeps.
     pub fn has_unsynced_data(&self) -> bool {
         let state = self.state.borrow();
-        state.by_path.values().any(|&file| !state.files[file].unsynced.is_empty())
+        !state.names.is_empty() || state.by_path.values().any(|&file| !state.files[file].unsynced.is_empty())
     }
 
     /// Whether all files that the instance has written are in a folder.
     pub fn stays_within(&self, folder: &Path) -> bool {
-        self.state.borrow().by_path.keys().all(|path| path.starts_with(folder))
+        let state = self.state.borrow();
+        state.by_path.keys().chain(state.names.paths()).all(|path| path.starts_with(folder))
     }
 
-    /// Path of the file that the program opens under a name.
+    /// Path of the file that the program is about to open under a name.
     pub fn path(&self, name: &Path, access: Access) -> io::Result<PathBuf> {
+        if access != Access::Read {
+            self.check_alive()?;
+            let visible = self.visible_path(name);
+            let changes_name = access == Access::Truncate || access == Access::Append && !visible.exists();
+            self.state.borrow_mut().opening = changes_name.then(|| NameHolder::read(&visible));
+        }
         match &self.own_folder {
             Some(folder) => folder.path(name, access),
             None => Ok(name.to_owned()),
         }
     }
 
+    /// Path of the file that the program sees under a name.
+    fn visible_path(&self, name: &Path) -> PathBuf {
+        self.own_folder.as_ref().map_or_else(|| name.to_owned(), |folder| folder.visible_path(name))
+    }
+
+    fn check_alive(&self) -> io::Result<()> {
+        if self.state.borrow().is_killed { Err(io::Error::from_raw_os_error(libc::EROFS)) } else { Ok(()) }
+    }
+
     /// Removes a file.
     pub fn remove(&self, name: &Path) -> io::Result<()> {
-        let path = match &self.own_folder {
+        self.check_alive()?;
+        let before = NameHolder::read(&self.visible_path(name));
+        let path = absolute(&match &self.own_folder {
             Some(folder) => folder.remove(name)?,
             None => own_folder::remove(name).map(|()| name.to_owned())?,
-        };
-        self.state.borrow_mut().forget(&path);
+        });
+        let mut state = self.state.borrow_mut();
+        state.log_name(path.clone(), None, before);
+        state.forget(&path);
         Ok(())
     }
 
     /// Renames a file.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.check_alive()?;
+        let is_file = self.visible_path(from).is_file();
+        let before = if is_file { NameHolder::read(&self.visible_path(to)) } else { NameHolder::Other };
         let (from, to) = match &self.own_folder {
             Some(folder) => folder.rename(from, to)?,
             None => std::fs::rename(from, to).map(|()| (from.to_owned(), to.to_owned()))?,
         };
+        let (from, to) = (absolute(&from), absolute(&to));
         if from != to {
             let mut state = self.state.borrow_mut();
-            state.forget(&to);
-            if let Some(file) = state.by_path.remove(&from) {
-                state.files[file].path = Some(to.clone());
-                state.by_path.insert(to, file);
-            }
+            state.log_name(to.clone(), Some(from.clone()), before);
+            state.move_file(&from, &to);
         }
         Ok(())
     }
@@ -247,7 +283,7 @@ impl SimulatedDisk {
     pub fn finish_program(&self) {
         let numbers: Vec<u64> = self.state.borrow().open.keys().copied().collect();
         for number in numbers {
-            if let Some(bytes) = self.take(number) {
+            if let Some(bytes) = self.take(number, usize::MAX) {
                 let state = self.state.borrow();
                 let file = &state.files[state.open[&number].file];
                 if let (Some(path), Some(write)) = (&file.path, file.unsynced.back()) {
@@ -256,17 +292,30 @@ impl SimulatedDisk {
             }
             self.close(number);
         }
+        self.state.borrow_mut().is_killed = false;
     }
 
-    /// Loses the buffers: the program is about to be killed.
+    /// Loses the buffers, and refuses all changes until the program has [ended](SimulatedDisk::finish_program).
     pub fn kill_program(&self) {
-        self.state.borrow_mut().open.clear();
+        let mut state = self.state.borrow_mut();
+        state.open.clear();
+        state.is_killed = true;
     }
 
-    /// Loses a part of the unsynced writes after the program has been killed. Of each file a random number of
-    /// the first ones survive, and a random part of the next one.
+    /// Notes that all files are gone, so that no power failure restores one. No file is open.
+    pub fn forget_files(&self) {
+        let mut state = self.state.borrow_mut();
+        state.files.clear();
+        state.by_path.clear();
+        state.names = UnsyncedNames::default();
+    }
+
+    /// Loses a part of the unsynced changes after the program has been killed. A random number of the first changes of names
+    /// survive. So do a random number of the first writes of each file, and a random part of the next one.
     pub fn fail_power(&self, random: &mut SplitMix64) -> io::Result<()> {
-        for file in &mut self.state.borrow_mut().files {
+        let mut state = self.state.borrow_mut();
+        state.lose_names(random)?;
+        for file in &mut state.files {
             let unsynced = std::mem::take(&mut file.unsynced);
             let Some(path) = file.path.as_ref().filter(|path| !unsynced.is_empty() && path.is_file()) else {
                 continue;
@@ -285,6 +334,45 @@ impl SimulatedDisk {
 }
 
 impl DiskState {
+    /// Index of the file with a path, which it gets at the first call.
+    fn index_of(&mut self, path: &Path) -> usize {
+        *self.by_path.entry(path.to_owned()).or_insert_with(|| {
+            self.files.push(FileLog { path: Some(path.to_owned()), bytes: 0, unsynced: VecDeque::new() });
+            self.files.len() - 1
+        })
+    }
+
+    /// Notes a change of a name. A file that had the name takes its unsynced writes with it.
+    fn log_name(&mut self, path: PathBuf, from: Option<PathBuf>, mut before: NameHolder) {
+        if let (NameHolder::File(saved), Some(&file)) = (&mut before, self.by_path.get(&path)) {
+            saved.unsynced = std::mem::take(&mut self.files[file].unsynced);
+        }
+        self.names.push(path, from, before);
+    }
+
+    fn lose_names(&mut self, random: &mut SplitMix64) -> io::Result<()> {
+        for change in self.names.lose(random) {
+            change.undo()?;
+            match &change.from {
+                Some(from) => self.move_file(&change.path, from),
+                None => self.forget(&change.path),
+            }
+            if let Some(saved) = change.replaced {
+                let file = self.index_of(&change.path);
+                self.files[file].unsynced = saved.unsynced;
+            }
+        }
+        Ok(())
+    }
+
+    fn move_file(&mut self, from: &Path, to: &Path) {
+        self.forget(to);
+        if let Some(file) = self.by_path.remove(from) {
+            self.files[file].path = Some(to.to_owned());
+            self.by_path.insert(to.to_owned(), file);
+        }
+    }
+
     /// Forgets the name of a file. Programs can still write to it if it is open.
     fn forget(&mut self, path: &Path) {
         if let Some(file) = self.by_path.remove(path) {
@@ -324,6 +412,11 @@ impl UnsyncedWrite {
             }
         }
     }
+}
+
+/// One spelling for `log`, `./log` and the path from the root.
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 fn read_at(path: &Path, at: u64, length: u64) -> io::Result<Vec<u8>> {

@@ -183,6 +183,9 @@ pub enum CallStep {
     },
 }
 
+/// Name of the violation that a wrong or missing verdict is.
+pub const VERDICT: &str = "the verdict";
+
 /// Report of `splay.check`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckReport {
@@ -203,6 +206,12 @@ pub enum CheckReport {
     Reached { name: String },
     /// A condition has to become true within this time.
     Awaited { within: Duration },
+    /// An instance has called `proof.judge`, whose verdict counts after this time.
+    VerdictAwaited { after: Duration },
+    /// The judge has given the verdict. A wrong one is a violation, too.
+    VerdictGiven,
+    /// The program does not tolerate these faults.
+    Assumed { faults: String, reason: String },
     /// A step of an operation.
     Operation {
         history: String,

@@ -153,10 +153,17 @@ fn retry<T>(mut call: impl FnMut() -> Result<T, Errno>) -> io::Result<T> {
     }
 }
 
+/// The empty path is no name. Binding to it lets Linux choose an abstract one (unix(7), "Autobind feature").
+fn unix_address(path: &Path) -> rustix::io::Result<SocketAddrUnix> {
+    if path.as_os_str().is_empty() { Ok(SocketAddrUnix::new_unnamed()) } else { SocketAddrUnix::new(path) }
+}
+
 /// Path of a socket of the file system, if it has one.
 fn path_of(address: Option<SocketAddrAny>) -> Option<PathBuf> {
-    let address = SocketAddrUnix::try_from(address?).ok()?;
-    Some(PathBuf::from(OsStr::from_bytes(address.path()?.to_bytes())))
+    // rustix panics for a path of 108 bytes, and leaves the zero byte in one of 107.
+    let address = address.filter(|address| address.addr_len() as usize <= size_of::<libc::sockaddr_un>())?;
+    let address = SocketAddrUnix::try_from(address).ok()?;
+    Some(OsStr::from_bytes(address.path_bytes()?.split(|byte| *byte == 0).next()?).into())
 }
 
 fn kind_of(transport: Transport) -> SocketType {
@@ -305,17 +312,17 @@ impl Driver for RealDriver {
     }
 
     fn bind_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
-        net::bind(self.fd(socket)?, &SocketAddrUnix::new(path)?).map_err(Into::into)
+        net::bind(self.fd(socket)?, &unix_address(path)?).map_err(Into::into)
     }
 
     fn connect_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
         let fd = self.fd(socket)?;
-        retry(|| net::connect(fd, &SocketAddrUnix::new(path)?))
+        retry(|| net::connect(fd, &unix_address(path)?))
     }
 
     fn send_to_unix(&mut self, socket: SocketId, data: &[u8], path: &Path) -> io::Result<usize> {
         let fd = self.fd(socket)?;
-        retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &SocketAddrUnix::new(path)?))
+        retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &unix_address(path)?))
     }
 
     fn recv_from_unix(

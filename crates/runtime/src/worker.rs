@@ -23,6 +23,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use crate::driver::{Driver, Owner, Wake};
+use crate::fork::{self, SingleThread};
 use crate::host::{EndReason, InstanceNumber, Report, ResourceUsage, WorkerConfig};
 use crate::scheduler::share::CpuShare;
 pub use crate::vm::{ActivitySnapshot, Halt, WorkerActivity, WorkerLoad};
@@ -187,11 +188,16 @@ impl Worker {
         }
     }
 
-    /// Calls a function while the worker has no second OS thread, so that the function can fork the process.
-    pub fn with_single_thread<T>(&mut self, body: impl FnOnce() -> T) -> io::Result<T> {
+    /// Pauses the watchdog for [`fork::with_single_thread`], whose result is the inner one. The outer one fails if the watchdog
+    /// cannot start again.
+    pub fn with_single_thread<T>(
+        &mut self,
+        body: impl FnOnce(&SingleThread) -> io::Result<T>,
+    ) -> io::Result<io::Result<T>> {
+        let call = || fork::with_single_thread(body);
         match &mut self.watchdog {
-            Some(watchdog) => watchdog.pause_for(body),
-            None => Ok(body()),
+            Some(watchdog) => watchdog.pause_for(call),
+            None => Ok(call()),
         }
     }
 

@@ -402,8 +402,12 @@ native! {
             done.count_bytes(cx);
             cx.poll_request(thread);
         });
-        if let Err(error) = started {
-            return refuse(&error.to_string());
+        match started {
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => {
+                return refuse("a test would bypass the topology, faults or rates of this run: use `splay sim`");
+            }
+            Err(error) => return refuse(&error.to_string()),
+            Ok(()) => {}
         }
         account.threads.set(account.threads.get() + threads);
         cx.suspend(Box::new(TestRequest { stop, ended }), None)

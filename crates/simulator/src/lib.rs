@@ -27,7 +27,7 @@ mod time;
 
 pub use driver::{EPOCH, VirtualDriver, VirtualWaker};
 pub use model::ModelConfig;
-pub use network::NetworkConfig;
+pub use network::{NetworkConfig, TcpModel};
 pub use program::simulate_program;
 pub use simulation::{Simulation, SimulationConfig};
 pub use time::Time;

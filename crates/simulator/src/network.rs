@@ -4,16 +4,18 @@
 //! same delay.
 
 mod addresses;
-mod bytes;
 mod calls;
+mod connections;
+mod datagrams;
 mod endpoints;
 mod event_queue;
 mod faults;
 mod held;
 mod hosts;
+mod ideal;
 pub mod inspect;
-mod link_queue;
 mod local;
+mod multicast;
 mod ports;
 mod socket;
 mod tcp;
@@ -29,28 +31,46 @@ use std::time::Duration;
 use slab::Slab;
 use splay_runtime::driver::{Family, Owner, SocketId, Transport, Wake, WatchMode};
 
+use connections::Connections;
+use datagrams::{Datagram, DatagramQueues};
 use endpoints::Endpoints;
 use event_queue::EventQueue;
 use held::HeldMessages;
 pub use held::MessageId;
 use hosts::{HostId, HostTable};
+use ideal::{Flow, Request, StreamSender, Transmission};
 use ports::{Ports, Side};
 
 use crate::model::flow_queue::{Completion, FlowQueues};
-use crate::model::{ModelConfig, NetworkModel};
+use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled};
 use crate::observer::{Observation, Packet};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::{Time, nanoseconds};
 
-use link_queue::{Datagram, Flow, StreamSender, Transmission};
-
 use socket::{PendingReadiness, Socket, SocketOptions, SocketRef, SocketState, Stream, error};
+
+/// Time that a packet takes within its host.
+pub const LOOPBACK_LATENCY: Duration = Duration::from_micros(50);
+
+/// The model of connections and of limited links.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TcpModel {
+    /// Segments, acknowledgements and congestion control: see [`splay_transport::tcp`].
+    #[default]
+    Linux,
+    /// A connection has its fair share from its first byte, up to a fixed window. Headers take no bandwidth.
+    Ideal,
+}
 
 /// Configuration of the simulated network.
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
-    /// One-way delay of every packet; with a model, of packets that stay on their host.
+    /// One-way delay between hosts; with a model, only if one of them has no instance.
     pub latency: Duration,
+    /// Delay of packets that stay on their host.
+    pub loopback: Duration,
+    /// The model of connections.
+    pub tcp: TcpModel,
     /// Model of the network between hosts; `None`: it only delays packets.
     pub model: Option<ModelConfig>,
     /// Time that the name service takes to answer.
@@ -65,6 +85,8 @@ impl Default for NetworkConfig {
     fn default() -> Self {
         NetworkConfig {
             latency: Duration::from_micros(100),
+            loopback: LOOPBACK_LATENCY,
+            tcp: TcpModel::Linux,
             model: None,
             name_latency: Duration::from_millis(1),
             addresses: Vec::new(),
@@ -76,6 +98,21 @@ impl Default for NetworkConfig {
 /// A future event.
 #[derive(Debug)]
 enum Event {
+    /// A datagram arrives.
+    Datagram(Datagram),
+    /// A datagram is sent after waiting for a paused host.
+    DepartDatagram(Box<Datagram>),
+    /// It is the turn of the datagrams from one host to another on their limited links.
+    DatagramTurn(Owner, Owner),
+    /// A UDP socket learns that a port is closed.
+    Unreachable { to: SocketRef, port: SocketAddr },
+    /// The name service answers.
+    Named(Box<Wake>),
+    /// A segment or a timer of the connection with this number is due.
+    Connection(u32),
+    /// The calls that a paused host has made on the connection with this number take effect.
+    ResumeConnection(Owner, u32),
+    // The others belong to the ideal model.
     /// A connection request is sent.
     Dial(Request),
     /// A connection request arrives.
@@ -90,30 +127,12 @@ enum Event {
     Reset { to: SocketRef },
     /// The receiver has made room for a sender that waits for it.
     Room { to: SocketRef },
-    /// A datagram arrives.
-    Datagram(Datagram),
-    /// A UDP socket learns that a port is closed.
-    Unreachable { to: SocketRef, port: SocketAddr },
-    /// The name service answers.
-    Named(Box<Wake>),
     /// A transmission is sent after waiting for a paused host.
     Depart { from: SocketRef, transmission: Transmission },
-    /// A datagram is sent after waiting for a paused host.
-    DepartDatagram(Box<Datagram>),
     /// The retransmission timer of a stream expires.
     Retransmit { from: SocketRef, timer: u32 },
     /// A flow has sent its first transmission over its narrowest link.
     Completed(Completion<Flow>),
-}
-
-/// A connection request.
-#[derive(Debug, Clone)]
-struct Request {
-    client: SocketRef,
-    ends: Endpoints,
-    /// The host of the address; `None`: no host has it.
-    at: Option<HostId>,
-    attempt: u32,
 }
 
 /// All simulated sockets and packets in flight.
@@ -130,6 +149,7 @@ pub struct Network {
     reports: Vec<SocketRef>,
     answers: Vec<Wake>,
     latency: Time,
+    loopback: Time,
     name_latency: Time,
     hosts: HostTable,
     counters: Counters,
@@ -137,9 +157,12 @@ pub struct Network {
     recorder: Option<SharedRecorder>,
     seed: u64,
     model: Option<Box<NetworkModel>>,
-    /// With a model: the sending end of every stream that has sent something.
+    tcp: TcpModel,
+    connections: Connections,
+    datagram_queues: DatagramQueues,
+    /// The sending end of every ideal stream that has sent something through a model.
     senders: BTreeMap<SocketRef, StreamSender>,
-    /// With a model: transmissions that wait for limited links.
+    /// Transmissions that wait for limited links in the ideal model.
     queues: FlowQueues<Flow, Transmission>,
     /// Events that wait for paused hosts.
     paused: Vec<(Owner, Event)>,
@@ -203,11 +226,15 @@ impl Network {
             reports: Vec::new(),
             answers: Vec::new(),
             latency: nanoseconds(config.latency),
+            loopback: nanoseconds(config.loopback),
             name_latency: nanoseconds(config.name_latency),
             hosts: HostTable::new(config),
             recorder: None,
             seed,
             model: config.model.clone().map(|model| Box::new(NetworkModel::new(seed, model))),
+            tcp: config.tcp,
+            connections: Connections::default(),
+            datagram_queues: DatagramQueues::default(),
             senders: BTreeMap::new(),
             queues: FlowQueues::default(),
             paused: Vec::new(),
@@ -296,6 +323,30 @@ impl Network {
     /// The host and transport of a socket's ports.
     fn side(&self, socket: &Socket) -> Side {
         (self.hosts.host_of(socket.owner), socket.transport())
+    }
+
+    /// Returns the owners that identify two hosts in the model.
+    fn model_ends(&self, from: HostId, to: Option<HostId>) -> (Owner, Owner) {
+        (self.hosts.owner_on(from), to.map_or(NO_OWNER, |to| self.hosts.owner_on(to)))
+    }
+
+    /// The same for the host of an owner and that of an address.
+    fn ends(&self, owner: Owner, peer: SocketAddr) -> (Owner, Owner) {
+        self.model_ends(self.hosts.host_of(owner), self.hosts.host_at(owner, peer.ip()))
+    }
+
+    /// The delay of a packet about which no model decides.
+    fn plain_delay(&self, here: Owner, there: Owner) -> Time {
+        if here == there { self.loopback } else { self.latency }
+    }
+
+    /// Returns the fate of a packet that is sent between two hosts at this time; `None`: it is lost. A large
+    /// `datagram_bytes` makes several fragments.
+    fn delivery(&mut self, here: Owner, there: Owner, datagram_bytes: usize) -> Option<Delivery> {
+        match &mut self.model {
+            Some(model) if is_modelled(here, there) => model.pass(here, there, datagram_bytes),
+            _ => Some(Delivery { delay: self.plain_delay(here, there), copy: None, faulted: false }),
+        }
     }
 
     /// Time of the next event; `None`: nothing is in flight.
@@ -394,7 +445,9 @@ impl Network {
             Event::Unreachable { to, port } => self.refused(to, port),
             Event::Named(wake) => self.answers.push(*wake),
             Event::Depart { from, transmission } => self.leave_host(from, transmission),
-            Event::DepartDatagram(datagram) => self.datagram_leaves_host(*datagram),
+            Event::DepartDatagram(datagram) => self.resume_datagram(*datagram),
+            Event::DatagramTurn(here, there) => self.take_datagram_turn((here, there)),
+            Event::Connection(number) | Event::ResumeConnection(_, number) => self.run_connection(number),
             Event::Retransmit { from, timer } => self.retransmit(from, timer),
             Event::Completed(completion) => self.complete_transmission(completion),
         }
@@ -410,6 +463,13 @@ impl Network {
 
     fn get_mut(&mut self, which: SocketRef) -> Option<&mut Socket> {
         self.sockets.get_mut(which.id.0 as usize).filter(|socket| socket.generation == which.generation)
+    }
+
+    fn stream_mut(&mut self, which: SocketRef) -> Option<&mut Stream> {
+        match &mut self.get_mut(which)?.state {
+            SocketState::Stream(stream) => Some(stream),
+            _ => None,
+        }
     }
 
     fn reference(&self, id: SocketId) -> io::Result<SocketRef> {

@@ -151,6 +151,7 @@ impl Simulation {
         let worker_config = WorkerConfig { slice: config.slice };
         let mut worker = Worker::new(Box::new(driver), worker_config, reported);
         worker.set_resume_cost(config.resume_cost);
+        worker.totals().judge_after.set(config.judge_after);
         if config.instances > config.share_state_beyond {
             worker.share_lua_state(config.garbage_percent);
         }

@@ -1,7 +1,5 @@
 //! The same program, options and seed give the same recording in every process. `determinism_sources.rs`
 //! tests the sources of difference one by one.
-//!
-//! `SPLAY_LONG_TESTS=1` runs each application a hundred times instead of three, `SPLAY_REPEATS=N` N times.
 
 use crate::repeat;
 
@@ -25,7 +23,16 @@ const APPS: [&str; 12] = [
 
 #[test]
 fn applications_repeat_themselves() {
-    let times = repeat::times();
+    repeat_applications(3);
+}
+
+#[test]
+#[ignore = "long"]
+fn applications_repeat_themselves_a_hundred_times() {
+    repeat_applications(100);
+}
+
+fn repeat_applications(times: usize) {
     for app in APPS {
         let reported = repeat::repeat(&repeat::apps().join(format!("{app}.lua")), 12, times);
         let entries = reported.rsplit("fingerprint ").next().and_then(|rest| rest.split(' ').next());

@@ -1,6 +1,7 @@
 //! Files of simulated instances: what a crash loses, and which instances share files.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -101,7 +102,7 @@ fn overwritten_bytes_return() {
           file:seek('set', 0) print(file:read('*a'))
         end
         events.run(function() events.sleep(100) end)";
-    let mut ends = std::collections::BTreeSet::new();
+    let mut ends = BTreeSet::new();
     for seed in 1..=20 {
         let lines = run(program, 1, "at 1s crash {1} silently for 1s", seed, true);
         assert_eq!(lines[0], "1: aabbaacc");
@@ -109,6 +110,118 @@ fn overwritten_bytes_return() {
     }
     let possible = ["1: aaaaaa", "1: aabaaa", "1: aabbaa", "1: aabbaac", "1: aabbaacc"];
     assert!(ends.iter().all(|end| possible.contains(&&end[..])) && ends.len() > 2, "{ends:?}");
+}
+
+/// Has the durable file `a` with the content `old`, and executes `changes`. After a restart it prints the files `a` and `b`.
+fn changing_names(changes: &str) -> String {
+    format!(
+        "local function read(name) local file = io.open(name) return file and file:read('*a') or '-' end
+        local function put(name, text) local file = io.open(name, 'w') file:write(text) file:sync() return file end
+        if io.open('begun') then return print(read('a') .. '/' .. read('b')) end
+        put('begun', '') put('a', 'old') {changes}
+        events.run(function() events.sleep(100) end)"
+    )
+}
+
+/// Returns the different lines of a program over many seeds, sorted and joined.
+fn outcomes(program: &str, faults: &str, sandbox: bool) -> String {
+    let lines = (1..=60).flat_map(|seed| run(program, 1, faults, seed, sandbox));
+    let different: BTreeSet<String> = lines.map(|line| line["1: ".len()..].to_owned()).collect();
+    Vec::from_iter(different).join(" ")
+}
+
+const POWER_FAILURE: &str = "at 1s restart {1} silently";
+
+#[test]
+fn a_power_failure_loses_unsynced_names_from_some_change_on() {
+    for (changes, expected) in [
+        ("io.open('b', 'w')", "old/ old/-"),
+        ("io.open('b', 'a')", "old/ old/-"),
+        ("io.open('a', 'w')", "/- old/-"),
+        ("os.remove('a')", "-/- old/-"),
+        ("os.rename('a', 'b')", "-/old old/-"),
+        ("put('b', 'new') os.rename('b', 'a')", "new/- old/new"),
+        ("os.rename('a', 'b') io.open('a', 'w') os.remove('b')", "-/old /- /old old/-"),
+        // A file that returns has lost a part of its unsynced writes.
+        ("local a = io.open('a', 'a') a:write('+') a:close() os.remove('a')", "-/- old+/- old/-"),
+        // The sync of a file does not cover later changes of other names.
+        ("local b = put('b', 'new') os.remove('a') b:sync()", "-/new old/new"),
+    ] {
+        for sandbox in [false, true] {
+            assert_eq!(outcomes(&changing_names(changes), POWER_FAILURE, sandbox), expected, "{changes}");
+        }
+    }
+}
+
+#[test]
+fn synced_names_survive_a_power_failure() {
+    for (changes, expected) in [
+        ("put('b', 'new')", "old/new"),
+        ("put('a', 'new')", "new/-"),
+        ("put('b', 'new') os.rename('b', 'a') io.sync('a')", "new/-"),
+        ("local b = put('b', 'new') os.rename('b', 'a') b:sync()", "new/-"),
+        ("os.rename('a', 'b') io.open('b'):sync()", "-/old"),
+        ("os.remove('a') assert(io.sync('.'))", "-/-"),
+        ("os.remove('a') io.sync('begun')", "-/-"),
+        ("os.remove('a') put('b', 'new')", "-/new"),
+        ("os.remove('a') for _ = 1, 64 do io.open('other', 'w'):close() end", "-/-"),
+    ] {
+        for sandbox in [false, true] {
+            assert_eq!(outcomes(&changing_names(changes), POWER_FAILURE, sandbox), expected, "{changes}");
+        }
+    }
+    assert_eq!(outcomes(&changing_names("os.remove('a') io.open('.'):sync()"), POWER_FAILURE, false), "-/-");
+    assert_eq!(outcomes(&changing_names("os.remove('a')"), "at 1s restart {1}", false), "-/-", "only killed");
+}
+
+#[test]
+fn files_of_the_current_folder_return_after_a_power_failure() {
+    for (changes, expected) in [
+        ("os.remove('src/lib.rs')", "false true"),
+        ("os.rename('src/lib.rs', 'other')", "false true"),
+        ("os.remove('src/lib.rs') io.sync('src') io.open('src/lib.rs', 'w')", "false"),
+    ] {
+        let program = format!(
+            "local file = io.open('src/lib.rs')
+            if io.open('begun') then return print(file ~= nil and file:read(3) == '//!') end
+            io.open('begun', 'w'):sync() {changes}
+            events.run(function() events.sleep(100) end)"
+        );
+        assert_eq!(outcomes(&program, POWER_FAILURE, false), expected, "{changes}");
+    }
+}
+
+#[test]
+fn no_file_returns_to_an_empty_disk() {
+    let program = "
+        if os.time() % 100 > 1 then return print(io.open('a') ~= nil) end
+        if os.time() % 100 == 0 then io.open('a', 'w'):sync() os.remove('a') end
+        events.run(function() events.sleep(100) end)";
+    let faults = "at 1s restart {1} without its files\nat 2s restart {1} silently";
+    assert_eq!(outcomes(program, faults, true), "false");
+}
+
+#[test]
+fn a_journal_keeps_the_records_that_it_has_returned() {
+    let program = "
+        local log, records = require('splay.journal').open('log')
+        if os.time() % 100 > 0 then print(records[1]) else log:append('old') end
+        events.run(function()
+          if os.time() % 100 == 0 then events.sleep(1) log:replace { 'new' } end
+          events.sleep(100)
+        end)";
+    // The steps of `replace` are 2 empty, 3 write, 4 sync, 5 rename, 6 sync.
+    let faults = "at 1s restart {1} before step 6\nat 2s restart {1} silently";
+    assert_eq!(outcomes(program, faults, false), "new");
+}
+
+#[test]
+fn restricted_io_finds_its_synced_files_after_a_power_failure() {
+    let start = "io = require 'splay.restricted_io' assert(io.init { directory = '.' })";
+    for (changes, expected) in [("put('b', 'new')", "old/new"), ("io.rename('a', 'b')", "-/old old/-")] {
+        let program = format!("{start} {}", changing_names(changes));
+        assert_eq!(outcomes(&program, POWER_FAILURE, false), expected, "{changes}");
+    }
 }
 
 #[test]

@@ -41,7 +41,7 @@ fn troubled() -> EmulatedDriver {
 }
 
 fn world_of(send: u64, receive: u64, job: u64, net: Option<EmulatedNetwork>) -> EmulatedDriver {
-    let config = NetworkConfig { latency: Duration::ZERO, ..NetworkConfig::default() };
+    let config = NetworkConfig { loopback: Duration::ZERO, ..NetworkConfig::default() };
     let inner = VirtualDriver::new(1, &config);
     let mut driver = EmulatedDriver::new(Box::new(inner), Arc::new(JobTraffic::new(job, 0, net)));
     for (owner, position) in [(A, 1), (B, 2)] {
@@ -176,10 +176,9 @@ fn a_sender_below_the_rate_never_waits() {
     let mut driver = world(100_000, 100_000, 100_000, None);
     let (client, accepted) = connected(&mut driver);
     for _ in 0..50 {
-        let before = driver.now();
         let (took, others) = transfer(&mut driver, client, accepted, 4_000);
         assert!(took < milliseconds(1) && others.is_empty(), "{took:?} {others:?}");
-        driver.poll(Some(before + milliseconds(50)), &mut Vec::new()).unwrap();
+        pass(&mut driver, milliseconds(50));
     }
 }
 
@@ -253,7 +252,7 @@ fn a_dialled_connection_has_the_topologys_round_trip_in_both_directions() {
 fn a_wait_for_ever_ends_with_what_is_on_its_way() {
     let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
     let (client, accepted) = connected(&mut driver);
-    driver.poll(Some(Duration::ZERO), &mut Vec::new()).unwrap();
+    pass(&mut driver, milliseconds(100));
     driver.send(accepted, b"pong").unwrap();
     let (start, mut wakes) = (driver.now(), Vec::new());
     driver.poll(None, &mut wakes).unwrap();
@@ -284,7 +283,8 @@ fn a_stream_has_the_bandwidth_of_the_narrowest_link() {
     let (client, accepted) = connected(&mut driver);
     for (from, to) in [(client, accepted), (accepted, client)] {
         let (took, _) = transfer(&mut driver, from, to, 500_000);
-        assert!(took > milliseconds(4_950) && took < milliseconds(5_100), "{took:?}");
+        // With their headers the bytes take 5.18 s.
+        assert!(took > milliseconds(5_180) && took < milliseconds(5_280), "{took:?}");
     }
 }
 
@@ -375,8 +375,8 @@ fn stream_data_held_by_a_partition_arrives_after_it() {
         let read = until(&mut driver, end, |driver| driver.recv(end, &mut buffer)).unwrap();
         assert_eq!(&buffer[..read], said);
     }
-    // Retransmissions are sent after 0.2, 0.6, 1.4, 3 and 6.2 s.
-    assert_eq!(since(&driver, start), milliseconds(6_200));
+    // A probe is sent after 0.2 s, and retransmissions after 0.4, 0.8, 1.6, 3.2 and 6.4 s.
+    assert_eq!(since(&driver, start), milliseconds(6_400));
     // A close during the partition is reported after it, and so is a connection request.
     driver.begin_fault(&partition);
     driver.close(client);
@@ -384,11 +384,11 @@ fn stream_data_held_by_a_partition_arrives_after_it() {
     let start = driver.now();
     assert_eq!(driver.connect(again, address(1)).unwrap_err().kind(), ErrorKind::WouldBlock);
     driver.watch(again, WatchMode::Edge).unwrap();
-    pass(&mut driver, Duration::from_secs(4));
+    pass(&mut driver, Duration::from_secs(6));
     assert_eq!(driver.recv(accepted, &mut buffer).unwrap_err().kind(), ErrorKind::WouldBlock);
     driver.end_fault(&partition);
     until(&mut driver, again, |driver| driver.connect_result(again)).unwrap();
-    assert_eq!(since(&driver, start), milliseconds(7_000), "asked again after 1, 3 and 7 s");
+    assert_eq!(since(&driver, start), milliseconds(7_000), "asked again after 1, 2, 3, 4, 5 and 7 s");
     assert_eq!(until(&mut driver, accepted, |driver| driver.recv(accepted, &mut buffer)).unwrap(), 0);
 }
 
@@ -407,7 +407,7 @@ fn a_connection_cut_for_too_long_breaks_where_it_was_dialled() {
     assert!(driver.connect(again, address(1)).is_err());
     driver.watch(again, WatchMode::Edge).unwrap();
     let timeout = until(&mut driver, again, |driver| driver.connect_result(again)).unwrap_err();
-    assert_eq!((timeout.kind(), since(&driver, start)), (ErrorKind::TimedOut, milliseconds(127_000)));
+    assert_eq!((timeout.kind(), since(&driver, start)), (ErrorKind::TimedOut, milliseconds(131_000)));
 }
 
 #[test]
@@ -467,4 +467,77 @@ fn connections_are_refused_reset_and_die_with_their_node() {
     driver.begin_fault(&Fault::NoSockets(NodeSet::numbers([2])));
     assert_eq!(driver.open(B, Transport::Udp, Family::V4).unwrap_err().raw_os_error(), Some(libc::EMFILE));
     assert!(driver.open(A, Transport::Udp, Family::V4).is_ok());
+}
+
+#[test]
+fn a_server_that_speaks_first_is_heard_after_two_round_trips() {
+    let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
+    let start = driver.now();
+    let (client, accepted) = connected(&mut driver);
+    driver.send(accepted, b"hello").unwrap();
+    until(&mut driver, client, |driver| driver.recv(client, &mut [0; 9])).unwrap();
+    assert_eq!(since(&driver, start), milliseconds(160));
+}
+
+#[test]
+fn a_closed_connection_ends_although_bytes_wait_for_the_link_back() {
+    let mut driver = world(0, 0, 0, Some(&star(10, 800, 0.0)));
+    let (client, accepted) = connected(&mut driver);
+    for socket in [client, accepted] {
+        driver.send(socket, &[7; 5_000]).unwrap();
+    }
+    pass(&mut driver, milliseconds(1));
+    driver.close_all(A);
+    driver.close_all(B);
+    pass(&mut driver, Duration::from_secs(2));
+    assert!(!driver.has_unsent_data());
+}
+
+#[test]
+fn datagrams_keep_their_delay_when_their_socket_closes() {
+    for binds_again in [false, true] {
+        let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
+        let (a, b) = (udp(&mut driver, A, PORTS[0]), udp(&mut driver, B, PORTS[1]));
+        driver.send_to(a, b"last", address(1)).unwrap();
+        driver.close(a);
+        if binds_again {
+            udp(&mut driver, A, PORTS[0]);
+        }
+        assert_eq!(arrivals(&mut driver, b, milliseconds(100)), [milliseconds(30)]);
+        assert!(!driver.has_unsent_data());
+    }
+}
+
+#[test]
+fn the_reset_of_a_crash_passes_the_network() {
+    let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
+    let (_, accepted) = connected(&mut driver);
+    let start = driver.now();
+    driver.begin_fault(&Fault::Crash {
+        nodes: NodeSet::numbers([1]),
+        mode: CrashMode::Killed,
+        keeps_files: true,
+    });
+    let reset = until(&mut driver, accepted, |driver| driver.recv(accepted, &mut [0; 9])).unwrap_err();
+    assert_eq!((reset.kind(), since(&driver, start)), (ErrorKind::ConnectionReset, milliseconds(30)));
+}
+
+#[test]
+fn the_accepting_end_decides_about_its_own_small_writes() {
+    // Without the option the second write waits for the acknowledgement of the first.
+    for (no_delay, expected) in [(true, 50), (false, 130)] {
+        let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
+        let (client, accepted) = connected(&mut driver);
+        driver.set_option(accepted, &splay_runtime::driver::SocketOption::NoDelay(no_delay)).unwrap();
+        pass(&mut driver, milliseconds(100));
+        let start = driver.now();
+        for _ in 0..2 {
+            driver.send(accepted, b"x").unwrap();
+            pass(&mut driver, Duration::from_micros(100));
+        }
+        for _ in 0..2 {
+            until(&mut driver, client, |driver| driver.recv(client, &mut [0; 1])).unwrap();
+        }
+        assert_eq!(since(&driver, start), milliseconds(expected));
+    }
 }

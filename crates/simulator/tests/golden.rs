@@ -9,11 +9,11 @@ use crate::repeat::simulate;
 
 /// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
-    ("chord", "2232 423c8176b899d838e81d19e2b566070d"),
-    ("cyclon", "1614 42ede980d7df0a85c796445727a7156c"),
-    ("kademlia", "4003 654eca0aff345f2e91dd6aacdd0b44ab"),
-    ("pastry", "1919 527c6d58b362550a322b99843a7ec899"),
-    ("vivaldi", "14221 ce6c74bc6a3007faac8347b561853c1a"),
+    ("chord", "3202 a6a770a3d2c78c649e983cfa148e49da"),
+    ("cyclon", "1614 b4d129e1a68276abae5bf64918f55649"),
+    ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
+    ("pastry", "1919 b05929efa27fc2351385f3e28a02bb2a"),
+    ("vivaldi", "14221 c49c78c1ea2559e2fce7914522acb6da"),
 ];
 
 #[test]

@@ -319,6 +319,7 @@ fn datagrams_arrive_as_they_were_sent() {
             udp:sendto(data, next.ip, next.port)
           end
           -- A datagram to a host name arrives, with the address of its sender.
+          events.sleep(0.1)
           udp:sendto("to itself", "localhost", job.me.port)
           for _, size in ipairs { false, false, false, false, false, 9000, 3 } do
             local data = size and udp:receive(size) or udp:receive()

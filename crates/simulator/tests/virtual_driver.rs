@@ -54,7 +54,7 @@ fn reports_a_waker() {
 #[test]
 fn a_packet_takes_the_latency() {
     let latency = Duration::from_millis(40);
-    let config = NetworkConfig { latency, ..NetworkConfig::default() };
+    let config = NetworkConfig { loopback: latency, ..NetworkConfig::default() };
     let mut driver = VirtualDriver::new(1, &config);
     let receiver = driver.open(Owner(0), Transport::Udp, Family::V4).unwrap();
     let address: SocketAddr = "127.0.0.1:5000".parse().unwrap();
@@ -159,7 +159,7 @@ fn gives_up_on_an_address_that_does_not_exist() {
     }
     let error = driver.connect_result(client).unwrap_err();
     assert_eq!(error.raw_os_error(), Some(libc::ETIMEDOUT));
-    assert_eq!(driver.now().as_secs(), 127);
+    assert_eq!(driver.now().as_secs(), 131);
 }
 
 #[test]

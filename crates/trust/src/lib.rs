@@ -4,13 +4,45 @@
 //! A controller's own authority is a certificate that signs nothing but the controller's certificates, each valid for a few
 //! months. A client with the authority's fingerprint accepts all of them, and no others.
 
+/// The methods that check signatures, which do not depend on the accepted certificates.
+macro_rules! signatures {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let known = &self.provider.signature_verification_algorithms;
+            verify_tls12_signature(message, certificate, signature, known)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let known = &self.provider.signature_verification_algorithms;
+            verify_tls13_signature(message, certificate, signature, known)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            self.provider.signature_verification_algorithms.supported_schemes()
+        }
+    };
+}
+
+mod chain;
 mod key;
-mod named;
+mod reason;
+mod verifier;
 
 use std::sync::{Arc, OnceLock};
 
+pub use chain::Authorities;
 pub use key::{KeyError, private_key};
-pub use named::{NamedError, client_verifier, server_verifier};
+pub use reason::{explain_settings, reason};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -20,6 +52,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
 };
 use sha2::{Digest as _, Sha256};
+pub use verifier::{Clock, Verifier};
 use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 use x509_cert::time::Time;
@@ -61,7 +94,10 @@ pub fn client_config(pinned: &str) -> Result<ClientConfig, TrustError> {
         let mut known = rustls_native_certs::load_native_certs().certs;
         // The system may have certificates that rustls cannot read.
         known.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
-        server_verifier(known, provider.clone()).map_err(|_| TrustError::NoRoots)?
+        if known.is_empty() {
+            return Err(TrustError::NoRoots);
+        }
+        Arc::new(Verifier::new(Authorities::named(known).map_err(|_| TrustError::NoRoots)?, Clock::Real))
     } else {
         Arc::new(PinnedVerifier { fingerprint: pinned.to_lowercase(), provider: provider.clone() })
     };
@@ -72,35 +108,6 @@ pub fn client_config(pinned: &str) -> Result<ClientConfig, TrustError> {
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
     Ok(config)
-}
-
-/// The methods that check signatures, which do not depend on the accepted certificates.
-macro_rules! signatures {
-    () => {
-        fn verify_tls12_signature(
-            &self,
-            message: &[u8],
-            certificate: &CertificateDer<'_>,
-            signature: &DigitallySignedStruct,
-        ) -> Result<HandshakeSignatureValid, Error> {
-            let known = &self.provider.signature_verification_algorithms;
-            verify_tls12_signature(message, certificate, signature, known)
-        }
-
-        fn verify_tls13_signature(
-            &self,
-            message: &[u8],
-            certificate: &CertificateDer<'_>,
-            signature: &DigitallySignedStruct,
-        ) -> Result<HandshakeSignatureValid, Error> {
-            let known = &self.provider.signature_verification_algorithms;
-            verify_tls13_signature(message, certificate, signature, known)
-        }
-
-        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.provider.signature_verification_algorithms.supported_schemes()
-        }
-    };
 }
 
 /// Returns the certificate that identifies a controller: its authority's, if the controller shows it.
@@ -223,7 +230,7 @@ pub fn explain(error: &std::io::Error) -> String {
 /// Explains a TLS error in one line for users.
 pub fn explain_tls(error: &Error) -> String {
     match error {
-        Error::InvalidCertificate(CertificateError::Other(OtherError(why))) => why.to_string(),
+        Error::InvalidCertificate(why @ CertificateError::Other(_)) => reason(why),
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "the controller's certificate has expired; renew it there".to_owned()
         }

@@ -8,6 +8,7 @@ mod program;
 mod report;
 mod sections;
 mod simulation;
+mod tcp;
 mod testbed;
 mod traffic;
 
@@ -26,7 +27,7 @@ use crate::sections::Effort;
 #[derive(Debug, Parser)]
 #[command(name = "splay-bench", version)]
 struct Arguments {
-    /// Sections to measure [default: all]
+    /// Sections to measure [default: all but `baseline` and `tcp`]
     #[arg(value_enum)]
     sections: Vec<Section>,
     /// The `splay` binary [default: the one beside this one]
@@ -50,6 +51,9 @@ struct Arguments {
     /// Sessions of splayds that a controller has at most
     #[arg(long, value_name = "N", default_value = "5000", value_parser = clap::value_parser!(u32).range(1..=50_000))]
     sessions: u32,
+    /// Write the kernel's times of the section `tcp` to this file
+    #[arg(long, value_name = "FILE.csv")]
+    kernel_times: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -70,6 +74,8 @@ enum Section {
     Testbed,
     /// Streams and transactions of `splay traffic`
     Traffic,
+    /// Simulated and emulated TCP beside the kernel's; needs root, and half an hour
+    Tcp,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -101,6 +107,7 @@ fn main() -> anyhow::Result<()> {
             Section::Sandbox => sections::sandbox(&splay, effort),
             Section::Testbed => testbed::testbed(splay.binary(), sessions),
             Section::Simulation => simulation::simulation(&splay, &nodes, simulated_ring),
+            Section::Tcp => tcp::tcp(&splay, arguments.kernel_times.as_deref()),
             Section::Traffic => traffic::traffic(&splay, rounds),
         }?;
         write!(out, "\n{text}")?;

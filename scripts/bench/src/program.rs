@@ -58,7 +58,7 @@ impl Simulated {
 
 impl Figure {
     /// Finds the figure in a line of output, behind any prefix.
-    fn parse(line: &str) -> Option<Figure> {
+    pub fn parse(line: &str) -> Option<Figure> {
         let (_, rest) = line.split_once("BENCH ")?;
         let mut words = rest.split_whitespace();
         let name = words.next()?.to_owned();
@@ -78,6 +78,11 @@ impl Splay {
     /// The binary.
     pub fn binary(&self) -> &Path {
         &self.binary
+    }
+
+    /// The folder for results.
+    pub fn runs(&self) -> &Path {
+        &self.runs
     }
 
     /// Path of a Lua file in this folder.

@@ -64,7 +64,7 @@ fn plain(nodes: u32) -> f64 {
 
 /// Events per second of the simulator's loop without Lua.
 fn driver(nodes: u32, recorded: bool) -> anyhow::Result<f64> {
-    let config = NetworkConfig { latency: LATENCY, ..NetworkConfig::default() };
+    let config = NetworkConfig { loopback: LATENCY, ..NetworkConfig::default() };
     let mut driver = VirtualDriver::new(1, &config);
     if recorded {
         driver.record(std::rc::Rc::new(std::cell::RefCell::new(Recorder::new())));

@@ -235,7 +235,8 @@ impl LocalJob {
                     self.send(ToJobd::StartInstance(begin));
                 }
                 Action::Stop => self.send(end(0)),
-                Action::Leave => self.send(end(self.order.grace_ms)),
+                // Also without a grace time, a leave is no crash.
+                Action::Leave => self.send(end(self.order.grace_ms.max(1))),
             }
         }
     }
@@ -386,7 +387,8 @@ impl LocalJob {
     }
 
     fn send(&mut self, order: ToJobd) {
-        let Some(jobd) = &self.jobd else { return };
+        // After its last order, jobd may still deliver data of the emulated network.
+        let Some(jobd) = self.jobd.as_ref().filter(|_| !self.input_closed) else { return };
         if !jobd.send(order) {
             // It no longer reads: `jobd_exited` reports its end.
             jobd.kill();

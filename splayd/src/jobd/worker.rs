@@ -49,6 +49,8 @@ pub struct WorkerHandle {
     orders: Sender<WorkerOrder>,
     waker: Waker,
     ended: Receiver<()>,
+    /// True while the worker only delivers the last data of its instances.
+    is_delivering: Arc<AtomicBool>,
     pub state: WorkerState,
 }
 
@@ -74,9 +76,11 @@ impl WorkerHandle {
         self.waker.wake();
     }
 
-    /// Waits for the worker's end, for at most `longest`. A blocked worker never ends.
+    /// Waits for the worker's end: while it delivers data, and otherwise for at most `longest`. A blocked worker never ends.
     pub fn wait_for_end(&self, longest: Duration) {
-        let _ = self.ended.recv_timeout(longest);
+        while self.ended.recv_timeout(longest).is_err_and(|error| error.is_timeout())
+            && self.is_delivering.load(Ordering::Relaxed)
+        {}
     }
 }
 
@@ -93,6 +97,8 @@ pub fn start(
     let instances = Arc::<Mutex<BTreeMap<u32, u64>>>::default();
     let idle_cripples = Arc::<AtomicU32>::default();
     let (numbers, blocked_flag, idle_count) = (instances.clone(), blocked.clone(), idle_cripples.clone());
+    let is_delivering = Arc::new(AtomicBool::new(false));
+    let delivering_flag = is_delivering.clone();
     let slice = Duration::from_millis(context.setup.limits.slice_milliseconds.into());
     let (config, traffic) = (WorkerConfig { slice: Some(slice) }, context.traffic.clone());
     let body = move |worker: NewWorker| {
@@ -110,10 +116,16 @@ pub fn start(
             plan_count: 0,
             orders: received,
             look: Look::default(),
+            is_stopped: false,
         };
         job_worker.correct_clock();
         job_worker.load_all(&positions);
-        if let Err(error) = job_worker.run() {
+        let ran = job_worker.run().and_then(|()| {
+            // The emulated network has the bytes that a kernel would still send. A stop of the job ends this process.
+            delivering_flag.store(true, Ordering::Relaxed);
+            if job_worker.is_stopped { Ok(()) } else { job_worker.worker.run().map(drop) }
+        });
+        if let Err(error) = ran {
             tracing::error!(%error, "a worker ends");
             std::process::exit(1);
         }
@@ -130,6 +142,7 @@ pub fn start(
         orders,
         waker,
         ended,
+        is_delivering,
         state: WorkerState { activity, blocked, instances, idle_cripples, kernel_id },
     })
 }
@@ -152,6 +165,8 @@ struct JobWorker {
     plan_count: u64,
     orders: Receiver<WorkerOrder>,
     look: Look,
+    /// The whole job was ordered to stop.
+    is_stopped: bool,
 }
 
 /// Next number for an instance, unique over all workers of this process.
@@ -295,6 +310,7 @@ impl JobWorker {
     }
 
     fn handle_order(&mut self, order: WorkerOrder) {
+        self.is_stopped |= matches!(order, WorkerOrder::Stop(_));
         match order {
             WorkerOrder::Start(start) => {
                 let wanted =
@@ -447,7 +463,12 @@ impl JobWorker {
                 PlannedAction::LiveFromStep(start) => self.send_live_from_step(&start),
                 PlannedAction::StopInstance(stop) => {
                     let grace = Duration::from_millis(stop.grace_ms);
-                    self.stop(stop.position, churn_stop(stop.step, stop.at_us), grace);
+                    let stop_reason = churn_stop(stop.step, stop.at_us);
+                    if grace.is_zero() {
+                        self.kill(stop.position, stop_reason);
+                    } else {
+                        self.stop(stop.position, stop_reason, grace);
+                    }
                 }
             }
         }
@@ -463,15 +484,24 @@ impl JobWorker {
 
     /// Stops an instance. If there is time, its `job.on_stop` runs first.
     fn stop(&mut self, position: u32, stop_reason: StopReason, grace: Duration) {
-        match self.reports.borrow_mut().instances.get_mut(&position) {
-            // An instance that is already leaving keeps its first reason.
-            Some(instance) => drop(instance.stop_reason.get_or_insert(stop_reason)),
-            None => return,
-        }
+        self.set_stop_reason(position, stop_reason);
         if grace.is_zero() {
             self.worker.stop(position);
         } else {
             self.worker.stop_gracefully(position, grace);
+        }
+    }
+
+    /// Ends an instance as by a crash.
+    fn kill(&mut self, position: u32, stop_reason: StopReason) {
+        self.set_stop_reason(position, stop_reason);
+        self.worker.kill(position);
+    }
+
+    /// An instance that is already leaving keeps its first reason.
+    fn set_stop_reason(&self, position: u32, stop_reason: StopReason) {
+        if let Some(instance) = self.reports.borrow_mut().instances.get_mut(&position) {
+            instance.stop_reason.get_or_insert(stop_reason);
         }
     }
 

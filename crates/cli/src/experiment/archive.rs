@@ -1,6 +1,6 @@
 //! `splay experiment pack`: the experiment, its program and its results in one archive for reviewers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
@@ -46,6 +46,9 @@ pub struct Index {
     pub definitions: u32,
     /// Names of the figures, in the order of their columns in runs.csv.
     pub figures: Vec<String>,
+    /// By run: the release that made it. Archives of release 0.2.0 have none.
+    #[serde(default)]
+    pub releases: BTreeMap<String, String>,
 }
 
 /// Files for an archive, by their absolute paths.
@@ -151,17 +154,19 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<String, Vec
         }
     }
     let figures = report.figure_names().into_iter().map(str::to_owned).collect();
-    let index = Index { experiment: file.clone(), definitions: DEFINITIONS, figures };
+    let releases = report.records.iter().map(|record| (record.id.clone(), record.version.clone())).collect();
+    let index = Index { experiment: file.clone(), definitions: DEFINITIONS, figures, releases };
+    let versions =
+        Vec::from_iter(BTreeSet::from_iter(index.releases.values().map(String::as_str))).join(" and ");
     let index = serde_json::to_vec_pretty(&index).expect("plain data always has a JSON form");
     files.insert(INDEX.to_owned(), index);
     let is_repeated = experiment.engine == Engine::Sim;
-    let readme = readme(&loaded.store.name(), &file, is_repeated, &aligned(&report.table()));
+    let readme = readme(&loaded.store.name(), &file, &versions, is_repeated, &aligned(&report.table()));
     files.insert("README.md".to_owned(), readme.into_bytes());
     Ok(files)
 }
 
-fn readme(name: &str, file: &str, is_repeated: bool, table: &str) -> String {
-    let version = env!("CARGO_PKG_VERSION");
+fn readme(name: &str, file: &str, versions: &str, is_repeated: bool, table: &str) -> String {
     let verify = if is_repeated {
         "
 Repeat ten of the runs, and compare their recordings and figures with these:
@@ -175,7 +180,7 @@ Repeat ten of the runs, and compare their recordings and figures with these:
         "# {name}
 
 `{file}` describes the experiment. `results/` has the report, each plot with its data, a row for each run in `runs.csv`,
-and the samples and counters of all runs. Everything was made by splay {version}.
+and the samples and counters of all runs. splay {versions} made the runs.
 {verify}
 Repeat the whole experiment:
 

@@ -1,6 +1,7 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -14,10 +15,11 @@ use super::reference::is_same_level;
 use super::report::Report;
 use super::store::{RunRecord, Store};
 use super::{FileArgs, check, own_figures};
-use crate::failure::Failure;
+use crate::failure::{Failure, complain};
 use crate::input::program_files::ProgramFiles;
 use crate::input::shipped;
 use crate::sim::args::Seeds;
+use crate::sim::release;
 
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
@@ -153,6 +155,21 @@ impl Loaded {
     pub fn records(&self) -> Vec<RunRecord> {
         self.store.refresh();
         self.planned.iter().filter_map(|run| self.store.read(run)).collect()
+    }
+
+    /// Warns of stored runs that an earlier release has made: they count beside new runs.
+    pub fn warn_of_earlier_model(&self) {
+        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
+        for record in self.records().into_iter().filter(|record| release::has_earlier_model(&record.version))
+        {
+            *runs.entry(record.version).or_default() += 1;
+        }
+        for (version, runs) in runs {
+            complain(&format!(
+                "warning: release {version} made {runs} of these runs, with another model of the network; to run them \
+                 again, choose another folder with --runs"
+            ));
+        }
     }
 
     pub fn report(&self) -> Result<Report<'_>, Failure> {

@@ -249,6 +249,7 @@ fn carry_out(
 ) -> Result<Carried, Failure> {
     let missing = loaded.missing(own, options);
     complain(&format!("{} runs, {} of them missing", own.len(), missing.len()));
+    loaded.warn_of_earlier_model();
     if options.again {
         missing.iter().try_for_each(|run| loaded.store.remove(run))?;
     }

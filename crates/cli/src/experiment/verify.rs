@@ -21,7 +21,7 @@ use super::table::aligned;
 use super::{Loaded, tables};
 use crate::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 use crate::input::program_files::read_file;
-use crate::sim::TemporaryFolder;
+use crate::sim::{TemporaryFolder, release};
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -53,10 +53,13 @@ pub fn verify(verify: &VerifyArgs) -> Result<ExitCode, Failure> {
         Some(_) => Experiment::load(&file)?,
         None => Experiment::load_without_plots(&file)?,
     };
-    let loaded = Loaded::of(experiment, Store::new(&runs, "repeated"))?;
+    let mut loaded = Loaded::of(experiment, Store::new(&runs, "repeated"))?;
     if loaded.experiment.engine != Engine::Sim {
         let message = "only simulations repeat to the bit: these runs used real sockets";
         return Err(Failure::Usage(message.to_owned()));
+    }
+    for run in loaded.planned.iter_mut().filter(|run| archived.earlier_release(&run.id).is_some()) {
+        run.options.push(release::EARLIER_TCP.to_owned());
     }
     let known = loaded.planned.iter().filter(|run| archived.rows.contains_key(&run.id));
     let chosen: Vec<&PlannedRun> = known.sample(&mut rand::rng(), verify.runs as usize);
@@ -81,26 +84,41 @@ pub fn verify(verify: &VerifyArgs) -> Result<ExitCode, Failure> {
     let now = loaded.report()?;
     let parts = archived.store(&temporary.path().join("archived"))?;
     let mut different = 0;
+    // By release: the runs that differ and had another model.
+    let mut corrected: BTreeMap<&str, u32> = BTreeMap::new();
     for run in &chosen {
         let record = now.records.iter().find(|record| record.id == run.id);
         if let Some(what) = archived.difference(record, &loaded, &parts) {
-            different += 1;
+            match archived.earlier_release(&run.id) {
+                Some(version) => *corrected.entry(version).or_default() += 1,
+                None => different += 1,
+            }
             complain(&format!("{what}: {}", quoted(&loaded.words(run))));
         }
     }
     let wrong = archived.wrong_results(&loaded, &parts)?;
     wrong.iter().for_each(|what| complain(what));
+    for (version, runs) in &corrected {
+        complain(&release::explain(version, &format!("{runs} of the runs above")));
+    }
+    let changed: u32 = corrected.values().sum();
     complain(&format!(
         "{} of {} runs repeated: {}",
         chosen.len(),
         loaded.planned.len(),
         match (different, wrong.len()) {
+            (0, 0) if changed > 0 => format!("the corrected model changes {changed}"),
+            (0, files) if changed > 0 => {
+                format!(
+                    "the corrected model changes {changed}, and {files} files do not follow from the archived runs"
+                )
+            }
             (0, 0) => "every recording is the same, and every figure".to_owned(),
             (0, files) => format!("they are the same, but {files} files do not follow from them"),
             (runs, _) => format!("{runs} differ"),
         }
     ));
-    let is_right = different == 0 && wrong.is_empty();
+    let is_right = different == 0 && changed == 0 && wrong.is_empty();
     Ok(ExitCode::from(if is_right { 0 } else { STATUS_INSTANCE_FAILED }))
 }
 
@@ -142,6 +160,15 @@ impl Archived {
         let rows = reader.records().map(|row| row.map(|row| (row[0].to_owned(), texts(&row))));
         let rows = rows.collect::<Result<_, _>>().map_err(failed)?;
         Ok(Archived { folder: folder.to_owned(), experiment, index, columns, rows })
+    }
+
+    /// The release that made a run, if it had another model.
+    fn earlier_release(&self, run: &str) -> Option<&str> {
+        let version = match &self.index {
+            Some(index) => index.releases.get(run).map_or("0.2.0", String::as_str),
+            None => "0.1.0",
+        };
+        release::has_earlier_model(version).then_some(version)
     }
 
     fn cell(&self, run: &str, column: &str) -> Option<&str> {

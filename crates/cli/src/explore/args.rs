@@ -77,7 +77,7 @@ impl ExploreArgs {
 
     /// What counts as a violation.
     pub fn judgement(&self) -> Judgement {
-        Judgement { failures: self.failures, check_time: self.world.results.check_time }
+        Judgement { failures: self.failures, check_time: self.world.results.check_time, verdict_after: None }
     }
 
     /// Refuses options that an exploration would ignore.

@@ -66,7 +66,6 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
         judgement: args.judgement(),
         processes: args.jobs.unwrap_or(cores),
     };
-    // No other thread runs yet: see `fork`.
     let searcher = match fork().map_err(Failure::Worker)? {
         None => leave(search(&exploration, args.depth.into())),
         Some(searcher) => searcher,

@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, waitpid};
+use splay_runtime::fork::descriptors::Descriptor;
+use splay_runtime::fork::with_single_thread;
 use splay_simulator::SimulationConfig;
 use splay_simulator::recording::hash;
 use splay_simulator::simulation::choices::{Moment, Move};
@@ -31,13 +33,20 @@ pub struct Exploration {
     pub processes: u16,
 }
 
-/// Forks this process. An exploration that is killed leaves no copy behind.
+/// Forks this process. The copy has its own positions in the files that it reads. An exploration that is killed leaves no
+/// copy behind.
 pub fn fork() -> io::Result<Option<Pid>> {
-    let copy = crate::sim::fork::fork()?;
-    if copy.is_none() {
-        set_parent_process_death_signal(Some(Signal::KILL))?;
-    }
-    Ok(copy)
+    with_single_thread(|single_thread| {
+        // The original goes on at once, and moves the offsets.
+        let mut inputs = Descriptor::list(single_thread)?;
+        inputs.retain(|descriptor| descriptor.kind.is_file() && descriptor.is_read_only);
+        let copy = crate::sim::fork::fork(single_thread)?;
+        if copy.is_none() {
+            set_parent_process_death_signal(Some(Signal::KILL))?;
+            inputs.iter().try_for_each(Descriptor::reopen_for_reading)?;
+        }
+        Ok(copy)
+    })
 }
 
 /// Waits for a copy. Returns whether it ended well.

@@ -30,7 +30,8 @@ Examples:
   splay hunt ring.lua -n 8 --failures
       a failed instance counts as a violation too
 
-The runs are those of `splay sim`. The application only needs checks (splay doc splay.check). Runs that
+The runs are those of `splay sim`. The application only needs checks (splay doc splay.check) or a verdict
+(splay doc proof.judge), which counts after the last fault. Runs that
 reach new states are varied further. Faults begin at random times, and at moments that earlier runs have shown,
 such as between a message and a write. Unless --latency, --jitter or --topology is given, most runs have random
 latencies, so that messages overtake each other. The first violation ends the search. Then instances, faults, lost
@@ -49,6 +50,7 @@ Kinds of faults:
   wipe        an instance restarts with an empty disk (with --sandbox)
   corrupt     a byte of a datagram changes
   disk        reading and writing files fails (with --sandbox)
+Without --kinds, a hunt leaves out the faults that the application names in check.assume_no.
 
 Exit status:
   0    no violation was found
@@ -67,7 +69,7 @@ Exit status:
 pub struct HuntArgs {
     #[command(flatten)]
     pub world: WorldArgs,
-    /// Virtual time of each run. Faults begin within its first three fifths.
+    /// Virtual time of each run. Faults act in its first three fifths; a run waits longer for a verdict.
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "60s")]
     pub time_limit: Duration,
     /// Stop after this many runs [default: 1000; with --budget no limit].

@@ -11,12 +11,13 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{WaitOptions, wait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use splay_runtime::fork::descriptors::replace_descriptor;
 use splay_simulator::Simulation;
 
 use super::messages::{RunOutcome, RunRequest, write_line};
 use crate::sim::TemporaryFolder;
-use crate::sim::folders::{InstanceFolders, replace_descriptor};
-use crate::sim::fork::{fork, leave, own_memory};
+use crate::sim::folders::{FilesSnapshot, InstanceFolders};
+use crate::sim::fork::{SingleThread, fork, leave, own_memory};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Checkpoint {
@@ -43,43 +44,53 @@ impl Checkpoint {
         files: &mut InstanceFolders,
         caller: &mut Option<UnixStream>,
     ) -> Option<Created> {
-        let folder = TemporaryFolder::create("checkpoint").ok()?;
-        let snapshot = files.snapshot()?.copy_to(folder.path()).ok()?;
-        let socket = folder.path().join("socket");
-        let listener = UnixListener::bind(socket.to_str()?).ok()?;
-        let checkpoint =
-            Checkpoint { at: Simulation::last_branch_time(simulation.now()), memory: own_memory(), socket };
-        let create = move || {
-            if fork().ok()?.is_some() {
-                std::mem::forget(folder);
-                return Some(Created::Kept(checkpoint));
-            }
-            *caller = None;
-            let resume = || {
-                let own = TemporaryFolder::create("hunt").ok()?;
-                let copy = snapshot.copy_to(own.path()).ok()?;
-                if fork().ok()?.is_some() {
-                    std::mem::forget(own);
-                    return None;
-                }
-                files.switch_to(&copy, Some(own)).map_err(|_| leave(1)).ok()
-            };
-            let Some(resumed) = serve(&listener, resume) else {
-                drop(folder);
-                leave(0)
-            };
-            std::mem::forget(folder);
-            Some(resumed)
-        };
-        // Without its watchdog, a run could go on for ever.
-        simulation.with_single_thread(create).unwrap_or_else(|_| leave(1))
+        let snapshot = files.snapshot()?;
+        let at = Simulation::last_branch_time(simulation.now());
+        let created = simulation.with_single_thread(|single_thread| {
+            Checkpoint::fork(single_thread, at, &snapshot, files, caller)
+        });
+        // Without its watchdog, a run could go on forever.
+        let created = created.unwrap_or_else(|error| give_up("the watchdog cannot start again", &error));
+        created.inspect_err(|error| tracing::warn!(%error, "a run leaves no checkpoint")).ok()
     }
 
-    /// Makes a run from the checkpoint on; `None`: the checkpoint is gone, or could not fork.
+    /// Forks the process of a checkpoint. Only the calling process returns an error.
+    fn fork(
+        single_thread: &SingleThread,
+        at: Duration,
+        snapshot: &FilesSnapshot,
+        files: &mut InstanceFolders,
+        caller: &mut Option<UnixStream>,
+    ) -> io::Result<Created> {
+        let (folder, snapshot) = copy_files(snapshot, "checkpoint")?;
+        let socket = folder.path().join("socket");
+        // The path travels as JSON.
+        let listener = UnixListener::bind(socket.to_str().ok_or(io::ErrorKind::InvalidFilename)?)?;
+        if fork(single_thread)?.is_some() {
+            std::mem::forget(folder);
+            return Ok(Created::Kept(Checkpoint { at, memory: own_memory(), socket }));
+        }
+        *caller = None;
+        let served = serve(&listener, || fork_run(single_thread, &snapshot, files));
+        if let Ok(Some(resumed)) = served {
+            std::mem::forget(folder);
+            return Ok(resumed);
+        }
+        drop(folder);
+        match served {
+            Ok(_) => leave(0),
+            Err(error) => give_up("a checkpoint ends early", &error),
+        }
+    }
+
+    /// Executes a run from the checkpoint on; `None`: the checkpoint is gone, or could not fork.
     pub fn resume(&self, request: &RunRequest) -> Option<RunOutcome> {
-        let connection = UnixStream::connect(&self.socket).ok()?;
-        write_line(&connection, request).ok()?;
-        read_line(&connection)
+        let ask = || {
+            let connection = UnixStream::connect(&self.socket)?;
+            write_line(&connection, request)?;
+            read_line(&connection)?.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))
+        };
+        ask().inspect_err(|error| tracing::warn!(%error, "a checkpoint does not answer")).ok()
     }
 
     /// Ends the process of the checkpoint.
@@ -89,21 +100,60 @@ impl Checkpoint {
     }
 }
 
-/// Calls `resume` for each request, which forks, and returns a value in the new process. Returns `None` at the end.
-fn serve(listener: &UnixListener, mut resume: impl FnMut() -> Option<()>) -> Option<Created> {
+/// Calls `resume` for each request, which forks, and returns true in the new process. Returns `None` at the end.
+fn serve(
+    listener: &UnixListener,
+    mut resume: impl FnMut() -> io::Result<bool>,
+) -> io::Result<Option<Created>> {
     // The hunt notices the end of a runner by the end of its output.
-    replace_descriptor(libc::STDOUT_FILENO, File::create("/dev/null").ok()?).ok()?;
+    replace_descriptor(libc::STDOUT_FILENO, File::create("/dev/null")?)?;
     let hunt = io::stdin();
     loop {
         let mut watched = [PollFd::new(&hunt, PollFlags::empty()), PollFd::new(listener, PollFlags::IN)];
-        poll(&mut watched, None).ok().filter(|_| watched[0].revents().is_empty())?;
+        poll(&mut watched, None)?;
+        let has_hunt_ended = !watched[0].revents().is_empty();
+        if has_hunt_ended {
+            return Ok(None);
+        }
         collect_ended_children();
-        let (connection, _) = listener.accept().ok()?;
-        let request = read_line(&connection)?;
-        if resume().is_some() {
-            return Some(Created::Resumed(request, connection));
+        let (connection, _) = listener.accept()?;
+        let Some(request) = read_line(&connection)? else { return Ok(None) };
+        match resume() {
+            Ok(true) => return Ok(Some(Created::Resumed(request, connection))),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "a checkpoint cannot resume a run"),
         }
     }
+}
+
+/// Forks a run with its own copy of the files. Returns true in the new process.
+fn fork_run(
+    single_thread: &SingleThread,
+    snapshot: &FilesSnapshot,
+    files: &mut InstanceFolders,
+) -> io::Result<bool> {
+    let (folder, copy) = copy_files(snapshot, "hunt")?;
+    if fork(single_thread)?.is_some() {
+        std::mem::forget(folder);
+        return Ok(false);
+    }
+    if let Err(error) = files.switch_to(&copy, Some(folder)) {
+        give_up("a resumed run cannot open its files", &error);
+    }
+    Ok(true)
+}
+
+/// Copies the files of a snapshot to a new temporary folder.
+fn copy_files(snapshot: &FilesSnapshot, purpose: &str) -> io::Result<(TemporaryFolder, FilesSnapshot)> {
+    let folder = TemporaryFolder::create(purpose).map_err(|failure| io::Error::other(failure.to_string()))?;
+    let copy = snapshot.copy_to(folder.path())?;
+    Ok((folder, copy))
+}
+
+/// Ends this process after an error.
+fn give_up(consequence: &str, error: &io::Error) -> ! {
+    tracing::error!(%error, "{consequence}");
+    leave(1)
 }
 
 /// Removes ended children of this process from the table of processes.
@@ -111,6 +161,7 @@ pub fn collect_ended_children() {
     while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
 }
 
-fn read_line<T: DeserializeOwned>(connection: &UnixStream) -> Option<T> {
-    serde_json::from_str(&BufReader::new(connection).lines().next()?.ok()?).ok()
+/// Returns `None` if the peer has closed the connection without a line.
+fn read_line<T: DeserializeOwned>(connection: &UnixStream) -> io::Result<Option<T>> {
+    BufReader::new(connection).lines().next().map(|line| Ok(serde_json::from_str(&line?)?)).transpose()
 }

@@ -117,12 +117,19 @@ impl FaultGenerator {
         let shift = |at: Duration, by: f64| round_to_millis((at.as_secs_f64() + by).max(0.0));
         let by = (random.unit() - 0.5) * self.until.as_secs_f64() / 5.0;
         match when {
-            RuleTime::At(at) => RuleTime::At(shift(at, by).min(self.until)),
+            RuleTime::At(at) => RuleTime::At(shift(at, by).min(self.latest_start())),
             RuleTime::During(from, to) => {
-                let from = shift(from, by).min(self.until);
-                RuleTime::During(from, from + (to - when.start()))
+                // Only a rule of the user ends after `until`.
+                let length = to - from;
+                let from = shift(from, by).min(self.latest_start()).min(self.until.max(to) - length);
+                RuleTime::During(from, from + length)
             }
         }
+    }
+
+    /// The last time at which the shortest fault still ends by `until`.
+    fn latest_start(&self) -> Duration {
+        round_to_millis(self.until.as_secs_f64() - MIN_SECONDS)
     }
 
     fn add_rule(&self, script: &mut Script, after: Duration, within: f64, random: &mut SplitMix64) {
@@ -145,6 +152,7 @@ impl FaultGenerator {
 
     fn rule_at(&self, kind: FaultKind, from: f64, random: &mut SplitMix64) -> FaultRule {
         let fault = self.fault(kind, random);
+        let from = from.min(self.latest_start().as_secs_f64());
         // Logarithmic: short faults are as likely as long ones.
         let longest = (self.until.as_secs_f64() - from).max(MIN_SECONDS);
         let lasts = MIN_SECONDS * (longest / MIN_SECONDS).powf(random.unit());
@@ -290,6 +298,8 @@ mod tests {
                 // A run without faults has no script.
                 for script in [script, varied].into_iter().filter(|script| !script.faults.is_empty()) {
                     let text = script.to_string();
+                    let mut periods = script.faults.iter().flat_map(active_periods);
+                    assert!(periods.all(|(_, to)| to.is_some_and(|to| to <= until)), "{text}");
                     let read = Script::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
                     assert_eq!(read.to_string(), text);
                     FaultPlan::new(&read, nodes, None).unwrap_or_else(|error| panic!("{text}: {error}"));

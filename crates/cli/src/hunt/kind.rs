@@ -35,6 +35,13 @@ pub enum FaultKind {
     Disk,
 }
 
+impl FaultKind {
+    /// The kind that `--kinds` calls so.
+    pub fn named(name: &str) -> Result<FaultKind, String> {
+        FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of faults is called `{name}`"))
+    }
+}
+
 /// Faults that most protocols promise to tolerate. Most do not promise that for an empty disk, changed bytes
 /// and a failing disk.
 pub const DEFAULT_KINDS: [FaultKind; 11] = [

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use splay_protocol::faults::Fault;
 use splay_protocol::script::{FaultRule, NodeSelector};
@@ -36,8 +35,7 @@ pub struct MostNodes {
 }
 
 fn fault_kind(name: &str) -> Result<FaultKind, String> {
-    let kind = FaultKind::from_str(name.trim(), true)
-        .map_err(|_| format!("no kind of faults is called `{name}`"))?;
+    let kind = FaultKind::named(name)?;
     if STRIKING_KINDS.contains(&kind) {
         Ok(kind)
     } else {

@@ -9,7 +9,7 @@ use super::aim::Aim;
 use super::checkpoint::Checkpoint;
 use super::generate::FaultGenerator;
 use super::moments::MomentKind;
-use crate::report::check_results::Undecided;
+use crate::report::check_results::{Undecided, VerdictState};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunRequest {
@@ -17,6 +17,10 @@ pub struct RunRequest {
     pub instances: u32,
     /// Virtual time at which the run stops.
     pub limit: Duration,
+    /// See `splay sim --judge-after`.
+    pub judge_after: Option<Duration>,
+    /// The program is known to have a judge.
+    pub needs_verdict: bool,
     /// Fault script.
     pub faults: String,
     /// See [`super::TestCase::latency`].
@@ -83,6 +87,9 @@ pub struct RunOutcome {
     pub undecided: Vec<Undecided>,
     /// The longest time that `check.eventually` gives a condition.
     pub longest_wait: Option<Duration>,
+    pub verdict: VerdictState,
+    /// The faults of `check.assume_no`, each with its reason.
+    pub assumptions: Vec<(String, String)>,
     /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
     pub seen: Vec<String>,
     /// The kinds of moments in the time of faults, and the number of each.

@@ -4,6 +4,7 @@
 
 mod aim;
 pub mod args;
+mod assumptions;
 mod beginnings;
 mod checkpoint;
 mod corpus;
@@ -21,6 +22,7 @@ pub mod report;
 mod runner;
 mod search;
 mod shrink;
+mod verdict;
 
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
@@ -128,10 +130,17 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut pool = RunnerPool::start(args.jobs.map_or(cores, usize::from), generator, || {
         runner_command(args, &options)
     })?;
+    let judge_after = verdict::judge_after(&start, pool.generator.until);
+    pool.judge_after = Some(judge_after);
     let first = first_run(&start, &mut pool, &interrupt)?;
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
     pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
+    pool.needs_verdict = verdict::is_judged(&program, &first, judge_after, start.limit);
+    pool.judge_after = pool.needs_verdict.then_some(judge_after);
+    if args.kinds.is_empty() {
+        assumptions::apply(&first.assumptions, &mut pool.generator)?;
+    }
     pool.beginnings = (!args.from_start).then(Beginnings::new);
     let generator = pool.generator.clone();
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
@@ -153,7 +162,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
-    let mut report = HuntReport::new(args, &options, &results, stats);
+    let mut report = HuntReport::new(args, &options, &results, stats, pool.judge_after);
     if let Some(failing) = failing? {
         let may_reduce_instances = options.churn.is_none();
         let mut shrinker = Shrinker {
@@ -195,7 +204,7 @@ fn has_unreachable_places(program: &Program) -> bool {
     String::from_utf8_lossy(&program.text).contains("check.unreachable")
 }
 
-/// Makes the run without generated faults, which shows the moments and the deadlines of the application.
+/// Makes the run without generated faults, which shows the moments, deadlines and assumptions of the application.
 fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
     pool.submit(start.clone(), false)?;
     while !interrupt.is_requested() {

@@ -2,7 +2,7 @@
 //! reached, faults and, on request, the last messages.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,10 +17,13 @@ use splay_simulator::{EPOCH, Simulation, SimulationConfig};
 use super::coverage::RunObserver;
 use super::messages::{FaultEvents, FaultPeriod, FoundViolation, RunOutcome};
 use crate::failure::Failure;
-use crate::report::check_results::CheckResults;
+use crate::report::check_results::{CheckResults, VerdictState};
 
 /// Simulation steps between two checks for violations.
 const STEPS_PER_CHECK: u32 = 64;
+
+/// Longest wait for a verdict, as long as the default run of `splay sim`. The judge has its own limit, but a property may hang.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// What counts as a violation.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +32,8 @@ pub struct Judgement {
     pub failures: bool,
     /// Time for the check of each history.
     pub check_time: Duration,
+    /// A run whose limit is later has to give a verdict.
+    pub verdict_after: Option<Duration>,
 }
 
 /// Makes a run up to virtual time `limit`. `detailed`: the outcome has the messages and faults. `prepare` gets the
@@ -70,21 +75,27 @@ impl ObservedRun {
         let sink = reports.clone();
         let simulation =
             Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
-        let monitor = RunMonitor { failures: judgement.failures, ..RunMonitor::default() };
+        let monitor = RunMonitor {
+            failures: judgement.failures,
+            verdict_after: judgement.verdict_after,
+            ..RunMonitor::default()
+        };
         Ok(ObservedRun { simulation, coverage, reports, monitor, check_time: judgement.check_time })
     }
 
     /// Advances the run a little. Returns whether it goes on.
     pub fn advance(&mut self, limit: Duration) -> Result<bool, Failure> {
+        self.monitor.check_results.needs_verdict =
+            self.monitor.verdict_after.is_some_and(|after| after < limit);
         let simulation = &mut self.simulation;
         let progress = if simulation.unstarted() > 0 {
             simulation.start_next();
             Progress::Going
         } else {
-            simulation.steps(limit, STEPS_PER_CHECK).map_err(Failure::Worker)?
+            simulation.steps(self.monitor.end(limit), STEPS_PER_CHECK).map_err(Failure::Worker)?
         };
         let is_violated = self.monitor.take_reports(simulation, &self.reports);
-        Ok(!is_violated && progress == Progress::Going && simulation.now() < limit)
+        Ok(!is_violated && progress == Progress::Going && simulation.now() < self.monitor.end(limit))
     }
 
     /// Stops the instances and judges the run.
@@ -110,6 +121,8 @@ impl ObservedRun {
             histories: monitor.histories.into_iter().collect(),
             undecided: monitor.check_results.undecided().to_vec(),
             longest_wait: monitor.longest_wait,
+            verdict: monitor.check_results.verdict(),
+            assumptions: monitor.assumptions.into_iter().collect(),
             seen: coverage.borrow_mut().take_labels(),
             detail,
             ..RunOutcome::default()
@@ -122,6 +135,8 @@ impl ObservedRun {
 struct RunMonitor {
     /// Count failed instances as violations.
     failures: bool,
+    /// See [`Judgement`].
+    verdict_after: Option<Duration>,
     found: Option<FoundViolation>,
     check_results: CheckResults,
     goals: BTreeMap<String, bool>,
@@ -130,6 +145,8 @@ struct RunMonitor {
     histories: BTreeMap<String, bool>,
     /// See [`RunOutcome`].
     longest_wait: Option<Duration>,
+    /// See [`RunOutcome`].
+    assumptions: BTreeSet<(String, String)>,
     /// See [`FaultEvents`].
     strikes: u32,
     faults: Vec<FaultPeriod>,
@@ -154,6 +171,16 @@ fn affected_nodes(fault: &Fault, population: u32) -> u32 {
 }
 
 impl RunMonitor {
+    /// The time at which the run stops: at its limit, unless a verdict is due by then and still missing.
+    fn end(&self, limit: Duration) -> Duration {
+        let due = match self.check_results.verdict() {
+            VerdictState::Absent => self.verdict_after,
+            VerdictState::Awaited(after) => Some(after),
+            VerdictState::Given => None,
+        };
+        due.filter(|after| *after < limit).map_or(limit, |after| limit.max(after + VERDICT_TIMEOUT))
+    }
+
     /// Takes the new reports into account; returns whether the run is over.
     fn take_reports(&mut self, simulation: &mut Simulation, reports: &RefCell<VecDeque<Report>>) -> bool {
         let population = simulation.instances();
@@ -215,8 +242,12 @@ impl RunMonitor {
     }
 
     fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
-        self.checked = true;
+        self.checked |= !matches!(check, CheckReport::Assumed { .. } | CheckReport::VerdictAwaited { .. });
         match check {
+            CheckReport::Assumed { faults, reason } => drop(self.assumptions.insert((faults, reason))),
+            CheckReport::VerdictAwaited { .. } | CheckReport::VerdictGiven => {
+                self.check_results.apply(at, instance, &check);
+            }
             CheckReport::Violated { name, message, within, global } => {
                 let concerned = if global { Vec::new() } else { vec![instance] };
                 let found = FoundViolation { at, instance: Some(instance), name, message, within, concerned };

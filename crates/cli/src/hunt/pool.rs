@@ -35,6 +35,10 @@ pub struct RunnerPool {
     last_run_id: u64,
     /// Decides which faults aims may add.
     pub generator: FaultGenerator,
+    /// See `splay sim --judge-after`.
+    pub judge_after: Option<Duration>,
+    /// See [`RunRequest`].
+    pub needs_verdict: bool,
     /// `None`: every run begins at its start.
     pub beginnings: Option<Beginnings>,
     /// Virtual time that runs have taken over from earlier ones.
@@ -62,6 +66,8 @@ impl RunnerPool {
             runners: Vec::new(),
             answers,
             last_run_id: 0,
+            judge_after: None,
+            needs_verdict: false,
             generator,
             beginnings: None,
             shared: Duration::ZERO,
@@ -99,6 +105,8 @@ impl RunnerPool {
             seed: case.seed,
             instances: case.instances,
             limit: case.limit,
+            judge_after: self.judge_after,
+            needs_verdict: self.needs_verdict,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,

@@ -3,6 +3,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -33,6 +34,8 @@ pub struct HuntReport<'a> {
     options: &'a Options,
     results: &'a Results,
     pub stats: SearchStats,
+    /// See `splay sim --judge-after`.
+    judge_after: Option<Duration>,
     violation: Option<ViolationReport>,
 }
 
@@ -93,8 +96,9 @@ impl<'a> HuntReport<'a> {
         options: &'a Options,
         results: &'a Results,
         stats: SearchStats,
+        judge_after: Option<Duration>,
     ) -> HuntReport<'a> {
-        HuntReport { args, options, results, stats, violation: None }
+        HuntReport { args, options, results, stats, judge_after, violation: None }
     }
 
     /// Whether one run violated a check, or no run reached a declared state.
@@ -105,11 +109,11 @@ impl<'a> HuntReport<'a> {
     /// Why the absence of violations says nothing.
     pub fn unchecked(&self) -> Option<String> {
         let SearchStats { runs, checks, histories, .. } = &self.stats;
-        if *runs == 0 || self.args.failures {
+        if *runs == 0 || self.args.failures || self.violation.is_some() {
             return None;
         }
         if !checks {
-            let help = "see `splay doc splay.check`, or count failures too with --failures";
+            let help = "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
             return Some(format!("nothing was checked: {help}"));
         }
         if self.stats.undecided == *runs {
@@ -138,6 +142,11 @@ impl<'a> HuntReport<'a> {
             after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
         let mut sim = self.args.simulation();
         (sim.world.seed, sim.world.instances, sim.time_limit) = (small.seed, small.instances, small.limit);
+        sim.judge_after = self.judge_after;
+        // The run may have waited for its verdict.
+        if found.at > small.limit {
+            sim.time_limit = Duration::from_secs(found.at.as_secs() + 1);
+        }
         if let Some(latency) = small.latency {
             sim.world.network = sim.world.network.with_latency(latency);
         }
@@ -182,6 +191,7 @@ impl<'a> HuntReport<'a> {
             "virtual_seconds": rounded_seconds(self.stats.virtual_time),
             "shared_virtual_seconds": rounded_seconds(self.stats.shared),
             "states": self.stats.states.len(),
+            "verdicts": self.stats.verdicts,
             "never_reached": unreached,
             "violation": self.violation,
         });
@@ -201,9 +211,10 @@ impl<'a> HuntReport<'a> {
     }
 
     fn print_summary(&self, unreached: &[&String]) {
-        let SearchStats { runs, virtual_time, states, .. } = &self.stats;
+        let SearchStats { runs, virtual_time, states, verdicts, .. } = &self.stats;
         let seconds = virtual_time.as_secs_f64();
-        let done = format!("{runs} runs, {seconds:.0} s of virtual time, {} states", states.len());
+        let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
+        let done = format!("{runs} runs, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
         for name in unreached {
             complain(&format!("violated by all runs together: {name}: no instance reached it"));
         }

@@ -62,6 +62,7 @@ pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
 fn run(args: &HuntArgs, program: &Arc<Program>, mut request: RunRequest) -> Result<RunOutcome, Failure> {
     let mut sim = args.simulation();
     (sim.world.seed, sim.world.instances, sim.time_limit) = (request.seed, request.instances, request.limit);
+    sim.judge_after = request.judge_after;
     if let Some(latency) = &request.latency {
         sim.world.network = sim.world.network.with_latency(latency);
     }
@@ -70,7 +71,8 @@ fn run(args: &HuntArgs, program: &Arc<Program>, mut request: RunRequest) -> Resu
     let mut files = InstanceFolders::temporary("hunt", true)?;
     let config =
         options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;
-    let judgement = Judgement { failures: args.failures, check_time: options.check_time };
+    let verdict_after = request.judge_after.filter(|_| request.needs_verdict);
+    let judgement = Judgement { failures: args.failures, check_time: options.check_time, verdict_after };
     let mut run = ObservedRun::new(config, judgement, request.detailed)?;
     let moments = Rc::new(RefCell::new(Moments::new(
         request.generator.clone(),

@@ -15,6 +15,7 @@ use super::moments::MomentKind;
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::{SearchControl, TestCase, note};
 use crate::failure::Failure;
+use crate::report::check_results::VerdictState;
 
 /// Number of runs after which a result influences the choice of new ones. It limits the useful number of
 /// cores.
@@ -67,6 +68,8 @@ pub struct SearchStats {
     pub goals: BTreeMap<String, bool>,
     /// Whether a program checked anything.
     pub checks: bool,
+    /// Number of runs in which `proof.judge` gave its verdict.
+    pub verdicts: u64,
     /// Histories of operations, and whether an operation succeeded in any run.
     pub histories: BTreeMap<String, bool>,
     /// Number of runs with a history that was too long to check.
@@ -267,6 +270,7 @@ impl SearchStats {
         }
         self.add_seen(run, &outcome.seen);
         self.checks |= outcome.checks;
+        self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
         if let Some(history) = outcome.undecided.first() {
             if self.undecided == 0 {
                 note(&format!("in the first run to end so, {history}"));

@@ -9,6 +9,7 @@ use std::time::Duration;
 use splay_protocol::faults::{Fault, LinkSet};
 use splay_protocol::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_protocol::seed::SplitMix64;
+use splay_runtime::host::VERDICT;
 
 use super::aim::Aim;
 use super::generate::{FaultGenerator, listed_nodes, node_set};
@@ -44,6 +45,11 @@ const MIN_SHRINKABLE: Duration = Duration::from_millis(4);
 
 /// Scripts have times in microseconds: a rule around a message covers this much before and after it.
 const DROP_MARGIN: Duration = Duration::from_micros(1);
+
+/// The words of a message that contain no digit.
+fn words(message: &str) -> impl Iterator<Item = &str> {
+    message.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
+}
 
 pub struct Shrinker<'a> {
     pub pool: &'a mut RunnerPool,
@@ -140,7 +146,11 @@ impl Shrinker<'_> {
     }
 
     fn is_same(&self, found: &FoundViolation, script: &Script) -> bool {
-        found.name == self.found.name && counts_as_violation(found, script, self.user_faults)
+        // All verdicts have one name, so their reasons tell them apart.
+        let has_same_reason = found.name != VERDICT || words(&found.message).eq(words(&self.found.message));
+        found.name == self.found.name
+            && has_same_reason
+            && counts_as_violation(found, script, self.user_faults)
     }
 
     /// Returns the first of `candidates` that violates the same check with no more fault events, else `case`.

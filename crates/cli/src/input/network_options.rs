@@ -5,21 +5,29 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
 use splay_protocol::quantity::{check_delay_unit, duration, rate, share};
 use splay_protocol::text::decode;
 use splay_protocol::topology::{Generator, Topology};
-use splay_simulator::NetworkConfig;
-use splay_simulator::model::{DEFAULT_QUEUE_PACKETS, DelaySource, Latency, ModelConfig};
+use splay_simulator::model::{DelaySource, Latency, ModelConfig};
+use splay_simulator::network::LOOPBACK_LATENCY;
+use splay_simulator::{NetworkConfig, TcpModel};
 
 use crate::failure::{Failure, complain};
 
 /// One-way latency without `--latency` and `--topology`.
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);
 
-/// Latency of packets that an instance sends to itself, if a network model is in use.
-const LOOPBACK_LATENCY: Duration = Duration::from_micros(50);
+/// The values of `--tcp`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Tcp {
+    /// Slow start, CUBIC, growing buffers, and headers, as in the kernel
+    Linux,
+    /// A fair share from the first byte, and a fixed window of 256 KiB
+    Ideal,
+}
 
 /// A value with its text on the command line, for options.json and the repeated command.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,8 +55,8 @@ pub struct NetworkOptions {
     /// for example `star:latency=20ms`; see `splay topology --help`.
     #[arg(long, value_name = "FILE|SPEC", conflicts_with = "latency")]
     topology: Option<String>,
-    /// One-way latency between instances: 20ms, uniform(10ms,30ms), normal(40ms,10ms) or pareto(20ms,3);
-    /// a whole number needs a unit [default: 20ms].
+    /// One-way latency between instances: 20ms, uniform(10ms,30ms), normal(40ms,10ms), lognormal(40ms,10ms),
+    /// exponential(50ms) or pareto(20ms,3); a whole number needs a unit [default: 20ms].
     #[arg(long, value_name = "TIME", value_parser = latency)]
     latency: Option<OptionValue<Latency>>,
     /// Standard deviation of each packet's latency.
@@ -63,9 +71,12 @@ pub struct NetworkOptions {
     /// Upload and download rate of each instance: 10Mbps.
     #[arg(long, value_name = "RATE", value_parser = |text: &str| OptionValue::read(text, rate))]
     bandwidth: Option<OptionValue<u64>>,
-    /// Length of the queue before a link of limited bandwidth [default: 100].
+    /// Length of the queue before a link of limited bandwidth [default: 100], for TCP 1000.
     #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
     queue: Option<u32>,
+    /// Simulate connections with this model [default: linux].
+    #[arg(long, value_name = "MODEL", value_enum)]
+    tcp: Option<Tcp>,
 }
 
 /// Parses a distribution with a positive mean.
@@ -131,6 +142,7 @@ impl NetworkOptions {
             ("--duplicate", text(&self.duplicate)),
             ("--bandwidth", text(&self.bandwidth)),
             ("--queue", self.queue.map(|packets| packets.to_string())),
+            ("--tcp", self.tcp.and_then(|tcp| Some(tcp.to_possible_value()?.get_name().to_owned()))),
         ];
         all.into_iter().filter_map(|(name, text)| Some((name, text?))).collect()
     }
@@ -145,9 +157,15 @@ impl NetworkOptions {
         };
         let (jitter, loss) = (value(&self.jitter), value(&self.loss));
         let (duplicate, bandwidth) = (value(&self.duplicate), value(&self.bandwidth));
-        let more = (jitter, loss, duplicate, bandwidth);
-        if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None)) = (&base, more) {
-            return Ok(NetworkConfig { latency: *latency, ..NetworkConfig::default() });
+        let tcp = match self.tcp {
+            None | Some(Tcp::Linux) => TcpModel::Linux,
+            Some(Tcp::Ideal) => TcpModel::Ideal,
+        };
+        let more = (jitter, loss, duplicate, bandwidth, self.queue);
+        if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None)) =
+            (&base, more)
+        {
+            return Ok(NetworkConfig { latency: *latency, tcp, ..NetworkConfig::default() });
         }
         if let DelaySource::Topology(topology) = &base {
             check_places(self.topology.as_deref().unwrap_or_default(), topology, instances)?;
@@ -157,11 +175,11 @@ impl NetworkOptions {
             loss: loss.unwrap_or_default(),
             duplicate: duplicate.unwrap_or_default(),
             bandwidth_bps: bandwidth,
-            queue_packets: self.queue.unwrap_or(DEFAULT_QUEUE_PACKETS),
+            queue_packets: self.queue,
             ..ModelConfig::new(base)
         };
         let latency = LOOPBACK_LATENCY;
-        Ok(NetworkConfig { latency, model: Some(model), ..NetworkConfig::default() })
+        Ok(NetworkConfig { latency, tcp, model: Some(model), ..NetworkConfig::default() })
     }
 }
 

@@ -86,7 +86,7 @@ pub fn repeat_run(
     recorder.set_observer(page.observer());
     let mut run = StartedRun::new(head.options, program, recorder)?;
     super::watch(&mut run.simulation, Some(&page));
-    let (sources, mut state) = (ProgramSources::of(program), RunState::new(head.options.instances));
+    let (sources, mut state) = (ProgramSources::of(program), RunState::simulated(head.options));
     let mut events = page.events();
     let mut publish = |event: Event, state: &mut RunState| {
         state.apply(&event);

@@ -50,11 +50,25 @@ struct HistoryEvent {
     phase: Phase,
 }
 
+/// The verdict of `proof.judge` in a run with `--judge-after`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VerdictState {
+    /// No instance has called the judge.
+    #[default]
+    Absent,
+    /// An instance has called it, and its verdict counts after this time.
+    Awaited(Duration),
+    Given,
+}
+
 #[derive(Debug, Default)]
 pub struct CheckResults {
     violations: Vec<Violation>,
     declared: BTreeSet<String>,
     reached: BTreeSet<String>,
+    verdict: VerdictState,
+    /// A run without a verdict is a violation.
+    pub needs_verdict: bool,
     histories: BTreeMap<String, (Model, Vec<HistoryEvent>)>,
     undecided: Vec<Undecided>,
 }
@@ -96,7 +110,13 @@ impl CheckResults {
             }
             CheckReport::Declared { name } => drop(self.declared.insert(name)),
             CheckReport::Reached { name } => drop(self.reached.insert(name)),
-            CheckReport::Awaited { .. } => {}
+            CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
+                self.verdict = VerdictState::Awaited(after);
+            }
+            CheckReport::VerdictGiven => self.verdict = VerdictState::Given,
+            CheckReport::VerdictAwaited { .. }
+            | CheckReport::Awaited { .. }
+            | CheckReport::Assumed { .. } => {}
             CheckReport::Operation { history, model, number, phase } => {
                 let (_, steps) = self.histories.entry(history).or_insert((model, Vec::new()));
                 steps.push(HistoryEvent { at, instance, number, phase });
@@ -104,7 +124,11 @@ impl CheckResults {
         }
     }
 
-    /// Judges histories and declared states at the end of the run. `check_time`: for each history.
+    pub fn verdict(&self) -> VerdictState {
+        self.verdict
+    }
+
+    /// Judges histories, declared states and a missing verdict at the end of the run. `check_time`: for each history.
     pub fn conclude(&mut self, at: Duration, check_time: Duration) {
         let steps = (check_time.as_secs_f64() * STEPS_PER_SECOND) as u64;
         self.conclude_within(at, Budget { steps });
@@ -121,6 +145,10 @@ impl CheckResults {
         let missed = self.declared.difference(&self.reached);
         let missed = missed.map(|name| end(name, "no instance reached it".to_owned())).collect::<Vec<_>>();
         self.violations.extend(missed);
+        if self.needs_verdict && self.verdict != VerdictState::Given && self.violations.is_empty() {
+            let message = "the first instance gave none before the run ended".to_owned();
+            self.violations.push(end(&splay_runtime::host::VERDICT.to_owned(), message));
+        }
         for (name, (model, mut steps)) in std::mem::take(&mut self.histories) {
             // Reports of different workers arrive out of order, but their clock is the same.
             steps.sort_by_key(|step| step.at);

@@ -92,6 +92,10 @@ pub struct Simulated {
     /// See `--garbage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garbage_percent: Option<u32>,
+    /// See `--judge-after`.
+    #[serde(rename = "judge_after_seconds", serialize_with = "optional_seconds")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub judge_after: Option<Duration>,
     /// File with the order of messages and timers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PathBuf>,

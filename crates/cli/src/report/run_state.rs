@@ -11,6 +11,7 @@ use crate::failure::{
 };
 use crate::report::check_results::{CheckResults, Violation};
 use crate::report::event::{Ending, Event, EventKind, StopCause};
+use crate::report::options::Options;
 
 /// The state of one instance.
 #[derive(Debug, Clone, Default)]
@@ -62,6 +63,15 @@ impl RunState {
             delays: Vec::new(),
             check_results: CheckResults::default(),
         }
+    }
+
+    /// The state of a simulation, which has to give a verdict if it lasts beyond `--judge-after`.
+    pub fn simulated(options: &Options) -> RunState {
+        let mut state = RunState::new(options.instances);
+        let after = options.simulation.as_ref().and_then(|simulated| simulated.judge_after);
+        state.check_results.needs_verdict =
+            after.is_some_and(|after| options.time_limit.is_none_or(|limit| after < limit));
+        state
     }
 
     pub fn apply(&mut self, event: &Event) {

@@ -112,6 +112,9 @@ pub struct SimArgs {
     /// Stop after this much virtual time.
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "1h")]
     pub time_limit: Duration,
+    /// Count a verdict of proof.judge only after this virtual time, and as a check, as a hunt does.
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    pub judge_after: Option<Duration>,
     /// Follow this order of messages and timers, which `splay explore` has found.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub schedule: Option<PathBuf>,
@@ -153,6 +156,7 @@ impl SimArgs {
         SimArgs {
             world,
             time_limit,
+            judge_after: None,
             schedule: None,
             record: None,
             trace: None,

@@ -18,11 +18,11 @@ use pcap_file::pcapng::blocks::interface_description::{
     InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
 use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
-use splay_protocol::topology::tcp::SEGMENT_BYTES;
 use splay_simulator::EPOCH;
 use splay_simulator::Time;
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
+use splay_transport::tcp::SEGMENT_BYTES;
 
 use super::listing::address;
 use crate::failure::Failure;

@@ -4,18 +4,17 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
+use splay_runtime::fork::descriptors::{link_of, open_descriptors, replace_descriptor};
 
 use super::TemporaryFolder;
 use crate::failure::Failure;
 use crate::report::options::Options;
-
-const DESCRIPTORS: &str = "/proc/self/fd";
 
 /// Lowest number of the descriptor. It is above those that are in use, so that all runs have the same one.
 const DESCRIPTOR: RawFd = 100;
@@ -54,7 +53,12 @@ impl InstanceFolders {
         let opened =
             File::open(parent).and_then(|file| Ok(rustix::io::fcntl_dupfd_cloexec(file, DESCRIPTOR)?));
         let parent = opened.map_err(|source| Failure::Folder { path: parent.to_owned(), source })?;
-        Ok(InstanceFolders { parent, always, temporary: None, inherited: open_descriptors() })
+        Ok(InstanceFolders {
+            parent,
+            always,
+            temporary: None,
+            inherited: open_descriptors().unwrap_or_default(),
+        })
     }
 
     /// As [`InstanceFolders::within`], in a folder that is removed with this value.
@@ -97,7 +101,7 @@ impl InstanceFolders {
     pub fn snapshot(&self) -> Option<FilesSnapshot> {
         let parent = fs::read_link(link_of(self.parent.as_raw_fd())).ok()?;
         let mut open = Vec::new();
-        for &descriptor in open_descriptors().difference(&self.inherited) {
+        for &descriptor in open_descriptors().ok()?.difference(&self.inherited) {
             let metadata = fs::metadata(link_of(descriptor)).ok()?;
             // The sockets of instances are simulated.
             if metadata.file_type().is_socket() {
@@ -160,24 +164,4 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if entry.file_type()?.is_dir() { copy_folder(&from, &to) } else { fs::copy(from, to).map(drop) }
     })
-}
-
-fn link_of(descriptor: RawFd) -> PathBuf {
-    Path::new(DESCRIPTORS).join(descriptor.to_string())
-}
-
-fn open_descriptors() -> BTreeSet<RawFd> {
-    let entries = fs::read_dir(DESCRIPTORS).into_iter().flatten().flatten();
-    let mut all: BTreeSet<RawFd> =
-        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    // The list had a descriptor itself.
-    all.retain(|&descriptor| link_of(descriptor).is_symlink());
-    all
-}
-
-/// Lets an open descriptor stand for another file.
-pub fn replace_descriptor(descriptor: RawFd, file: impl AsFd) -> io::Result<()> {
-    // SAFETY: the descriptor stays open for its owner.
-    let result = unsafe { libc::dup2(file.as_fd().as_raw_fd(), descriptor) };
-    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use rustix::process::{getpid, set_child_subreaper};
-pub use splay_runtime::fork::{fork, leave};
+pub use splay_runtime::fork::{SingleThread, fork, leave};
 
 /// Makes this process the parent of its descendants when their own parents end, so that it can wait for them.
 pub fn adopt_orphans() -> io::Result<()> {

@@ -13,6 +13,7 @@ pub mod listing;
 pub mod notable;
 pub mod options;
 pub mod recording;
+pub mod release;
 pub mod replay;
 mod rerun;
 pub mod run;

@@ -89,6 +89,7 @@ impl Options {
                 resume_cost: world.cpu_model.unwrap_or_default().resume,
                 schedule: args.schedule.clone(),
                 garbage_percent: world.garbage,
+                judge_after: args.judge_after,
             }),
         };
         options.command_line = words(&options);
@@ -99,12 +100,15 @@ impl Options {
 /// The command line that repeats the run.
 pub fn words(options: &Options) -> Vec<String> {
     let mut own = vec![("--port", options.first_port.to_string())];
-    if let Some(Simulated { network, resume_cost, schedule, garbage_percent }) = &options.simulation {
+    if let Some(Simulated { network, resume_cost, schedule, garbage_percent, judge_after }) =
+        &options.simulation
+    {
         match schedule {
             Some(schedule) => own.push(("--schedule", schedule.display().to_string())),
             None => own.extend(network.command_line()),
         }
         own.extend(garbage_percent.map(|percent| ("--garbage", format!("{percent}%"))));
+        own.extend(judge_after.map(|time| ("--judge-after", duration_text(time))));
         if !resume_cost.is_zero() {
             own.push(("--cpu-model", format!("resume={}", duration_text(*resume_cost))));
         }
@@ -174,6 +178,7 @@ pub fn configuration(
         own_folders: files.own_folders(options),
         resume_cost: simulated.resume_cost,
         garbage_percent: simulated.garbage_percent,
+        judge_after: simulated.judge_after,
         schedule,
         network,
         scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },
@@ -228,6 +233,8 @@ mod tests {
             "1m",
             "--cpu-model",
             "resume=20us",
+            "--judge-after",
+            "36s",
             "--",
             "-x",
             "it's",

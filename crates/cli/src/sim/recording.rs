@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use splay_runtime::program::Program;
 use splay_simulator::recording::{Reader, Recorder};
 
+use super::release;
 use crate::failure::Failure;
 use crate::report::options::Options;
 
@@ -17,11 +18,24 @@ pub struct Header {
     pub build: String,
     /// See [`fingerprint`].
     pub application: String,
+    /// The release that made the recording.
+    pub version: String,
     pub name: String,
     pub instances: u32,
     pub seed: u64,
     pub command_line: Vec<String>,
     pub working_directory: Option<PathBuf>,
+}
+
+impl Header {
+    /// Adds the reason to the description of a difference, if an earlier release made the recording.
+    pub fn explain(&self, difference: &str) -> String {
+        if release::has_earlier_model(&self.version) {
+            format!("{}\n{difference}", release::explain(&self.version, "this recording"))
+        } else {
+            difference.to_owned()
+        }
+    }
 }
 
 #[derive(Serialize)]

@@ -145,12 +145,12 @@ fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure> {
     // The run's own folder becomes the current one.
     let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
-    let (setup, _) = Setup::open(recording)?;
+    let (setup, header) = Setup::open(recording)?;
     let (options, program) = setup.run();
     let head = PageHead { served: file.is_none(), ..PageHead::new(&options) };
     let run = repeat_run(&head, &program, Recorder::checking(setup.into_reader()))?;
     if let Some(difference) = run.difference {
-        complain(&difference);
+        complain(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     match file {
@@ -209,7 +209,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
             ExitCode::SUCCESS
         }
         Some(difference) => {
-            complain(&describe_difference(difference, ["recorded", "now"]));
+            complain(&header.explain(&describe_difference(difference, ["recorded", "now"])));
             ExitCode::from(STATUS_DIFFERS)
         }
     })

@@ -13,7 +13,7 @@ use splay_simulator::simulation::Progress;
 use super::args::SimArgs;
 use super::folders::InstanceFolders;
 use super::recording::Header;
-use super::{options, recording};
+use super::{options, recording, release};
 use crate::failure::{Failure, complain};
 use crate::report::options::Options;
 
@@ -45,14 +45,23 @@ impl Setup {
         {
             return Err(Failure::Folder { path: folder.clone(), source });
         }
-        let words = header.command_line.get(2..).unwrap_or_default();
+        let mut words = header.command_line.get(2..).unwrap_or_default().to_vec();
+        let has_earlier_model = release::has_earlier_model(&header.version);
+        // A schedule has ideal connections anyway, and refuses the option.
+        if has_earlier_model
+            && !words.iter().take_while(|word| *word != "--").any(|word| word == "--schedule")
+        {
+            words.insert(0, release::EARLIER_TCP.to_owned());
+        }
         let sim =
-            SimArgs::from_words(words).map_err(|_| broken("its command line is not one of splay sim"))?;
+            SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
         let program = Arc::new(Program::load(&sim.world.app)?);
         if recording::fingerprint(&program) != header.application {
             complain(&format!("{} has changed since it was recorded", sim.world.app.display()));
         }
-        if recording::build() != header.build {
+        if has_earlier_model {
+            complain(&format!("it was recorded by release {}, so it runs with --tcp ideal", header.version));
+        } else if recording::build() != header.build {
             complain("it was recorded by another build of splay");
         }
         let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);

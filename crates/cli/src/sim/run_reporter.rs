@@ -101,7 +101,7 @@ impl RunReporter {
     ) -> Result<RunReporter, Failure> {
         Ok(RunReporter {
             sources,
-            run_state: RunState::new(options.instances),
+            run_state: RunState::simulated(options),
             reporters,
             counters: Counters::create(results)?,
             options: options.clone(),

@@ -14,6 +14,7 @@ use std::time::Duration;
 use rustix::process::{Signal, WaitOptions, set_parent_process_death_signal, setpgid, waitpid};
 use serde::{Deserialize, Serialize};
 use splay_protocol::scenario::{FaultPlan, ScenarioReport};
+use splay_runtime::fork::descriptors::replace_descriptor;
 use splay_runtime::host::{CheckReport, Report};
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
@@ -21,8 +22,8 @@ use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 
 use super::args::SimArgs;
-use super::folders::{FilesSnapshot, InstanceFolders, replace_descriptor};
-use super::fork::{fork, leave, own_memory, unshare_large_pages};
+use super::folders::{FilesSnapshot, InstanceFolders};
+use super::fork::{SingleThread, fork, leave, own_memory, unshare_large_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
@@ -96,10 +97,10 @@ pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Forks a process that the experiment adopts. Returns true in that one.
-fn fork_orphan() -> io::Result<bool> {
-    match fork()? {
+fn fork_orphan(single_thread: &SingleThread) -> io::Result<bool> {
+    match fork(single_thread)? {
         Some(parent) => Ok(waitpid(Some(parent), WaitOptions::empty()).map(|_| false)?),
-        None if matches!(fork(), Ok(None)) => Ok(true),
+        None if matches!(fork(single_thread), Ok(None)) => Ok(true),
         None => leave(0),
     }
 }

@@ -1,9 +1,7 @@
 //! Every application proves its property: simulated, and over real sockets. `cargo nextest run -p splay-cli chord` runs the
 //! tests of one.
 //!
-//!     SPLAY_LONG_TESTS=1 cargo nextest run --release -p splay-cli --test applications --no-capture
-//!
-//! adds large numbers of instances, and prints a line for each run.
+//! The long tests have large numbers of instances. With `--no-capture` they print a line for each run.
 
 #![allow(clippy::print_stdout)] // the table of the runs, with --no-capture
 
@@ -28,6 +26,8 @@ macro_rules! tests {
         mod simulated { $(#[test] fn $name() { super::simulate(stringify!($name)); })* }
 
         mod real { $(#[test] fn $name() { super::run(stringify!($name)); })* }
+
+        mod large { $(#[test] #[ignore = "long"] fn $name() { super::prove_large(stringify!($name)); })* }
     };
 }
 
@@ -73,28 +73,27 @@ fn prove_usual(engine: &str, application: &Application, sizes: &[u32]) {
     }
 }
 
-fn long() -> bool {
-    std::env::var_os("SPLAY_LONG_TESTS").is_some()
-}
-
 fn simulate(name: &str) {
     let application = application(name);
     prove_usual("sim", application, application.simulated);
     for (arguments, instances, verdict) in application.variants {
         prove("sim", name, *instances, arguments, &[verdict]);
     }
-    if long() {
-        prove_usual("sim", application, &[300, 1000]);
-        prove_usual("sim", application, &[application.largest.0]);
-    }
 }
 
 fn run(name: &str) {
     let application = application(name);
     prove_usual("run", application, application.real);
-    if long() {
-        prove_usual("run", application, &[50, application.largest.1]);
-        for (arguments, instances, verdict) in application.variants {
+}
+
+fn prove_large(name: &str) {
+    let application = application(name);
+    prove_usual("sim", application, &[300, 1000]);
+    prove_usual("sim", application, &[application.largest.0]);
+    prove_usual("run", application, &[50, application.largest.1]);
+    for (arguments, instances, verdict) in application.variants {
+        // An expected latency is that of the simulated network.
+        if !arguments.iter().any(|word| word.starts_with("latency=")) {
             prove("run", name, *instances, arguments, &[verdict]);
         }
     }
@@ -112,12 +111,15 @@ fn each_application_is_tested() {
     assert_eq!(names, TESTED);
 }
 
-/// The tests of the simulator repeat other applications; these need services.
+/// The tests of the simulator repeat other applications; these need services. Without a limit on its links,
+/// `traffic_matrix` moves gigabytes.
 #[test]
 fn applications_over_services_repeat_themselves() {
     for name in ["etcd_registry", "nbd_replicas", "objstore", "traffic_matrix"] {
         let workspace = Workspace::new();
         let file = apps().join(name).with_extension("lua");
-        Outcome::of(workspace.splay(&["sim", file.to_str().expect("UTF-8"), "-n", "5", "--verify"])).ended(0);
+        let mut command = workspace.splay(&["sim", file.to_str().expect("UTF-8"), "-n", "5", "--verify"]);
+        command.args(["--topology", "star:n=5,latency=20ms,bandwidth=10Mbps"]);
+        Outcome::of(command).ended(0);
     }
 }

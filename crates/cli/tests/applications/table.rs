@@ -14,7 +14,7 @@ pub struct Application {
     pub details: &'static [(u32, &'static str)],
     /// Simulations with arguments: a number of instances, and the beginning of the verdict.
     pub variants: &'static [(&'static [&'static str], u32, &'static str)],
-    /// The largest simulation and the largest run, with `SPLAY_LONG_TESTS=1`.
+    /// The largest simulation and the largest run, in the long tests.
     pub largest: (u32, u32),
 }
 

@@ -1,5 +1,5 @@
 //! Kills processes of a testbed and cuts its networks: no output may be lost or occur twice. Runs five
-//! rounds; `SPLAY_LONG_TESTS=1` runs fifty, `SPLAY_CHAOS_ROUNDS=N` another number, `SPLAY_CHAOS_SEED=S`
+//! rounds; the long test runs fifty, `SPLAY_CHAOS_ROUNDS=N` another number, `SPLAY_CHAOS_SEED=S`
 //! repeats a failed one.
 
 #![allow(clippy::print_stderr)]
@@ -26,8 +26,17 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn nothing_is_lost_whatever_is_killed() {
-    let long = std::env::var_os("SPLAY_LONG_TESTS").is_some();
-    let rounds = number("SPLAY_CHAOS_ROUNDS").unwrap_or(if long { 50 } else { 5 });
+    play(5);
+}
+
+#[test]
+#[ignore = "long"]
+fn nothing_is_lost_in_fifty_rounds() {
+    play(50);
+}
+
+fn play(rounds: u64) {
+    let rounds = number("SPLAY_CHAOS_ROUNDS").unwrap_or(rounds);
     let seeds = match number("SPLAY_CHAOS_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..rounds,

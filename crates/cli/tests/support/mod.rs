@@ -224,3 +224,18 @@ pub fn has_namespaces() -> bool {
     let words = ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"];
     std::process::Command::new("unshare").args(words).output().is_ok_and(|output| output.status.success())
 }
+
+/// Whether a program that a test needs is installed. If it is not, the test is skipped, or fails in CI.
+#[allow(clippy::disallowed_methods)]
+pub fn is_installed(program: &str) -> bool {
+    let found = std::process::Command::new("sh").args(["-c", &format!("command -v {program}")]).output();
+    let found = found.is_ok_and(|output| output.status.success());
+    assert!(found || std::env::var_os("CI").is_none(), "{program} is missing");
+    if !found {
+        #[expect(clippy::print_stderr, reason = "who runs the tests should know")]
+        {
+            eprintln!("skipped: {program} is missing");
+        }
+    }
+    found
+}

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{FaultEvent, FaultPlan, OccurrenceId};
+use super::{Due, FaultEvent, FaultPlan, OccurrenceId, Order, Scenario, ScenarioConfig};
 use crate::faults::{Fault, NodeSet};
 use crate::script::Script;
 
@@ -148,6 +148,32 @@ fn faults_begin_and_end_in_their_order() {
     ];
     assert_eq!(happened[1..], expected);
     assert!(matches!(&happened[0], (1, FaultEvent::Begin(OccurrenceId(0), Fault::Restart { .. }))));
+}
+
+#[test]
+fn a_node_starts_again_after_the_last_of_its_crashes() {
+    for (second, expected) in [("from 2s to 6s", 6), ("from 2s to 4s", 4), ("from 2s to 3s", 4)] {
+        let script = parse(&format!("from 1s to 4s crash {{1}}\n{second} crash {{1}}"));
+        let faults = Some(FaultPlan::new(&script, 3, None).unwrap());
+        let mut scenario = Scenario::new(ScenarioConfig { faults, ..ScenarioConfig::default() });
+        let (mut is_live, mut starts) = (true, Vec::new());
+        while let Some(now) = scenario.next_at() {
+            let Some(Due::Fault(event)) = scenario.due(now, || vec![1, 2, 3]) else {
+                panic!("a fault is due")
+            };
+            for order in scenario.apply_fault(event, 3, |_| is_live) {
+                match order {
+                    Order::Stop(_) => is_live = false,
+                    Order::Start(_) => {
+                        is_live = true;
+                        starts.push(now);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        assert_eq!(starts, [S(expected)], "{second}");
+    }
 }
 
 #[test]

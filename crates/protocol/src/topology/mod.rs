@@ -20,7 +20,6 @@ mod raw_graph;
 mod routes;
 mod sharing;
 mod sheet;
-pub mod tcp;
 mod xml;
 
 use std::time::Duration;

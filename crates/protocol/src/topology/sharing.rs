@@ -58,9 +58,10 @@ impl LinkLoad {
 
     /// Returns the share of a link's capacity for this load beside that of `others`, in bytes per second.
     /// Modest flows get their load, greedy flows share the rest equally. A load without greedy flows gets the
-    /// share of one, so that it can grow.
+    /// share of one, so that it can grow. A tenth of the link is always left: flows in slow start count as modest
+    /// while they exceed the capacity together, and a packet that is sent at a tiny rate would stall its flow.
     pub fn part(&self, capacity: u64, others: &LinkLoad) -> u64 {
-        let left = capacity.saturating_sub(others.modest_bytes_per_second);
+        let left = capacity.saturating_sub(others.modest_bytes_per_second).max(capacity / 10);
         let own = u64::from(self.greedy.max(1));
         (left / (own + u64::from(others.greedy)) * own).max(capacity / 1000).max(1)
     }
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn every_load_gets_a_share() {
-        assert_eq!(load(1, 1, 0).part(1_000_000, &load(1, 9, 2_000_000)), 1000);
+        assert_eq!(load(1, 1, 0).part(1_000_000, &load(1, 9, 2_000_000)), 10_000);
         assert_eq!(load(1, 0, 0).part(0, &load(1, 0, 0)), 1);
     }
 }

@@ -1,10 +1,6 @@
-//! Lua 5.3's operators in source for LuaJIT: `a // b`, `a & b`, `a | b`, `a ~ b`, `~a`, `a << b` and `a >> b`
-//! become calls of `__idiv`, `__band`, `__bor`, `__bxor`, `__bnot`, `__shl` and `__shr`, which the loader of
-//! the source provides. Line numbers stay. The parser only finds the ends of operands: LuaJIT reports invalid
-//! source.
-//!
-//! LuaJIT's numbers have 53 bits, those of Lua 5.3 have 64. So a hexadecimal literal from 2^63 becomes the
-//! negative number that it is in Lua 5.3, and a literal with more bits is given to the operators as text.
+//! Lua 5.3's operators in source for LuaJIT. `a // b` becomes `__op_idiv(a, b)`: the name is that of the operator's
+//! metamethod, and the loader of the source provides the function. Line numbers stay. The parser only finds the ends
+//! of operands: LuaJIT reports invalid source.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -18,14 +14,28 @@ const MAX_LEVELS: usize = 700;
 /// errors.
 const CLOSE: &str = "))";
 
-/// Begins a call for `//`, the only operator here that does not work on bits.
-const IDIV: &str = "(__idiv(";
+/// Operators that LuaJIT has, but only for floats.
+const ARITHMETIC: [&str; 7] = ["add", "sub", "mul", "div", "mod", "pow", "unm"];
 
 /// Precedence of unary operators.
 const UNARY: u8 = 12;
 
+/// Part of the language that becomes calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// `//` and the operators on bits. Numbers have 53 bits. So a hexadecimal literal from 2^63 becomes the negative
+    /// number that it is in Lua 5.3, and a literal with more bits is given to the operators as text.
+    Bits,
+    /// Everything that depends on whether a number is an integer: all operators but comparisons, and
+    /// * `t[k]` becomes `t[__op_key(k)]`;
+    /// * `for i = a, b` becomes `for i in __op_range(a, b, 1)`;
+    /// * `for i = 1, b` becomes `for i = 1, __op_limit(b)`;
+    /// * `1.0` becomes `__op_literal("1.0")`, as does any literal but a fraction and an integer of 32 bits.
+    Numbers,
+}
+
 /// The source with calls in place of the operators; the same if it has none.
-pub fn rewrite(source: &[u8]) -> Cow<'_, [u8]> {
+pub fn rewrite(source: &[u8], scope: Scope) -> Cow<'_, [u8]> {
     let first_line = match source.first() {
         Some(b'#') => memchr::memchr2(b'\n', b'\r', source).unwrap_or(source.len()),
         _ => 0,
@@ -33,6 +43,7 @@ pub fn rewrite(source: &[u8]) -> Cow<'_, [u8]> {
     let code = &source[first_line..];
     let mut finder = Finder {
         source: code,
+        scope,
         tokens: tokens(code),
         next: 0,
         levels: 0,
@@ -43,7 +54,10 @@ pub fn rewrite(source: &[u8]) -> Cow<'_, [u8]> {
     if finder.block(Close::End).is_err() {
         return Cow::Borrowed(code);
     }
-    finder.change_literals();
+    match scope {
+        Scope::Bits => finder.change_wide_literals(),
+        Scope::Numbers => finder.quote_literals(),
+    }
     if finder.starts.is_empty() && finder.others.is_empty() {
         return Cow::Borrowed(code);
     }
@@ -58,6 +72,16 @@ pub fn integer(literal: &[u8]) -> Option<i64> {
             .try_fold(0, |value: i64, digit| Some(value << 4 | i64::from(char::from(*digit).to_digit(16)?))),
         _ => std::str::from_utf8(literal).ok()?.parse().ok(),
     }
+}
+
+fn is_small_integer(literal: &[u8]) -> bool {
+    integer(literal).is_some_and(|value| u32::try_from(value).is_ok())
+}
+
+/// Whether the value of a literal tells its type in Lua 5.3.
+fn is_plain(literal: &[u8]) -> bool {
+    let float = std::str::from_utf8(literal).ok().and_then(|text| text.parse::<f64>().ok());
+    is_small_integer(literal) || float.is_some_and(|value| value.fract() != 0.0)
 }
 
 /// All tokens, `//`, `<<` and `>>` as one each.
@@ -93,10 +117,11 @@ enum Close {
 
 struct Finder<'a> {
     source: &'a [u8],
+    scope: Scope,
     tokens: Vec<Token>,
     next: usize,
     levels: usize,
-    /// Offset and beginning of each call, inner calls first.
+    /// Offset and operator of each call, inner calls first.
     starts: Vec<(usize, &'static str)>,
     /// Bytes to replace: offset, length and replacement.
     others: Vec<(usize, usize, Cow<'static, str>)>,
@@ -155,15 +180,60 @@ impl Finder<'_> {
                         this.advance();
                         this.block(Close::Word)?;
                     }
+                    b"for" if this.scope == Scope::Numbers => this.loop_header()?,
                     _ => this.item()?,
                 }
             }
         })
     }
 
-    /// Reads an expression, or a token that begins none.
+    /// Reads `for NAME`, and the rest of the header of a numeric loop.
+    fn loop_header(&mut self) -> Result<(), Unreadable> {
+        self.advance();
+        self.advance();
+        if !self.is(b'=') {
+            return Ok(());
+        }
+        let equals = self.token();
+        let mut values = Vec::new();
+        while values.is_empty() || self.is(b',') {
+            self.advance();
+            values.push(self.expression(0)?.ok_or(Unreadable)?);
+        }
+        let end = match values[..] {
+            // Such a loop counts in small integers, so LuaJIT's own loop is right, and much faster.
+            [first, limit] if is_small_integer(&self.source[first.0..first.1]) => {
+                self.call("limit", limit.0, limit.1);
+                return Ok(());
+            }
+            [_, _] => ",1)",
+            [_, _, _] => ")",
+            _ => return Err(Unreadable),
+        };
+        self.others.push((equals.start, 1, " in __op_range(".into()));
+        self.others.push((self.token().start, 0, end.into()));
+        Ok(())
+    }
+
+    /// Reads `[key]`. Returns the end of the closing bracket.
+    fn index(&mut self) -> Result<usize, Unreadable> {
+        let (bracket, first) = (self.token(), self.next + 1);
+        let end = self.nested(b']')?;
+        let key = self.tokens[first];
+        let is_constant = self.next == first + 2
+            && (key.kind == TokenKind::String || is_plain(&self.source[key.start..key.end]));
+        let is_empty = key.end == end;
+        if self.scope == Scope::Numbers && !is_constant && !is_empty {
+            self.call("key", bracket.end, end - 1);
+        }
+        Ok(end)
+    }
+
+    /// Reads an expression, a key of a table constructor, or a token that begins neither.
     fn item(&mut self) -> Result<(), Unreadable> {
-        if self.expression(0)?.is_none() {
+        if self.is(b'[') {
+            self.index()?;
+        } else if self.expression(0)?.is_none() {
             if matches!(self.token().kind, TokenKind::End | TokenKind::Broken) {
                 return Err(Unreadable);
             }
@@ -185,22 +255,25 @@ impl Finder<'_> {
         })
     }
 
-    /// Left and right precedence of the binary operator that is here, and the function that replaces it.
+    /// Left and right precedence of the binary operator that is here, and its name if a function can replace it.
     fn binary(&self) -> Option<(u8, u8, Option<&'static str>)> {
         Some(match self.text() {
             b"or" => (1, 1, None),
             b"and" => (2, 2, None),
             b"<" | b">" | b"<=" | b">=" | b"~=" | b"==" => (3, 3, None),
-            b"|" => (4, 4, Some("(__bor(")),
-            b"~" => (5, 5, Some("(__bxor(")),
-            b"&" => (6, 6, Some("(__band(")),
-            b"<<" => (7, 7, Some("(__shl(")),
-            b">>" => (7, 7, Some("(__shr(")),
+            b"|" => (4, 4, Some("bor")),
+            b"~" => (5, 5, Some("bxor")),
+            b"&" => (6, 6, Some("band")),
+            b"<<" => (7, 7, Some("shl")),
+            b">>" => (7, 7, Some("shr")),
             b".." => (9, 8, None),
-            b"+" | b"-" => (10, 10, None),
-            b"*" | b"/" | b"%" => (11, 11, None),
-            b"//" => (11, 11, Some(IDIV)),
-            b"^" => (14, 13, None),
+            b"+" => (10, 10, Some("add")),
+            b"-" => (10, 10, Some("sub")),
+            b"*" => (11, 11, Some("mul")),
+            b"/" => (11, 11, Some("div")),
+            b"%" => (11, 11, Some("mod")),
+            b"//" => (11, 11, Some("idiv")),
+            b"^" => (14, 13, Some("pow")),
             _ => return None,
         })
     }
@@ -212,14 +285,14 @@ impl Finder<'_> {
             let first = this.token();
             let mut whole = match this.text() {
                 b"~" | b"-" | b"#" | b"not" => {
-                    let flips = this.text() == b"~";
+                    let name = match this.text() {
+                        b"~" => Some("bnot"),
+                        b"-" => Some("unm"),
+                        _ => None,
+                    };
                     this.advance();
                     let Some(operand) = this.expression(UNARY)? else { return Ok(None) };
-                    if flips {
-                        this.others.push((first.start, 1, "".into()));
-                        this.bitwise_operands.push(operand);
-                        this.call("(__bnot(", first.start, operand.1);
-                    }
+                    this.replace_operator(name, first, &[operand]);
                     (first.start, operand.1)
                 }
                 _ => match this.operand()? {
@@ -227,33 +300,55 @@ impl Finder<'_> {
                     None => return Ok(None),
                 },
             };
-            while let Some((left, right, call)) = this.binary() {
+            while let Some((left, right, name)) = this.binary() {
                 if left <= limit {
                     break;
                 }
                 let operator = this.token();
                 this.advance();
-                let Some(operand) = this.expression(right)? else { break };
-                if let Some(call) = call {
-                    if call != IDIV {
-                        this.bitwise_operands.extend([whole, operand]);
-                    }
-                    this.others.push((operator.start, operator.end - operator.start, ",".into()));
-                    this.call(call, whole.0, operand.1);
+                if this.scope == Scope::Numbers && this.text().ends_with(b"=") {
+                    // LuaJIT has `a += b`, which would bypass the functions. With a space it is an error, as in Lua.
+                    this.others.push((operator.end, 0, " ".into()));
                 }
+                let Some(operand) = this.expression(right)? else { break };
+                this.replace_operator(name, operator, &[whole, operand]);
                 whole.1 = operand.1;
             }
             Ok(Some(whole))
         })
     }
 
-    fn call(&mut self, call: &'static str, start: usize, end: usize) {
-        self.starts.push((start, call));
+    /// Replaces an operator with one or two operands by a call, if it is in scope.
+    fn replace_operator(&mut self, name: Option<&'static str>, operator: Token, operands: &[Extent]) {
+        let in_scope = |name: &&str| self.scope == Scope::Numbers || !ARITHMETIC.contains(name);
+        let Some(name) = name.filter(in_scope) else { return };
+        if name != "idiv" {
+            self.bitwise_operands.extend(operands);
+        }
+        let (first, last) = (operands[0], operands[operands.len() - 1]);
+        let separator = if operands.len() == 2 { "," } else { "" };
+        self.others.push((operator.start, operator.end - operator.start, separator.into()));
+        self.call(name, first.0.min(operator.start), last.1);
+    }
+
+    fn call(&mut self, name: &'static str, start: usize, end: usize) {
+        self.starts.push((start, name));
         self.others.push((end, 0, CLOSE.into()));
     }
 
+    /// Replaces literals whose value does not tell their type.
+    fn quote_literals(&mut self) {
+        for token in self.tokens.iter().filter(|token| token.kind == TokenKind::Number) {
+            let literal = &self.source[token.start..token.end];
+            if !is_plain(literal) {
+                let call = format!("(__op_literal(\"{}\"))", String::from_utf8_lossy(literal));
+                self.others.push((token.start, literal.len(), call.into()));
+            }
+        }
+    }
+
     /// Replaces integer literals that LuaJIT reads as another number.
-    fn change_literals(&mut self) {
+    fn change_wide_literals(&mut self) {
         let has_operators = !self.starts.is_empty();
         for token in self.tokens.iter().filter(|token| token.kind == TokenKind::Number) {
             let Some(value) = integer(&self.source[token.start..token.end]) else { continue };
@@ -269,7 +364,7 @@ impl Finder<'_> {
                 format!("\"{value:#x}\"")
             } else {
                 // Raises the operators' error for a result that no number holds.
-                format!("(__bor(\"{value:#x}\",0))")
+                format!("(__op_bor(\"{value:#x}\",0))")
             };
             self.others.push((token.start, token.end - token.start, text.into()));
         }
@@ -326,7 +421,7 @@ impl Finder<'_> {
                     self.advance();
                     name
                 }
-                TokenKind::Punctuation(b'[') => self.nested(b']')?,
+                TokenKind::Punctuation(b'[') => self.index()?,
                 TokenKind::Punctuation(b'(') => self.nested(b')')?,
                 TokenKind::Punctuation(b'{') => self.nested(b'}')?,
                 TokenKind::String => {
@@ -341,7 +436,7 @@ impl Finder<'_> {
     fn apply(self) -> Vec<u8> {
         // At one offset the outer call begins first, before the other edits.
         let mut edits: Vec<(usize, usize, Cow<'static, str>)> =
-            self.starts.iter().rev().map(|&(at, call)| (at, 0, call.into())).collect();
+            self.starts.iter().rev().map(|&(at, name)| (at, 0, format!("(__op_{name}(").into())).collect();
         edits.extend(self.others);
         edits.sort_by_key(|(at, removed, text)| (*at, Reverse(text == CLOSE), *removed > 0));
         let mut made = Vec::with_capacity(self.source.len() + edits.len() * 8);
@@ -357,87 +452,4 @@ impl Finder<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn rewritten(source: &str) -> String {
-        String::from_utf8(rewrite(source.as_bytes()).into_owned()).expect("text")
-    }
-
-    #[test]
-    fn operators_become_calls() {
-        for (source, expected) in [
-            ("x = a // b", "x = (__idiv(a , b))"),
-            ("x = a//b//c", "x = (__idiv((__idiv(a,b)),c))"),
-            ("x = 1 + a // b * c", "x = 1 + (__idiv(a , b)) * c"),
-            ("x = 2 * a // b", "x = (__idiv(2 * a , b))"),
-            ("x = -a // b ^ 2", "x = (__idiv(-a , b ^ 2))"),
-            ("x = a & 0xff << 8 | 1", "x = (__bor((__band(a , (__shl(0xff , 8)))) , 1))"),
-            ("x = a ~ ~b", "x = (__bxor(a , (__bnot(b))))"),
-            ("x = ~a // 2", "x = (__idiv((__bnot(a)) , 2))"),
-            ("x = a ~= b", "x = a ~= b"),
-            (
-                "x = f(a >> 1).y[b // 2]:m(c) // 3",
-                "x = (__idiv(f((__shr(a , 1))).y[(__idiv(b , 2))]:m(c) , 3))",
-            ),
-            (
-                "local function f(a) return a // 2 end y = 1",
-                "local function f(a) return (__idiv(a , 2)) end y = 1",
-            ),
-            (
-                "for i = 0, n // 2 do t[i] = i & 1 end",
-                "for i = 0, (__idiv(n , 2)) do t[i] = (__band(i , 1)) end",
-            ),
-            (
-                "if a // 2 == 1 then b = 3 elseif c | d > 2 then end",
-                "if (__idiv(a , 2)) == 1 then b = 3 elseif (__bor(c , d)) > 2 then end",
-            ),
-            ("x = a -- // comment\n // b", "x = (__idiv(a -- // comment\n , b))"),
-            (
-                "x = 'a // b' .. [[ ~ ]] y = {a // 2, k = b & c}",
-                "x = 'a // b' .. [[ ~ ]] y = {(__idiv(a , 2)), k = (__band(b , c))}",
-            ),
-            (
-                "repeat local x = a // b until x | y == 0 z = 1",
-                "repeat local x = (__idiv(a , b)) until (__bor(x , y)) == 0 z = 1",
-            ),
-            ("x = (a) // (b)", "x = (__idiv((a) , (b)))"),
-            ("x = #t // 2", "x = (__idiv(#t , 2))"),
-            ("x = a & 0x1FFFFFFFF000", "x = (__band(a , 0x1FFFFFFFF000))"),
-        ] {
-            assert_eq!(rewritten(source), expected, "{source}");
-        }
-    }
-
-    #[test]
-    fn literals_have_64_bits() {
-        for (source, expected) in [
-            ("x = 0xffffffffffffffff", "x = (-1)"),
-            ("x = a & 0xFFFFFFFFFFFFF000", "x = (__band(a , (-4096)))"),
-            ("x = a & 0x7fffffffffffffff", "x = (__band(a , \"0x7fffffffffffffff\"))"),
-            ("x = ~9223372036854775807", "x = (__bnot(\"0x7fffffffffffffff\"))"),
-            ("M = 0x7fffffffffffffff x = a | M", "M = (__bor(\"0x7fffffffffffffff\",0)) x = (__bor(a , M))"),
-            ("x = 0x7fffffffffffffff", "x = 0x7fffffffffffffff"),
-            ("x = 1e300 // 0x1p4", "x = (__idiv(1e300 , 0x1p4))"),
-        ] {
-            assert_eq!(rewritten(source), expected, "{source}");
-        }
-    }
-
-    #[test]
-    fn everything_that_luajit_compiles_is_translated() {
-        let nested = format!("x = {}a & b{}", "(".repeat(190), ")".repeat(190));
-        assert!(!rewritten(&nested).contains('&'));
-    }
-
-    #[test]
-    fn invalid_lua_is_unchanged() {
-        for source in ["x = a // ", "end x = a // b", "f(a // b", "x = [[ a // b", "function f( a // b"] {
-            let made = rewritten(source);
-            assert!(made == source || made.contains("//"), "{source}: {made}");
-        }
-        let deep = format!("x = {}a // b{}", "(".repeat(800), ")".repeat(800));
-        assert_eq!(rewritten(&deep), deep);
-        assert_eq!(rewritten("#!/usr/sbin/nbdkit lua\nx = a // b"), "\nx = (__idiv(a , b))");
-    }
-}
+mod tests;

@@ -7,7 +7,7 @@ use splay_history::{Model, Phase, Value};
 
 use super::function_table;
 use crate::codec::benc;
-use crate::host::{CheckReport, Report};
+use crate::host::{CheckReport, Report, VERDICT};
 use crate::native;
 use crate::vm::{Ctx, Instance, LuaType, NativeError, NativeModule, Return, Stack};
 
@@ -23,6 +23,10 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"declare", declare),
                 (c"reached", reached),
                 (c"awaits", awaits),
+                (c"assumes", assumes),
+                (c"judge_after", judge_after),
+                (c"awaits_verdict", awaits_verdict),
+                (c"verdict", verdict),
                 (c"accepts", accepts),
                 (c"invoke", invoke),
                 (c"ended", ended),
@@ -201,6 +205,40 @@ native! {
     fn awaits(cx, stack) {
         let within = Duration::from_secs_f64(stack.check_number(1)?.clamp(0.0, 1e9));
         report(cx, CheckReport::Awaited { within });
+        Ok(Return::Values(0))
+    }
+
+    /// `assumes(faults, reason)`: the program does not tolerate these faults.
+    fn assumes(cx, stack) {
+        report(cx, CheckReport::Assumed { faults: text(stack, 1)?, reason: text(stack, 2)? });
+        Ok(Return::Values(0))
+    }
+
+    /// `judge_after() -> left, whole`: seconds until verdicts count, from now and from the start of the run. Returns
+    /// nothing without `--judge-after`.
+    fn judge_after(cx, stack) {
+        let Some(after) = cx.totals.judge_after.get() else { return Ok(Return::Values(0)) };
+        stack.push_number(after.saturating_sub(cx.now()).as_secs_f64());
+        stack.push_number(after.as_secs_f64());
+        Ok(Return::Values(2))
+    }
+
+    /// `awaits_verdict()`: with `--judge-after`, reports that the program has a judge.
+    fn awaits_verdict(cx, _stack) {
+        if let Some(after) = cx.totals.judge_after.get() {
+            report(cx, CheckReport::VerdictAwaited { after });
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `verdict(correct, line)`: with `--judge-after`, reports the verdict as the result of a check.
+    fn verdict(cx, stack) {
+        let Some(after) = cx.totals.judge_after.get() else { return Ok(Return::Values(0)) };
+        report(cx, CheckReport::VerdictGiven);
+        if !stack.truth(1) {
+            let (name, message) = (VERDICT.to_owned(), text(stack, 2)?);
+            report(cx, CheckReport::Violated { name, message, within: cx.now().checked_sub(after), global: true });
+        }
         Ok(Return::Values(0))
     }
 

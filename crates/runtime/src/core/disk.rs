@@ -12,9 +12,10 @@ use mlua::ffi;
 
 use super::function_table;
 use super::socket::text;
-use crate::disk::{self, Access, Buffering, SimulatedDisk};
+use crate::disk::{Access, Buffering, Movement, SimulatedDisk};
 use crate::driver::{FileChange, Step};
 use crate::native;
+use crate::vm::layout::LuaFile;
 use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
@@ -24,10 +25,12 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"sync", sync_name),
+                (c"tell", tell),
                 (c"path", path),
                 (c"open", open),
                 (c"write", write),
                 (c"take", take),
+                (c"moved", moved),
                 (c"synced", synced),
                 (c"buffering", buffering),
                 (c"close", close),
@@ -37,14 +40,6 @@ pub const MODULE: NativeModule = NativeModule {
         );
     },
 };
-
-/// Memory of a file in LuaJIT (`IOFileUD`).
-#[repr(C)]
-struct LuaFile {
-    /// Null: closed.
-    stream: *mut libc::FILE,
-    kind: u32,
-}
 
 /// Adds the method `sync` to files.
 pub(super) fn install(stack: Stack) {
@@ -132,18 +127,24 @@ native! {
         Ok(outcome(stack, None, result))
     }
 
-    /// `sync(name)`: makes a file and its name durable.
+    /// `sync(name)`: makes a file or folder durable, and the folder that contains it.
     fn sync_name(cx, stack) {
         let name = path_at(stack, 1)?;
         begin_change(cx, FileChange::Sync, name)?;
         let result = match cx.disk() {
             None => sync_file_and_name(name),
-            Some(disk) => disk.path(name, Access::Read).and_then(|path| {
-                disk.sync_path(&path);
-                std::fs::metadata(path).map(drop)
-            }),
+            Some(disk) => disk.sync_name(name),
         };
         Ok(outcome(stack, Some(name), result))
+    }
+
+    /// `tell(file) -> position`, or nil if it is not known. Unlike `file:seek()`, it leaves the buffer as it is.
+    fn tell(_cx, stack) {
+        // SAFETY: the stream is open.
+        let position = stack.stream(1).map(|stream| unsafe { libc::ftello(stream) });
+        let Some(position @ 0..) = position else { return Ok(Return::Values(0)) };
+        stack.push_number(position as f64);
+        Ok(Return::Values(1))
     }
 
     /// `path(name, mode) -> path` of the file that `io.open` opens, or nil and an error.
@@ -164,24 +165,26 @@ native! {
 
     /// `open(path, mode) -> number`, or nil if a crash does not affect the file.
     fn open(cx, stack) {
-        let access = Access::of_mode(stack.check_bytes(2)?);
+        let (path, mode) = (path_at(stack, 1)?, stack.check_bytes(2)?);
+        let (access, reads) = (Access::of_mode(mode), mode.contains(&b'+'));
         if access == Access::Read {
             return Ok(Return::Values(0));
         }
-        let Some(number) = simulated(cx)?.open(path_at(stack, 1)?, access) else { return Ok(Return::Values(0)) };
+        let Some(number) = simulated(cx)?.open(path, access, reads) else { return Ok(Return::Values(0)) };
         stack.push_number(number as f64);
         Ok(Return::Values(1))
     }
 
-    /// `write(number, bytes[, position]) -> boolean`: the buffer is due.
+    /// `write(number, bytes[, position]) -> due, kept`: numbers of bytes that have to leave the buffer, and that stay.
     fn write(cx, stack) {
         let at = stack.number(3).map(|at| at as u64);
-        let is_due = simulated(cx)?.buffer(stack.check_number(1)? as u64, stack.check_bytes(2)?, at);
-        stack.push_bool(is_due);
-        Ok(Return::Values(1))
+        let (due, kept) = simulated(cx)?.buffer(stack.check_number(1)? as u64, stack.check_bytes(2)?, at);
+        stack.push_number(due as f64);
+        stack.push_number(kept as f64);
+        Ok(Return::Values(2))
     }
 
-    /// `take(number) -> bytes` of the buffer, which the caller writes to the file; nil: it is empty.
+    /// `take(number[, count]) -> bytes` of the buffer, which the caller writes to the file; nil: it is empty.
     fn take(cx, stack) {
         // An object of an ended program may be collected while another one runs.
         let Some(disk) = cx.disk() else { return Ok(Return::Values(0)) };
@@ -189,9 +192,17 @@ native! {
         if !may_change(cx, FileChange::Write, |disk| disk.path_of_open(number)) {
             return Ok(Return::Values(0));
         }
-        let Some(bytes) = disk.take(number) else { return Ok(Return::Values(0)) };
+        let count = stack.number(2).map_or(usize::MAX, |count| count as usize);
+        let Some(bytes) = disk.take(number, count) else { return Ok(Return::Values(0)) };
         stack.push_bytes(&bytes);
         Ok(Return::Values(1))
+    }
+
+    /// `moved(number, method)`: the program calls `seek`, or a method that reads.
+    fn moved(cx, stack) {
+        let movement = if stack.check_bytes(2)? == b"seek" { Movement::Seek } else { Movement::Read };
+        simulated(cx)?.note_movement(stack.check_number(1)? as u64, movement);
+        Ok(Return::Values(0))
     }
 
     /// `synced(number)`
@@ -203,12 +214,12 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `buffering(number, mode, size)` as for `file:setvbuf`.
+    /// `buffering(number, mode)` as for `file:setvbuf`.
     fn buffering(cx, stack) {
         let buffering = match stack.check_bytes(2)? {
             b"no" => Buffering::None,
             b"line" => Buffering::Line,
-            _ => Buffering::Full(stack.number(3).map_or(disk::BUFFER_BYTES, |size| size as usize)),
+            _ => Buffering::Full,
         };
         simulated(cx)?.set_buffering(stack.check_number(1)? as u64, buffering);
         Ok(Return::Values(0))

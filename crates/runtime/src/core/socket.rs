@@ -59,36 +59,32 @@ const TCP_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
     (c"dirty", dirty),
 ];
 
+/// Methods of datagram sockets.
+const UDP_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
+    (c"send", datagram::send),
+    (c"sendto", datagram::sendto),
+    (c"receive", datagram::receive),
+    (c"receivefrom", datagram::receivefrom),
+    (c"setpeername", datagram::setpeername),
+    (c"setsockname", datagram::setsockname),
+    (c"close", close),
+    (c"settimeout", settimeout),
+    (c"gettimeout", gettimeout),
+    (c"getsockname", getsockname),
+    (c"getpeername", getpeername),
+    (c"setoption", options::setoption),
+    (c"getoption", options::getoption),
+    (c"getstats", getstats),
+    (c"setstats", setstats),
+    (c"getfamily", getfamily),
+    (c"getfd", getfd),
+    (c"setfd", setfd),
+    (c"dirty", dirty),
+];
+
 /// Registry references of the metatables of TCP and UDP objects.
 fn metatables(cx: &Ctx, stack: Stack) -> [i32; 2] {
-    let tcp = metatable::make(cx, stack, "tcp", TCP_METHODS);
-    let udp = metatable::make(
-        cx,
-        stack,
-        "udp",
-        &[
-            (c"send", datagram::send),
-            (c"sendto", datagram::sendto),
-            (c"receive", datagram::receive),
-            (c"receivefrom", datagram::receivefrom),
-            (c"setpeername", datagram::setpeername),
-            (c"setsockname", datagram::setsockname),
-            (c"close", close),
-            (c"settimeout", settimeout),
-            (c"gettimeout", gettimeout),
-            (c"getsockname", getsockname),
-            (c"getpeername", getpeername),
-            (c"setoption", options::setoption),
-            (c"getoption", options::getoption),
-            (c"getstats", getstats),
-            (c"setstats", setstats),
-            (c"getfamily", getfamily),
-            (c"getfd", getfd),
-            (c"setfd", setfd),
-            (c"dirty", dirty),
-        ],
-    );
-    [tcp, udp]
+    [metatable::make(cx, stack, "tcp", TCP_METHODS), metatable::make(cx, stack, "udp", UDP_METHODS)]
 }
 
 fn open(_: &Ctx, stack: Stack) {
@@ -112,11 +108,6 @@ fn open(_: &Ctx, stack: Stack) {
             (c"unix_listen", local::unix_listen),
             (c"unix_connect", local::unix_connect),
             (c"unix_socket", local::unix_socket),
-            (c"unix_bind", local::unix_bind),
-            (c"unix_peer", local::unix_peer),
-            (c"unix_sendto", local::unix_sendto),
-            (c"unix_receivefrom", local::unix_receivefrom),
-            (c"unix_names", local::unix_names),
         ],
     );
     names::push_dns(stack);
@@ -294,9 +285,9 @@ native! {
         Ok(one(stack))
     }
 
-    /// `s:settimeout(seconds[, mode]) -> true`: of each operation as a whole; nil, false and negative numbers
-    /// set none. LuaSocket has two limits, "b" for each wait and "t" or "r" for the operation. The shorter one
-    /// holds.
+    /// `s:settimeout(seconds[, mode]) -> true`, 1 for a Unix socket: of each operation as a whole; nil, false and
+    /// negative numbers set none. LuaSocket has two limits, "b" for each wait and "t" or "r" for the operation. The
+    /// shorter one holds.
     fn settimeout(cx, stack) {
         let sock = this_socket(stack, &[])?;
         let seconds = match stack.kind(2) {
@@ -310,6 +301,9 @@ native! {
             Some(mode) if mode.starts_with(b"b") => sock.timeout.set(timeout),
             Some(mode) if mode.starts_with(b"t") || mode.starts_with(b"r") => sock.total_timeout.set(timeout),
             _ => return Err(NativeError::Argument(3, "invalid timeout mode".to_owned())),
+        }
+        if sock.is_unix.get() {
+            return Ok(one(stack));
         }
         stack.push_bool(true);
         Ok(Return::Values(1))

@@ -37,7 +37,7 @@ impl Access {
 #[derive(Debug)]
 pub struct OwnFolder {
     folder: PathBuf,
-    /// Files of the current folder that the instance has removed. It does not see them.
+    /// Files of the current folder that the instance has removed. It never sees them again.
     hidden: RefCell<BTreeSet<PathBuf>>,
     /// By path in the folder.
     uses: RefCell<BTreeMap<PathBuf, FileUse>>,
@@ -72,7 +72,7 @@ impl OwnFolder {
     }
 
     /// Path in the folder for a name; `None`: the name is not the instance's own.
-    fn own_path(&self, name: &Path) -> Option<PathBuf> {
+    pub(super) fn own_path(&self, name: &Path) -> Option<PathBuf> {
         let temporary = name.to_str().is_some_and(|text| text.starts_with(TEMPORARY));
         if name.is_absolute() && !temporary {
             return None;
@@ -92,6 +92,15 @@ impl OwnFolder {
         Some(parts.into_iter().fold(self.folder.clone(), |path, part| path.join(part)))
     }
 
+    /// Path of the file that a program sees under a name.
+    pub(super) fn visible_path(&self, name: &Path) -> PathBuf {
+        self.own_path(name).filter(|own| !self.sees_shared(own)).unwrap_or_else(|| name.to_owned())
+    }
+
+    fn sees_shared(&self, own: &Path) -> bool {
+        !own.exists() && !self.hidden.borrow().contains(own)
+    }
+
     /// Path of the file that a program opens under a name. A file of the current folder is copied before the
     /// program changes it.
     pub fn path(&self, name: &Path, access: Access) -> io::Result<PathBuf> {
@@ -101,7 +110,7 @@ impl OwnFolder {
         file_use.name = name.to_owned();
         file_use.reads |= matches!(access, Access::Read | Access::Update);
         file_use.writes |= access != Access::Read;
-        let sees_shared = !own.exists() && !self.hidden.borrow().contains(&own);
+        let sees_shared = self.sees_shared(&own);
         if access == Access::Read {
             return Ok(if sees_shared { name.to_owned() } else { own });
         }
@@ -116,7 +125,6 @@ impl OwnFolder {
         if sees_shared && access != Access::Truncate && name.exists() {
             std::fs::copy(name, &own)?;
         }
-        self.hidden.borrow_mut().remove(&own);
         Ok(own)
     }
 

@@ -10,9 +10,26 @@ use splay_protocol::faults::{Fault, packets};
 use splay_protocol::seed::SplitMix64;
 use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
 use splay_protocol::topology::NetworkPath;
+use splay_transport::link_queue::{datagram_loss, datagram_size};
 
-use super::stream::packet_latency;
 use super::traffic::EmulatedNetwork;
+
+/// Probability that a packet is lost.
+pub(super) fn packet_loss(way: &NetworkPath, faults: &[Fault], ends: (u32, u32)) -> f64 {
+    1.0 - (1.0 - way.loss) * (1.0 - packets::loss(faults, ends))
+}
+
+/// Latency of a packet that departs now.
+pub(super) fn packet_latency(
+    latency: Duration,
+    faults: &[Fault],
+    ends: (u32, u32),
+    random: &mut SplitMix64,
+) -> Duration {
+    let delay = latency.as_nanos() as i128 + packets::late(faults, ends, random);
+    // A latency that varies below zero is zero.
+    Duration::from_nanos(u64::try_from(delay.max(0)).unwrap_or(u64::MAX))
+}
 
 /// Delivery of a datagram through the emulated network.
 #[derive(Debug)]
@@ -72,12 +89,12 @@ impl DatagramPath {
         if self.waiting.len() > most {
             return None;
         }
-        let departs = network.reserve(&self.way, self.ends, at, bytes.len());
+        let departs = network.reserve(&self.way, self.ends, at, datagram_size(bytes.len()));
         if departs > at {
             self.waiting.push_back(departs);
         }
         let random = &mut self.random;
-        let loss = 1.0 - (1.0 - self.way.loss) * (1.0 - packets::loss(faults, self.ends));
+        let loss = datagram_loss(packet_loss(&self.way, faults, self.ends), bytes.len());
         if loss > 0.0 && random.unit() < loss {
             return None;
         }
@@ -130,11 +147,6 @@ impl DatagramQueue {
         Some(first.remove())
     }
 
-    /// Removes all datagrams in order, due or not.
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = Packet> {
-        std::mem::take(&mut self.packets).into_values()
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.packets.is_empty()
     }
@@ -144,8 +156,6 @@ impl DatagramQueue {
 pub(super) struct DatagramSocket {
     /// Peer that it was connected to.
     pub(super) peer: Option<SocketAddr>,
-    /// The program chose its port.
-    pub(super) bound: bool,
     pub(super) out: DatagramQueue,
     pub(super) inbox: DatagramQueue,
     /// Received datagrams pass the emulation before the instance gets them.

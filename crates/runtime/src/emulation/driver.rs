@@ -1,20 +1,22 @@
 //! [`Driver`] for [`EmulatedDriver`]: operations without rates, delays or faults go to the inner driver.
 
 use std::any::Any;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::RawFd;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splay_protocol::faults::Fault;
-use splay_protocol::topology::tcp::CONNECTION_TIMEOUT;
+use splay_transport::tcp;
 
 use super::datagrams::DatagramSocket;
 use super::rate_limit::RateLimiter;
-use super::stream::{DialState, EmulatedStream, NEVER, OneWayStream, StreamEnd};
+use super::stream::{DialState, Directions, EmulatedStream};
 use super::traffic::Direction;
 use super::{
-    DRAIN_TIMEOUT, EmulatedDriver, EmulatedInstance, LINGER_TIMEOUT, SocketKind, code, os, would_block,
+    DRAIN_TIMEOUT, EmulatedDriver, EmulatedInstance, EmulatedSocket, LINGER_TIMEOUT, SocketKind, os,
+    would_block,
 };
 use crate::driver::{
     Driver, Family, OptionName, Owner, OwnerLimits, Query, Readiness, SocketId, SocketOption, Transport,
@@ -42,11 +44,10 @@ impl EmulatedDriver {
     fn dial(&mut self, socket: SocketId, address: SocketAddr) -> Option<io::Result<()>> {
         let owner = self.entry(socket)?.owner;
         match self.stream(socket).map(|stream| stream.dial) {
-            Some(DialState::Requested(_) | DialState::Sent | DialState::Answered(..)) => {
-                return Some(Err(os(libc::EALREADY)));
-            }
+            Some(DialState::Modelled | DialState::Sent) => return Some(Err(os(libc::EALREADY))),
             Some(DialState::Open) => return Some(Err(os(libc::EISCONN))),
-            Some(DialState::Failed(_) | DialState::Over) | None => {}
+            Some(DialState::Failed) => self.entry(socket)?.kind = SocketKind::Plain,
+            None => {}
         }
         let (here, there) = self.peer_of(owner, address)?;
         let forth = self.path_between(here, there).way.clone();
@@ -55,14 +56,12 @@ impl EmulatedDriver {
         if forth.is_direct() && back.is_direct() && !follows_all {
             return None;
         }
-        let round_trip = forth.latency + back.latency;
-        let out =
-            OneWayStream::new((here, there), forth, round_trip, self.path_between(here, there).stream());
-        let back =
-            OneWayStream::new((there, here), back, round_trip, self.path_between(there, here).stream());
-        let stream = EmulatedStream::dial(address, &self.faults, self.time(), out, back);
-        self.entry(socket)?.kind = SocketKind::Stream(Box::new(stream));
-        self.schedule(socket);
+        let random = self.path_between(here, there).stream();
+        let directions = Directions { positions: [here, there], paths: [forth, back], random };
+        let (now, entry) = (self.time(), self.entry(socket)?);
+        entry.kind =
+            SocketKind::Stream(Box::new(EmulatedStream::new(now, address, directions, entry.options)));
+        self.run_due_work(socket, now);
         Some(would_block())
     }
 
@@ -72,24 +71,8 @@ impl EmulatedDriver {
         let Some(Some(entry)) = self.sockets.get_mut(socket.0 as usize) else { return wakes.push(wake) };
         let (lingers, entry_mode) = (entry.lingers.is_some(), entry.watch);
         match &mut entry.kind {
-            SocketKind::Stream(stream) => {
-                if stream.dial == DialState::Sent {
-                    match self.inner.connect_result(socket) {
-                        Ok(()) => stream.take_answer(now, None),
-                        Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                        Err(error) => stream.take_answer(now, Some(code(&error))),
-                    }
-                }
-                stream.blocked &= !writable;
-                stream.stalled |= readable;
-                // After the end of its stream, a peer may still report that it has stopped reading.
-                if stream.receive_end.is_some()
-                    && stream.broken.is_none()
-                    && self.inner.option(socket, OptionName::Error).is_err()
-                {
-                    stream.broken = Some(libc::EPIPE);
-                }
-                self.run_due_work(socket, now);
+            SocketKind::Stream(_) => {
+                self.with_stream(socket, |stream, around| stream.note_readiness(around, readable, writable));
             }
             SocketKind::Datagram(datagrams) if datagrams.watches_inbox && !lingers => {
                 if readable {
@@ -105,34 +88,58 @@ impl EmulatedDriver {
         }
     }
 
+    /// Passes the options of a socket to the model of its connection, which the dialling end has.
+    fn apply_options(&mut self, socket: SocketId) {
+        let Some(&mut EmulatedSocket { options, accepted, .. }) = self.entry(socket) else { return };
+        if let (Some(key), Some(network)) = (accepted, self.traffic.emulation()) {
+            network.set_accepted_options(key, Some(options));
+        }
+        self.with_stream(socket, |stream, _| stream.set_options(options));
+    }
+
+    /// Frees a port that a closed socket keeps for its datagrams in flight. The new socket sends them.
+    fn take_over_port(&mut self, socket: SocketId, port: u16) {
+        let keeps_port = |index: &usize| {
+            let entry = self.sockets[*index].as_deref();
+            matches!(entry, Some(EmulatedSocket { lingers: Some(_), kind: SocketKind::Datagram(_), .. }))
+                && self.inner.local_address(SocketId(*index as u32)).is_ok_and(|local| local.port() == port)
+        };
+        let searched = if self.lingering > 0 { 0..self.sockets.len() } else { 0..0 };
+        let Some(closed) = searched.into_iter().find(keeps_port).map(|index| SocketId(index as u32)) else {
+            return;
+        };
+        if let (Some(SocketKind::Datagram(old)), Some(new)) =
+            (self.take(closed).map(|entry| entry.kind), self.datagrams(socket))
+        {
+            new.out = old.out;
+        }
+        self.lingering -= 1;
+        self.inner.close(closed);
+        self.schedule(socket);
+    }
+
     /// Keeps a closed socket open while its data is in flight. Returns false if there is none.
     fn linger(&mut self, socket: SocketId) -> bool {
-        let (now, faults) = (self.time(), self.faults.clone());
-        let mut timeout = LINGER_TIMEOUT;
+        let now = self.time();
+        if self.stream(socket).is_some() {
+            let resets =
+                matches!(self.inner.option(socket, OptionName::Linger), Ok(SocketOption::Linger(Some(0))));
+            self.with_stream(socket, |stream, around| stream.close(around.now, resets));
+        }
         let Some(entry) = self.entry(socket) else { return false };
         let lingers = match &mut entry.kind {
             SocketKind::Plain => false,
-            SocketKind::Stream(stream) => {
-                stream.back.clear();
-                (stream.read_reported, stream.stalled, stream.receive_end) = (true, false, None);
-                let at = stream.out.end(&faults, now);
-                if at == NEVER {
-                    timeout = CONNECTION_TIMEOUT;
-                }
-                stream.send_end = Some((at, StreamEnd::Close));
-                stream.dial == DialState::Open
-                    && stream.broken.is_none()
-                    && (at > now || !stream.out.is_empty())
-            }
+            SocketKind::Stream(stream) => !stream.is_delivered(),
             SocketKind::Datagram(datagrams) => {
                 datagrams.read_reported = true;
-                // A program that chose the port may want it again at once.
-                !datagrams.out.is_empty() && !datagrams.bound
+                !datagrams.out.is_empty()
             }
         };
         if lingers {
             (entry.send_at, entry.receive_at) = (None, None);
-            entry.lingers = Some(now + timeout);
+            entry.lingers = Some(now + LINGER_TIMEOUT);
+            // Nobody reads the socket any more, so the system must not report it again and again.
+            let _ = self.inner.watch(socket, WatchMode::Edge);
             self.lingering += 1;
             self.schedule(socket);
         }
@@ -218,11 +225,10 @@ impl Driver for EmulatedDriver {
     }
 
     fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
-        self.inner.bind(socket, address)?;
-        if let Some(datagrams) = self.datagrams(socket) {
-            datagrams.bound = address.port() > 0;
+        if self.datagrams(socket).is_some() {
+            self.take_over_port(socket, address.port());
         }
-        Ok(())
+        self.inner.bind(socket, address)
     }
 
     fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
@@ -240,15 +246,8 @@ impl Driver for EmulatedDriver {
 
     fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
         if let Some(stream) = self.stream(socket) {
-            match stream.dial {
-                DialState::Requested(_) | DialState::Sent | DialState::Answered(..) => return would_block(),
-                DialState::Open => return Ok(()),
-                DialState::Failed(code) => {
-                    stream.dial = DialState::Over;
-                    return Err(os(code));
-                }
-                DialState::Over => {}
-            }
+            stream.check()?;
+            return if stream.dial == DialState::Open { Ok(()) } else { would_block() };
         }
         self.inner.connect_result(socket)
     }
@@ -264,8 +263,45 @@ impl Driver for EmulatedDriver {
         let (accepted, from) = self.inner.accept(socket)?;
         if let Some((owner, family)) = self.entry(socket).map(|entry| (entry.owner, entry.family)) {
             self.insert(accepted, owner, Transport::Tcp, family);
+            let options = self.entry(socket).map(|listener| listener.options).unwrap_or_default();
+            let port = self.inner.local_address(socket).map_or(0, |local| local.port());
+            if let Some(entry) = self.entry(accepted) {
+                (entry.options, entry.accepted) = (options, Some((from, port)));
+            }
+            self.apply_options(accepted);
         }
         Ok((accepted, from))
+    }
+
+    fn open_unix(&mut self, owner: Owner, transport: Transport) -> io::Result<SocketId> {
+        let socket = self.inner.open_unix(owner, transport)?;
+        // It has no path through the network, but closes with its instance.
+        self.insert(socket, owner, Transport::Tcp, Family::V4);
+        Ok(socket)
+    }
+
+    fn bind_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
+        self.inner.bind_unix(socket, path)
+    }
+
+    fn connect_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
+        self.inner.connect_unix(socket, path)
+    }
+
+    fn send_to_unix(&mut self, socket: SocketId, data: &[u8], path: &Path) -> io::Result<usize> {
+        self.inner.send_to_unix(socket, data, path)
+    }
+
+    fn recv_from_unix(
+        &mut self,
+        socket: SocketId,
+        buffer: &mut [u8],
+    ) -> io::Result<(usize, Option<PathBuf>)> {
+        self.inner.recv_from_unix(socket, buffer)
+    }
+
+    fn unix_paths(&self, socket: SocketId) -> io::Result<[Option<PathBuf>; 2]> {
+        self.inner.unix_paths(socket)
     }
 
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
@@ -297,31 +333,13 @@ impl Driver for EmulatedDriver {
     }
 
     fn shutdown(&mut self, socket: SocketId, how: Shutdown) -> io::Result<()> {
-        let (now, faults) = (self.time(), self.faults.clone());
-        let Some(stream) = self.stream(socket).filter(|stream| stream.dial == DialState::Open) else {
-            return self.inner.shutdown(socket, how);
-        };
-        if how != Shutdown::Read && stream.send_end.is_none() {
-            stream.send_end = Some((stream.out.end(&faults, now), StreamEnd::Shutdown));
-        }
-        if how != Shutdown::Write {
-            stream.back.clear();
-            stream.receive_end = Some((now, None));
-            self.inner.shutdown(socket, Shutdown::Read)?;
-        }
-        self.schedule(socket);
-        Ok(())
+        let emulated = self.with_stream(socket, |stream, _| stream.shutdown(how));
+        emulated.unwrap_or_else(|| self.inner.shutdown(socket, how))
     }
 
     fn close(&mut self, socket: SocketId) {
         if self.linger(socket) {
             return;
-        }
-        if let Some(datagrams) = self.datagrams(socket) {
-            let left: Vec<_> = datagrams.out.drain().collect();
-            for packet in left {
-                self.send_now(socket, packet.peer, &packet.bytes);
-            }
         }
         // The instance has closed a lingering socket before.
         if self
@@ -329,8 +347,8 @@ impl Driver for EmulatedDriver {
             .get(socket.0 as usize)
             .is_none_or(|entry| entry.as_ref().is_none_or(|e| e.lingers.is_none()))
         {
-            self.take(socket);
-            self.inner.close(socket);
+            let entry = self.take(socket);
+            self.close_inner(socket, entry);
         }
     }
 
@@ -339,7 +357,7 @@ impl Driver for EmulatedDriver {
             return self.inner.close_all(owner);
         }
         for index in 0..self.sockets.len() {
-            let own = |entry: &super::EmulatedSocket| entry.owner == owner && entry.lingers.is_none();
+            let own = |entry: &EmulatedSocket| entry.owner == owner && entry.lingers.is_none();
             if self.sockets[index].as_deref().is_some_and(own) {
                 self.close(SocketId(index as u32));
             }
@@ -366,7 +384,21 @@ impl Driver for EmulatedDriver {
             // A refusal would arrive before its emulated delay.
             return Err(os(libc::EOPNOTSUPP));
         }
-        self.inner.set_option(socket, option)
+        // The real socket of an emulated connection never delays its bytes.
+        if !matches!(option, SocketOption::NoDelay(_)) || self.stream(socket).is_none() {
+            self.inner.set_option(socket, option)?;
+        }
+        let Some(options) = self.entry(socket).map(|entry| &mut entry.options) else { return Ok(()) };
+        match *option {
+            SocketOption::NoDelay(on) => options.no_delay = on,
+            SocketOption::SendBuffer(bytes) => options.send_buffer_bytes = Some(tcp::buffer_bytes(bytes)),
+            SocketOption::ReceiveBuffer(bytes) => {
+                options.receive_buffer_bytes = Some(tcp::buffer_bytes(bytes))
+            }
+            _ => return Ok(()),
+        }
+        self.apply_options(socket);
+        Ok(())
     }
 
     fn take_refusal(&mut self, socket: SocketId) -> Option<SocketAddr> {
@@ -374,7 +406,15 @@ impl Driver for EmulatedDriver {
     }
 
     fn option(&mut self, socket: SocketId, name: OptionName) -> io::Result<SocketOption> {
-        self.inner.option(socket, name)
+        match (self.entry(socket).map(|entry| (&mut entry.kind, entry.options)), name) {
+            (Some((SocketKind::Stream(_), options)), OptionName::NoDelay) => {
+                Ok(SocketOption::NoDelay(options.no_delay))
+            }
+            (Some((SocketKind::Stream(stream), _)), OptionName::Error) => {
+                stream.check().map(|()| SocketOption::KeepAlive(false))
+            }
+            _ => self.inner.option(socket, name),
+        }
     }
 
     fn descriptor(&self, socket: SocketId) -> Option<RawFd> {
@@ -397,9 +437,9 @@ impl Driver for EmulatedDriver {
         };
         let mut ready = match &mut self.entry(socket).expect("it was there above").kind {
             SocketKind::Stream(stream) => {
-                let failed = matches!(stream.dial, DialState::Failed(_) | DialState::Over);
-                let writable = stream.dial == DialState::Open && stream.out.room(now) > 0;
-                Readiness { readable: failed || stream.readable(now), writable: failed || writable }
+                let ready = Readiness { readable: stream.is_readable(), writable: stream.is_writable() };
+                stream.waits_to_write |= !ready.writable;
+                ready
             }
             SocketKind::Datagram(datagrams) if datagrams.watches_inbox => {
                 Readiness { readable: datagrams.readable(now), writable: true }
@@ -427,11 +467,11 @@ impl Driver for EmulatedDriver {
         let Some(entry) = self.entry(socket) else { return self.inner.watch(socket, mode) };
         let first = entry.watch.replace(mode).is_none();
         match &mut entry.kind {
-            // The system does not know this connection yet; see `EmulatedDriver::dial_inner`.
-            SocketKind::Stream(stream) if matches!(stream.dial, DialState::Requested(_)) => Ok(()),
+            // The system does not know this connection yet; see `EmulatedStream::dial_system`.
+            SocketKind::Stream(stream) if stream.dial == DialState::Modelled => Ok(()),
             SocketKind::Stream(stream) => {
                 // The socket is already watched, so its readiness is reported here.
-                if first && stream.dial == DialState::Open {
+                if first && !stream.is_dialling() {
                     stream.read_reported = false;
                     entry.send_at = Some(now);
                     self.schedule(socket);

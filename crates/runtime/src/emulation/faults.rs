@@ -2,12 +2,11 @@
 //! protocol crate has their effect on packets (`faults::packets`).
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use splay_protocol::faults::{CrashMode, Fault, NodeSet};
 
-use super::{EmulatedDriver, SocketKind};
-use crate::driver::{Owner, SocketId, SocketOption};
+use super::EmulatedDriver;
+use crate::driver::{Driver, Owner, SocketId, SocketOption};
 
 impl EmulatedDriver {
     /// Starts a fault. The host applies faults of programs, clocks and disks. A crash resets connections
@@ -18,11 +17,16 @@ impl EmulatedDriver {
             Fault::Crash { mode: CrashMode::Gracefully, .. }
             | Fault::Restart { mode: CrashMode::Gracefully, .. } => {}
             Fault::Crash { nodes, .. } | Fault::Restart { nodes, .. } => self.drop_sockets(nodes),
-            Fault::Reset(between) => self.each_stream(|driver, socket, ends| {
-                if between.covers(ends.0, ends.1) || between.covers(ends.1, ends.0) {
-                    driver.reset(socket);
+            Fault::Reset(between) => {
+                for index in 0..self.sockets.len() {
+                    self.with_stream(SocketId(index as u32), |stream, _| {
+                        let [here, there] = stream.positions();
+                        if between.covers(here, there) || between.covers(there, here) {
+                            stream.reset();
+                        }
+                    });
                 }
-            }),
+            }
             _ => {}
         }
         if !fault.is_momentary() {
@@ -37,15 +41,6 @@ impl EmulatedDriver {
             faults.remove(index);
         }
         self.faults = Rc::from(faults);
-        let (now, faults) = (self.time(), self.faults.clone());
-        self.each_stream(|driver, socket, _| {
-            if let Some(entry) = driver.sockets[socket.0 as usize].as_deref_mut()
-                && let SocketKind::Stream(stream) = &mut entry.kind
-            {
-                stream.fault_ended(&faults, now);
-            }
-            driver.schedule(socket);
-        });
     }
 
     /// Whether a fault that satisfies `is` affects an instance.
@@ -55,59 +50,16 @@ impl EmulatedDriver {
         self.faults.iter().any(|fault| is(fault) && strikes(fault))
     }
 
-    fn each_stream(&mut self, mut act: impl FnMut(&mut EmulatedDriver, SocketId, (u32, u32))) {
-        for index in 0..self.sockets.len() {
-            if let Some(SocketKind::Stream(stream)) = self.sockets[index].as_deref().map(|entry| &entry.kind)
-            {
-                let ends = stream.out.ends();
-                act(self, SocketId(index as u32), ends);
-            }
-        }
-    }
-
-    /// Resets a connection at both ends.
-    fn reset(&mut self, socket: SocketId) {
-        let now = self.time();
-        if let Some(entry) = self.sockets[socket.0 as usize].as_deref_mut()
-            && let SocketKind::Stream(stream) = &mut entry.kind
-            && stream.fail(now, libc::ECONNRESET)
-        {
-            // A connection that has already ended has told its peer.
-            let _ = self.inner.disconnect(socket);
-            entry.send_at = Some(now);
-            self.schedule(socket);
-        }
-    }
-
-    /// Drops the sockets of nodes without a message to their peers, except for resets.
+    /// Closes the sockets of nodes, and resets their connections. Packets in flight still arrive.
     fn drop_sockets(&mut self, nodes: &NodeSet) {
-        for index in 0..self.sockets.len() {
-            let owner = self.sockets[index].as_deref().map(|entry| entry.owner);
+        for socket in (0..self.sockets.len() as u32).map(SocketId) {
+            let owner = self.entry(socket).map(|entry| entry.owner);
             let instance = owner.and_then(|owner| self.instances.get(&owner));
             if instance.is_some_and(|instance| nodes.contains(instance.position)) {
-                let socket = SocketId(index as u32);
-                let lingers = self.take(socket).is_some_and(|entry| entry.lingers.is_some());
-                self.lingering -= usize::from(lingers);
                 // Datagram sockets have no connection to reset.
                 let _ = self.inner.set_option(socket, &SocketOption::Linger(Some(0)));
-                self.inner.close(socket);
+                self.close(socket);
             }
         }
     }
-}
-
-/// Time of the first retransmission at `now` or later, in a stream that has been blocked since `since`. The
-/// interval doubles each time.
-pub(super) fn next_retransmission(
-    since: Duration,
-    first: Duration,
-    longest: Duration,
-    now: Duration,
-) -> Duration {
-    let (mut at, mut wait) = (since + first, first);
-    while at < now {
-        wait = (wait * 2).min(longest);
-        at += wait;
-    }
-    at
 }

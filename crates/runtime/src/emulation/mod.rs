@@ -24,19 +24,20 @@ mod transfer;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::io::{self, ErrorKind};
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_protocol::faults::Fault;
-use splay_protocol::topology::tcp::CONNECTION_TIMEOUT;
+use splay_transport::tcp::{self, CONNECTION_TIMEOUT};
 
-use crate::driver::{Driver, Family, Owner, SocketId, Transport, Wake, WatchMode};
+use crate::driver::{Driver, Family, Owner, SocketId, SocketOption, Transport, Wake, WatchMode};
 use datagrams::{DatagramPath, DatagramSocket};
 use rate_limit::{RateLimiter, RateWait};
-use stream::{DialState, EmulatedStream, StreamEnd};
+use stream::{EmulatedStream, Surroundings};
+use traffic::ConnectionKey;
 pub use traffic::{EmulatedNetwork, JobTraffic};
 
 /// Bytes read from the system at once: the largest datagram.
@@ -45,7 +46,7 @@ const SCRATCH_BYTES: usize = 64 << 10;
 /// Datagrams read from a socket before others have their turn.
 const MAX_DATAGRAMS_PER_READ: usize = 256;
 
-/// Longest time that a closed socket lingers to send its data.
+/// Longest time that a closed socket lingers with datagrams, or with bytes that its peer does not read.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Longest time that the end of a worker waits for lingering sockets.
@@ -82,8 +83,10 @@ struct EmulatedSocket {
     send_at: Option<Duration>,
     /// Time at which a blocked reader may try again.
     receive_at: Option<Duration>,
-    /// A writer waits until data arrives.
-    wants_room: bool,
+    /// The options that the program has set for a connection.
+    options: tcp::Options,
+    /// `None`: it is no accepted connection.
+    accepted: Option<ConnectionKey>,
     /// The instance has closed the socket, which closes at this time in any case.
     lingers: Option<Duration>,
     kind: SocketKind,
@@ -184,7 +187,8 @@ impl EmulatedDriver {
             timer: None,
             send_at: None,
             receive_at: None,
-            wants_room: false,
+            options: tcp::Options::default(),
+            accepted: None,
             lingers: None,
             kind,
         };
@@ -263,6 +267,27 @@ impl EmulatedDriver {
         }
     }
 
+    /// Calls a function with the emulated connection of a socket, and then does the work that follows from that. Returns
+    /// `None` if the socket has no such connection.
+    fn with_stream<T>(
+        &mut self,
+        socket: SocketId,
+        call: impl FnOnce(&mut EmulatedStream, &mut Surroundings<'_>) -> T,
+    ) -> Option<T> {
+        let now = self.time();
+        let SocketKind::Stream(stream) = &mut self.sockets.get_mut(socket.0 as usize)?.as_mut()?.kind else {
+            return None;
+        };
+        let (system, network) = (&mut *self.inner, self.traffic.emulation()?);
+        let (faults, scratch) = (&self.faults, &mut self.scratch);
+        let around = &mut Surroundings { system, socket, network, faults, scratch, now };
+        // Earlier events must not see the call.
+        stream.advance(around);
+        let result = call(stream, around);
+        self.run_due_work(socket, now);
+        Some(result)
+    }
+
     /// Does the work that is due on a socket.
     fn run_due_work(&mut self, socket: SocketId, now: Duration) {
         let Some(mut entry) = self.take(socket) else { return };
@@ -273,34 +298,16 @@ impl EmulatedDriver {
         match &mut entry.kind {
             SocketKind::Plain => {}
             SocketKind::Stream(stream) => {
-                match stream.dial {
-                    DialState::Requested(at) if at <= now => self.dial_inner(socket, stream, now),
-                    DialState::Answered(at, error) if at <= now => {
-                        stream.dial = error.map_or(DialState::Open, DialState::Failed);
-                        stream.stalled = true;
-                        writable = true;
-                    }
-                    _ => {}
-                }
-                if stream.out.blocked_since().is_some_and(|since| since + CONNECTION_TIMEOUT <= now) {
-                    (readable, writable) = (true, true);
-                    stream.fail(now, libc::ETIMEDOUT);
-                }
-                if stream.dial == DialState::Open {
-                    gone |= self.write_inner(socket, stream, now);
-                    gone |= lingers && stream.broken.is_some();
-                    if stream.stalled && !lingers {
-                        self.read_inner(socket, stream, now);
-                    }
-                    if entry.wants_room && stream.out.room(now) > 0 {
-                        entry.wants_room = false;
-                        writable = true;
-                    }
-                    if !stream.read_reported && stream.readable(now) {
-                        stream.read_reported = true;
-                        readable = true;
-                    }
-                }
+                let network = self.traffic.emulation().expect("only a network has emulated streams");
+                let (system, faults, scratch) = (&mut *self.inner, &self.faults, &mut self.scratch);
+                stream.step(&mut Surroundings { system, socket, network, faults, scratch, now });
+                gone |= stream.is_delivered();
+                // The model ends a connection over which nothing passes.
+                let stuck_until =
+                    entry.lingers.filter(|_| stream.is_stuck()).map(|at| at.min(now + LINGER_TIMEOUT));
+                entry.lingers = entry.lingers.map(|_| stuck_until.unwrap_or(now + CONNECTION_TIMEOUT));
+                writable |= stream.is_writable() && std::mem::take(&mut stream.waits_to_write);
+                readable |= stream.is_readable() && !std::mem::replace(&mut stream.read_reported, true);
             }
             SocketKind::Datagram(datagrams) => {
                 while let Some(packet) = datagrams.out.pop(now) {
@@ -320,7 +327,7 @@ impl EmulatedDriver {
         }
         if gone && lingers {
             self.lingering -= 1;
-            return self.inner.close(socket);
+            return self.close_inner(socket, Some(entry));
         }
         writable &= entry.watch != Some(WatchMode::Readable);
         if (readable || writable) && !lingers && entry.watch.is_some() {
@@ -329,69 +336,28 @@ impl EmulatedDriver {
         self.put(socket, entry);
     }
 
+    /// Closes the system's socket, whose entry has been taken out.
+    fn close_inner(&mut self, socket: SocketId, entry: Option<Box<EmulatedSocket>>) {
+        if let (Some(key), Some(network)) =
+            (entry.as_ref().and_then(|entry| entry.accepted), self.traffic.emulation())
+        {
+            network.set_accepted_options(key, None);
+        }
+        if entry
+            .is_some_and(|entry| matches!(&entry.kind, SocketKind::Stream(stream) if stream.needs_reset()))
+        {
+            // The option cannot fail on a TCP socket.
+            let _ = self.inner.set_option(socket, &SocketOption::Linger(Some(0)));
+        }
+        self.inner.close(socket);
+    }
+
     /// Passes a datagram to the system. If that fails, the datagram is lost. Returns the code if the peer
     /// refused it.
     fn send_now(&mut self, socket: SocketId, peer: SocketAddr, bytes: &[u8]) -> Option<i32> {
         let error = self.inner.send_to(socket, bytes, peer).err()?;
         tracing::debug!(%peer, %error, "datagram lost");
         (error.kind() == ErrorKind::ConnectionRefused).then(|| code(&error))
-    }
-
-    /// Passes a connection request that has arrived to the system.
-    fn dial_inner(&mut self, socket: SocketId, stream: &mut EmulatedStream, now: Duration) {
-        match self.inner.connect(socket, stream.address) {
-            Ok(()) => stream.take_answer(now, None),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => stream.dial = DialState::Sent,
-            Err(error) => stream.take_answer(now, Some(code(&error))),
-        }
-        if let Err(error) = self.inner.watch(socket, WatchMode::Edge) {
-            stream.take_answer(now, Some(code(&error)));
-        }
-    }
-
-    /// Passes data that has arrived to the system. Returns true if the connection is to be closed.
-    fn write_inner(&mut self, socket: SocketId, stream: &mut EmulatedStream, now: Duration) -> bool {
-        while !stream.blocked
-            && let Some(bytes) = stream.out.arrived(now)
-        {
-            match self.inner.send(socket, bytes) {
-                Ok(sent) => stream.out.consume(sent),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => stream.blocked = true,
-                Err(error) => {
-                    stream.broken = Some(code(&error));
-                    stream.out.clear();
-                }
-            }
-        }
-        let due = stream.send_end.is_some_and(|(at, _)| at <= now) && stream.out.is_empty();
-        match stream.send_end.take_if(|_| due) {
-            Some((_, StreamEnd::Close)) => true,
-            Some((_, StreamEnd::Shutdown)) => {
-                let _ = self.inner.shutdown(socket, Shutdown::Write);
-                false
-            }
-            None => false,
-        }
-    }
-
-    /// Reads data from the system, as far as there is room.
-    fn read_inner(&mut self, socket: SocketId, stream: &mut EmulatedStream, now: Duration) {
-        let (traffic, faults) = (self.traffic.clone(), self.faults.clone());
-        let network = traffic.emulation().expect("only a network has emulated streams");
-        stream.stalled = false;
-        while stream.receive_end.is_none() {
-            let room = stream.back.room(now).min(self.scratch.len());
-            if room == 0 {
-                stream.stalled = true;
-                return;
-            }
-            match self.inner.recv(socket, &mut self.scratch[..room]) {
-                Ok(0) => stream.receive_end = Some((stream.back.end(&faults, now), None)),
-                Ok(received) => stream.back.push(network, &faults, now, &self.scratch[..received]),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
-                Err(error) => stream.receive_end = Some((stream.back.end(&faults, now), Some(code(&error)))),
-            }
-        }
     }
 
     /// Reads datagrams from the system.

@@ -1,374 +1,410 @@
-//! An emulated connection, as its dialling end keeps it: data in flight in both directions, and the progress
-//! of the connection attempt. Decides; touches no socket.
+//! An emulated connection, as its dialling end keeps it. The model of TCP has both ends: the program is the client,
+//! and the real socket stands in for the server. It takes the bytes that have arrived in the model, and supplies those
+//! of the other direction.
 
-use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::io::{self, ErrorKind};
+use std::net::{Shutdown, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::faults::{Fault, packets};
+use splay_protocol::faults::Fault;
 use splay_protocol::seed::SplitMix64;
 use splay_protocol::topology::NetworkPath;
-use splay_protocol::topology::tcp::{
-    CHUNK_BYTES, CONNECT_RETRY_DELAY, CONNECTION_TIMEOUT, FAST_RETRANSMIT_SEGMENTS,
-    MAX_RETRANSMISSION_TIMEOUT, MIN_RETRANSMISSION_TIMEOUT, SEGMENT_BYTES, connect_delay,
-    retransmission_delay,
-};
+use splay_transport::Nanos;
+use splay_transport::link_queue::MTU_BYTES;
+use splay_transport::tcp::Side::{Client, Server};
+use splay_transport::tcp::{self, Admission, Connection, Handshake, Options, Side, State};
 
-use super::faults::next_retransmission;
+use super::datagrams::{packet_latency, packet_loss};
 use super::traffic::EmulatedNetwork;
+use super::{code, os, would_block};
+use crate::driver::{Driver, OptionName, SocketId, SocketOption, WatchMode};
 
-/// Time of arrival of data that a fault blocks.
-pub(super) const NEVER: Duration = Duration::MAX;
-
-/// Time for which a connection request is retransmitted.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(127);
-
-/// Bytes of one direction that may wait for a link, as in a socket's buffer.
-const BACKLOG_BYTES: usize = 64 << 10;
-
-/// Bytes of one direction that may be in flight.
-const FLIGHT_BYTES: usize = 4 << 20;
+/// Bytes for which a flow reserves limited links at a time. They keep its share while its worker is late.
+const TURN_BYTES: usize = 8 * MTU_BYTES;
 
 /// Progress of a connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DialState {
-    /// The request is in flight, and arrives at this time.
-    Requested(Duration),
-    /// The system has the request.
+    /// The request or its answer is in flight in the model.
+    Modelled,
+    /// The system has the request. It gets it last, because the server accepts as soon as it does.
     Sent,
-    /// The system has answered (an error by its code), and the answer arrives at this time.
-    Answered(Duration, Option<i32>),
-    /// Connected.
     Open,
-    /// Failed, with a code that the program has not read.
-    Failed(i32),
-    /// Failed, and the program has read the code.
-    Over,
+    Failed,
 }
 
+/// Everything outside a connection that it needs for a step.
+pub(super) struct Surroundings<'a> {
+    pub(super) system: &'a mut dyn Driver,
+    pub(super) socket: SocketId,
+    pub(super) network: &'a EmulatedNetwork,
+    pub(super) faults: &'a [Fault],
+    pub(super) scratch: &'a mut [u8],
+    pub(super) now: Duration,
+}
+
+/// The two directions between two instances, by the side that sends.
 #[derive(Debug)]
-struct Piece {
-    due: Duration,
-    bytes: Vec<u8>,
-    used: usize,
+pub(super) struct Directions {
+    pub(super) positions: [u32; 2],
+    pub(super) paths: [Rc<NetworkPath>; 2],
+    pub(super) random: SplitMix64,
 }
 
-/// One direction: bytes with their times of arrival.
-#[derive(Debug)]
-pub(super) struct OneWayStream {
-    /// Positions of the sender and the receiver.
-    ends: (u32, u32),
-    way: Rc<NetworkPath>,
-    round_trip: Duration,
-    random: SplitMix64,
-    queue: VecDeque<Piece>,
-    bytes: usize,
-    /// Departures and sizes of data that waits for links.
-    waiting: VecDeque<(Duration, usize)>,
-    waiting_bytes: usize,
-    last: Duration,
-    /// Time since which a fault blocks sent data.
-    blocked_since: Option<Duration>,
+struct Route<'a> {
+    directions: &'a mut Directions,
+    network: &'a EmulatedNetwork,
+    faults: &'a [Fault],
+    server: Options,
 }
 
-impl OneWayStream {
-    pub(super) fn new(
-        ends: (u32, u32),
-        way: Rc<NetworkPath>,
-        round_trip: Duration,
-        random: SplitMix64,
-    ) -> OneWayStream {
-        OneWayStream {
-            ends,
-            way,
-            round_trip,
-            random,
-            queue: VecDeque::new(),
-            bytes: 0,
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            last: Duration::ZERO,
-            blocked_since: None,
-        }
+fn nanos(time: Duration) -> Nanos {
+    Nanos::try_from(time.as_nanos()).unwrap_or(Nanos::MAX)
+}
+
+impl Route<'_> {
+    fn ends(&self, from: Side) -> (u32, u32) {
+        (self.directions.positions[from as usize], self.directions.positions[from.peer() as usize])
     }
 
-    pub(super) fn ends(&self) -> (u32, u32) {
-        self.ends
-    }
-
-    /// Time since which a fault blocks sent data; `None`: no fault does.
-    pub(super) fn blocked_since(&self) -> Option<Duration> {
-        self.blocked_since
-    }
-
-    /// Probability that a packet is lost.
-    fn loss(&self, faults: &[Fault]) -> f64 {
-        1.0 - (1.0 - self.way.loss) * (1.0 - packets::loss(faults, self.ends))
-    }
-
-    /// A fault has ended. Data that it blocked arrives with its next retransmission, unless another fault
-    /// blocks it.
-    fn fault_ended(&mut self, faults: &[Fault], now: Duration) {
-        let passes = packets::loss(faults, self.ends) < 1.0;
-        let Some(since) = self.blocked_since.take_if(|_| passes) else { return };
-        let first = self.round_trip + MIN_RETRANSMISSION_TIMEOUT;
-        self.last = next_retransmission(since, first, MAX_RETRANSMISSION_TIMEOUT, now) + self.way.latency;
-        for piece in self.queue.iter_mut().filter(|piece| piece.due == NEVER) {
-            piece.due = self.last;
-        }
-    }
-
-    /// Bytes that can be sent now.
-    pub(super) fn room(&mut self, now: Duration) -> usize {
-        while let Some(&(departs, bytes)) = self.waiting.front().filter(|(departs, _)| *departs <= now) {
-            debug_assert!(departs <= now);
-            self.waiting.pop_front();
-            self.waiting_bytes -= bytes;
-        }
-        BACKLOG_BYTES.saturating_sub(self.waiting_bytes).min(FLIGHT_BYTES.saturating_sub(self.bytes))
-    }
-
-    /// Time at which a departure makes room; `None`: an arrival has to make it.
-    pub(super) fn room_at(&self) -> Option<Duration> {
-        let (departs, _) = self.waiting.front()?;
-        (self.bytes < FLIGHT_BYTES).then_some(*departs)
-    }
-
-    /// Sends bytes.
-    pub(super) fn push(&mut self, network: &EmulatedNetwork, faults: &[Fault], now: Duration, data: &[u8]) {
-        let way = self.way.clone();
-        let loss = self.loss(faults);
-        let cut = packets::loss(faults, self.ends) >= 1.0;
-        let mut left = data.len();
-        for piece in data.chunks(CHUNK_BYTES) {
-            let departs = network.reserve(&way, self.ends, now, piece.len());
-            if departs > now {
-                self.waiting.push_back((departs, piece.len()));
-                self.waiting_bytes += piece.len();
-            }
-            if cut {
-                self.blocked_since.get_or_insert(now);
-                self.add(NEVER, piece);
-                continue;
-            }
-            let latency = packet_latency(way.latency, faults, self.ends, &mut self.random);
-            if loss <= 0.0 {
-                left -= piece.len();
-                self.add(departs + latency, piece);
-                continue;
-            }
-            for segment in piece.chunks(SEGMENT_BYTES) {
-                left -= segment.len();
-                let followed = left >= FAST_RETRANSMIT_SEGMENTS as usize * SEGMENT_BYTES;
-                let late = retransmission_delay(loss, self.round_trip, followed, &mut self.random);
-                self.add(departs + latency + late.unwrap_or(CONNECTION_TIMEOUT), segment);
-            }
-        }
-    }
-
-    fn add(&mut self, due: Duration, bytes: &[u8]) {
-        let due = due.max(self.last);
-        self.last = due;
-        self.bytes += bytes.len();
-        match self.queue.back_mut() {
-            Some(piece) if piece.due == due => piece.bytes.extend_from_slice(bytes),
-            _ => self.queue.push_back(Piece { due, bytes: bytes.to_vec(), used: 0 }),
-        }
-    }
-
-    /// Ends the stream. Returns the time at which the end arrives.
-    pub(super) fn end(&mut self, faults: &[Fault], now: Duration) -> Duration {
-        if packets::loss(faults, self.ends) >= 1.0 {
-            self.blocked_since.get_or_insert(now);
-            self.last = NEVER;
-        }
-        self.last.max(now + self.way.latency)
-    }
-
-    /// Time at which the next byte arrives.
-    pub(super) fn next_due(&self) -> Option<Duration> {
-        self.queue.front().map(|piece| piece.due)
-    }
-
-    /// Next bytes that have arrived.
-    pub(super) fn arrived(&self, now: Duration) -> Option<&[u8]> {
-        let piece = self.queue.front().filter(|piece| piece.due <= now)?;
-        Some(&piece.bytes[piece.used..])
-    }
-
-    /// Removes so many bytes of [`OneWayStream::arrived`].
-    pub(super) fn consume(&mut self, bytes: usize) {
-        self.bytes -= bytes;
-        let Some(piece) = self.queue.front_mut() else { return };
-        piece.used += bytes;
-        if piece.used == piece.bytes.len() {
-            self.queue.pop_front();
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
-    }
-
-    /// Drops data in flight.
-    pub(super) fn clear(&mut self) {
-        self.queue.clear();
-        self.bytes = 0;
-        self.blocked_since = None;
+    fn path(&self, from: Side) -> &NetworkPath {
+        &self.directions.paths[from as usize]
     }
 }
 
-/// Latency of a packet that departs now.
-pub(super) fn packet_latency(
-    latency: Duration,
-    faults: &[Fault],
-    ends: (u32, u32),
-    random: &mut SplitMix64,
-) -> Duration {
-    let delay = latency.as_nanos() as i128 + packets::late(faults, ends, random);
-    // A latency that varies below zero is zero.
-    Duration::from_nanos(u64::try_from(delay.max(0)).unwrap_or(u64::MAX))
+impl tcp::Path for Route<'_> {
+    fn queue_limit(&mut self, from: Side) -> Option<u32> {
+        let path = self.path(from);
+        (!path.links.is_empty()).then(|| path.queue_packets.unwrap_or(tcp::DEFAULT_QUEUE_SEGMENTS))
+    }
+
+    fn reserve(&mut self, from: Side, now: Nanos, bytes: usize) -> Nanos {
+        nanos(self.network.reserve(self.path(from), self.ends(from), Duration::from_nanos(now), bytes))
+    }
+
+    fn loses(&mut self, from: Side) -> bool {
+        let loss = packet_loss(self.path(from), self.faults, self.ends(from));
+        loss > 0.0 && self.directions.random.unit() < loss
+    }
+
+    fn delay(&mut self, from: Side) -> Nanos {
+        let (latency, ends) = (self.path(from).latency, self.ends(from));
+        nanos(packet_latency(latency, self.faults, ends, &mut self.directions.random))
+    }
+
+    fn admit(&mut self, step: Handshake) -> Admission {
+        let (from, to) = self.ends(Client);
+        let refuses = |fault: &Fault| matches!(fault, Fault::Refuse(between) if between.covers(from, to));
+        if step == Handshake::Request && self.faults.iter().any(refuses) {
+            Admission::Refuse
+        } else {
+            Admission::Accept(self.server)
+        }
+    }
 }
 
-/// Event behind the last byte sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StreamEnd {
-    Shutdown,
-    Close,
+/// The state of the real socket.
+#[derive(Debug, Default)]
+struct RealSocket {
+    /// Its own address; `None`: it has not dialled yet.
+    address: Option<SocketAddr>,
+    /// It may have bytes to read.
+    has_input: bool,
+    /// It takes no more bytes for now.
+    is_full: bool,
+    input_has_ended: bool,
+    /// It has passed on the end of the program's stream, or a reset.
+    output_has_ended: bool,
+    is_reset: bool,
 }
 
 /// A connection that an instance has dialled.
 #[derive(Debug)]
 pub(super) struct EmulatedStream {
-    pub(super) address: SocketAddr,
+    address: SocketAddr,
     pub(super) dial: DialState,
-    /// Time since which a fault blocks the connection request.
-    blocked_since: Option<Duration>,
-    pub(super) out: OneWayStream,
-    /// The system takes no more data for now.
-    pub(super) blocked: bool,
-    /// End of the sent data, and the time at which it arrives.
-    pub(super) send_end: Option<(Duration, StreamEnd)>,
-    /// The connection has failed, with this code.
-    pub(super) broken: Option<i32>,
-    pub(super) back: OneWayStream,
-    /// Reading from the system has stopped for lack of room.
-    pub(super) stalled: bool,
-    /// Time at which the end of the received data arrives; an error by its code.
-    pub(super) receive_end: Option<(Duration, Option<i32>)>,
-    /// The instance knows that it can read.
+    directions: Directions,
+    connection: Connection,
+    real: RealSocket,
+    known_server_options: Option<Options>,
+    /// Error that the program's next call gets.
+    error: Option<i32>,
+    is_broken: bool,
+    read_closed: bool,
+    write_closed: bool,
+    /// The program waits for room, or for the result of its attempt.
+    pub(super) waits_to_write: bool,
+    /// The program knows that it can read.
     pub(super) read_reported: bool,
 }
 
 impl EmulatedStream {
-    /// Starts a connection attempt.
-    pub(super) fn dial(
-        address: SocketAddr,
-        faults: &[Fault],
+    /// Starts a connection attempt, with the next [`EmulatedStream::step`].
+    pub(super) fn new(
         now: Duration,
-        mut out: OneWayStream,
-        back: OneWayStream,
+        address: SocketAddr,
+        directions: Directions,
+        options: Options,
     ) -> EmulatedStream {
-        let (ends, there, again) = (out.ends, out.loss(faults), back.loss(faults));
-        let refuses =
-            |fault: &Fault| matches!(fault, Fault::Refuse(between) if between.covers(ends.0, ends.1));
-        let late = connect_delay(there, again, &mut out.random);
-        let latency = packet_latency(out.way.latency, faults, ends, &mut out.random);
-        let dial = match late {
-            Some(late) if faults.iter().any(refuses) => {
-                DialState::Answered(now + late + latency + back.way.latency, Some(libc::ECONNREFUSED))
-            }
-            Some(late) => DialState::Requested(now + late + latency),
-            None => DialState::Answered(now + CONNECT_TIMEOUT, Some(libc::ETIMEDOUT)),
-        };
+        let (segment_bytes, timeout) = (tcp::SEGMENT_BYTES, nanos(tcp::CONNECTION_TIMEOUT));
+        let config = tcp::Config { segment_bytes, timeout, turn_bytes: TURN_BYTES };
         EmulatedStream {
             address,
-            dial,
-            blocked_since: (there.max(again) >= 1.0).then_some(now),
-            out,
-            blocked: false,
-            send_end: None,
-            broken: None,
-            back,
-            stalled: false,
-            receive_end: None,
+            dial: DialState::Modelled,
+            directions,
+            connection: Connection::new(nanos(now), config, options),
+            real: RealSocket::default(),
+            known_server_options: None,
+            error: None,
+            is_broken: false,
+            read_closed: false,
+            write_closed: false,
+            waits_to_write: true,
             read_reported: false,
         }
     }
 
-    /// A fault has ended.
-    pub(super) fn fault_ended(&mut self, faults: &[Fault], now: Duration) {
-        if self.out.loss(faults).max(self.back.loss(faults)) < 1.0
-            && let Some(since) = self.blocked_since.take()
-        {
-            let request = if now == since {
-                now
-            } else {
-                next_retransmission(since, CONNECT_RETRY_DELAY, CONNECT_TIMEOUT, now)
-            };
-            if request < since + CONNECT_TIMEOUT && matches!(self.dial, DialState::Answered(..)) {
-                self.dial = DialState::Requested(request + self.out.way.latency);
-            }
+    /// Positions of the dialling and of the accepting instance.
+    pub(super) fn positions(&self) -> [u32; 2] {
+        self.directions.positions
+    }
+
+    pub(super) fn is_dialling(&self) -> bool {
+        matches!(self.dial, DialState::Modelled | DialState::Sent)
+    }
+
+    // ---- the program's calls; a step follows each ---------------------------------------
+
+    pub(super) fn set_options(&mut self, options: Options) {
+        *self.connection.options(Client) = options;
+    }
+
+    /// Returns the pending error once.
+    pub(super) fn check(&mut self) -> io::Result<()> {
+        self.error.take().map_or(Ok(()), |code| Err(os(code)))
+    }
+
+    pub(super) fn send(&mut self, data: &[u8]) -> io::Result<usize> {
+        self.check()?;
+        if self.is_broken || self.write_closed {
+            return Err(os(libc::EPIPE));
         }
-        self.out.fault_ended(faults, now);
-        self.back.fault_ended(faults, now);
-        let send_end = self.send_end.as_mut().map(|(at, _)| (at, self.out.last));
-        let end = self.receive_end.as_mut().map(|(at, _)| (at, self.back.last));
-        for (at, last) in send_end.into_iter().chain(end).filter(|(at, _)| **at == NEVER) {
-            *at = last;
+        let room = if self.is_dialling() { 0 } else { self.connection.room(Client) };
+        self.waits_to_write |= room <= data.len();
+        if room == 0 && !data.is_empty() {
+            return would_block();
+        }
+        self.connection.write(Client, &data[..data.len().min(room)]);
+        Ok(data.len().min(room))
+    }
+
+    pub(super) fn receive(&mut self, now: Duration, buffer: &mut [u8]) -> io::Result<usize> {
+        let unread = self.connection.unread(Client);
+        // Bytes or an end that this call leaves are reported again.
+        self.read_reported &= unread == 0 && self.is_readable();
+        if unread == 0 && !self.connection.has_ended(Client) {
+            self.check()?;
+            return if self.is_broken || self.read_closed { Ok(0) } else { would_block() };
+        }
+        let count = unread.min(buffer.len());
+        self.connection.read(nanos(now), Client, &mut buffer[..count]);
+        Ok(count)
+    }
+
+    pub(super) fn shutdown(&mut self, how: Shutdown) -> io::Result<()> {
+        if self.is_broken || self.is_dialling() || self.connection.is_over(Client) {
+            return Err(os(libc::ENOTCONN));
+        }
+        self.read_closed |= how != Shutdown::Write;
+        self.write_closed |= how != Shutdown::Read;
+        match (self.read_closed, self.write_closed) {
+            (true, true) => self.connection.shut_down(Client),
+            (false, true) => self.connection.finish(Client),
+            (_, false) => {}
+        }
+        Ok(())
+    }
+
+    /// `resets`: the program has asked for a reset.
+    pub(super) fn close(&mut self, now: Duration, resets: bool) {
+        if resets { self.connection.abort(Client) } else { self.connection.close(nanos(now), Client) }
+    }
+
+    /// Resets the connection at both ends at once.
+    pub(super) fn reset(&mut self) {
+        if self.dial == DialState::Open {
+            Side::BOTH.into_iter().for_each(|side| self.connection.forget(side));
         }
     }
 
-    /// Breaks the connection at this end. Returns false if there is none.
-    pub(super) fn fail(&mut self, now: Duration, code: i32) -> bool {
-        if self.dial != DialState::Open || self.broken.is_some() {
+    // ---- readiness ----------------------------------------------------------------------
+
+    pub(super) fn is_readable(&self) -> bool {
+        self.is_broken
+            || self.read_closed
+            || self.connection.unread(Client) > 0
+            || self.connection.has_ended(Client)
+    }
+
+    pub(super) fn is_writable(&self) -> bool {
+        self.is_broken
+            || self.write_closed
+            || (self.dial == DialState::Open && self.connection.wakes_writer(Client))
+    }
+
+    /// Whether the peer does not read the program's bytes.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.real.is_full
+    }
+
+    /// Whether the peer has learnt all that it will about a closed connection.
+    pub(super) fn is_delivered(&self) -> bool {
+        self.dial != DialState::Open
+            || self.real.output_has_ended
+            || (self.is_broken && self.next().is_none())
+    }
+
+    /// Whether closing the real socket must reset it, because the peer would take a part of the stream for all of it.
+    pub(super) fn needs_reset(&self) -> bool {
+        self.real.is_reset || !self.real.output_has_ended
+    }
+
+    /// Time of the next event that the system does not report.
+    pub(super) fn next(&self) -> Option<Duration> {
+        self.connection.next_event_at().filter(|_| self.dial != DialState::Failed).map(Duration::from_nanos)
+    }
+
+    // ---- the model and the real socket --------------------------------------------------
+
+    /// Takes the system's report about the real socket.
+    pub(super) fn note_readiness(&mut self, around: &mut Surroundings<'_>, readable: bool, writable: bool) {
+        if self.dial == DialState::Sent {
+            self.take_answer(around.system.connect_result(around.socket));
+        }
+        self.real.is_full &= !writable;
+        self.real.has_input |= readable;
+        // After the end of its stream, a peer may still report that it has stopped reading.
+        if self.real.input_has_ended && around.system.option(around.socket, OptionName::Error).is_err() {
+            self.connection.abort(Server);
+        }
+    }
+
+    /// Advances the model, and exchanges bytes with the real socket.
+    pub(super) fn step(&mut self, around: &mut Surroundings<'_>) {
+        while self.dial != DialState::Failed {
+            self.advance(around);
+            match (self.dial, self.connection.state(Client)) {
+                (_, State::Failed(failure)) => self.fail(failure.code()),
+                (DialState::Modelled, State::Open) => self.dial_system(around),
+                _ => {}
+            }
+            if self.dial != DialState::Open {
+                return;
+            }
+            let has_read = self.read_system(around);
+            if !self.write_system(around) && !has_read {
+                return;
+            }
+        }
+    }
+
+    /// Handles the events of the model that are due.
+    pub(super) fn advance(&mut self, around: &Surroundings<'_>) {
+        let server = self.server_options(around.network);
+        *self.connection.options(Server) = server;
+        let Surroundings { network, faults, .. } = *around;
+        let mut route = Route { directions: &mut self.directions, network, faults, server };
+        self.connection.advance(nanos(around.now), &mut route);
+    }
+
+    /// The options of the accepting end. They are unknown if it is on another machine, but protocols usually turn
+    /// Nagle's algorithm off at both ends or at none.
+    fn server_options(&mut self, network: &EmulatedNetwork) -> Options {
+        let known = self.real.address.and_then(|from| network.accepted_options((from, self.address.port())));
+        self.known_server_options = known.or(self.known_server_options);
+        let no_delay = self.connection.options(Client).no_delay;
+        self.known_server_options.unwrap_or(Options { no_delay, ..Options::default() })
+    }
+
+    fn fail(&mut self, code: i32) {
+        if !std::mem::replace(&mut self.is_broken, true) {
+            let has_ended = self.connection.has_ended(Client) && code == libc::ECONNRESET;
+            self.error = Some(if has_ended { libc::EPIPE } else { code });
+            (self.read_reported, self.waits_to_write) = (false, true);
+        }
+        if self.is_dialling() {
+            self.dial = DialState::Failed;
+        }
+    }
+
+    fn dial_system(&mut self, around: &mut Surroundings<'_>) {
+        let (system, socket) = (&mut *around.system, around.socket);
+        self.dial = DialState::Sent;
+        // The model has decided when bytes leave.
+        let connected = system.set_option(socket, &SocketOption::NoDelay(true));
+        let connected = connected.and_then(|()| system.connect(socket, self.address));
+        self.real.address = system.local_address(socket).ok();
+        self.take_answer(system.watch(socket, WatchMode::Edge).and(connected));
+    }
+
+    fn take_answer(&mut self, answer: io::Result<()>) {
+        match answer {
+            Ok(()) => (self.dial, self.real.has_input) = (DialState::Open, true),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => self.fail(code(&error)),
+        }
+    }
+
+    /// Moves bytes from the real socket into the model, once. Returns whether anything has changed.
+    fn read_system(&mut self, around: &mut Surroundings<'_>) -> bool {
+        let room = self.connection.room(Server).min(around.scratch.len());
+        let can_read = self.real.has_input && !self.real.input_has_ended;
+        if !can_read || self.connection.state(Server) != State::Open || !self.connection.wakes_writer(Server)
+        {
             return false;
         }
-        self.out.clear();
-        self.back.clear();
-        (self.broken, self.receive_end, self.send_end) = (Some(code), Some((now, Some(code))), None);
-        self.read_reported = false;
+        match around.system.recv(around.socket, &mut around.scratch[..room]) {
+            Ok(0) => {
+                self.real.input_has_ended = true;
+                self.connection.finish(Server);
+            }
+            Ok(count) => self.connection.write(Server, &around.scratch[..count]),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => self.real.has_input = false,
+            Err(_) => self.connection.abort(Server),
+        }
         true
     }
 
-    /// Takes the system's answer, which reaches the instance after the latency of the way back.
-    pub(super) fn take_answer(&mut self, now: Duration, error: Option<i32>) {
-        self.dial = DialState::Answered(now + self.back.way.latency, error);
-    }
-
-    /// Whether the instance can read something, or the end.
-    pub(super) fn readable(&self, now: Duration) -> bool {
-        self.dial == DialState::Open
-            && (self.back.next_due().is_some_and(|due| due <= now)
-                || self.back.is_empty() && self.receive_end.is_some_and(|(due, _)| due <= now))
-    }
-
-    /// Time of the next event that the inner driver does not report.
-    pub(super) fn next(&self) -> Option<Duration> {
-        let dial = match self.dial {
-            DialState::Requested(at) | DialState::Answered(at, _) => Some(at),
-            _ => None,
-        };
-        let out = self.out.next_due().filter(|_| !self.blocked);
-        let send_end = self.send_end.map(|(at, _)| at).filter(|_| self.out.is_empty());
-        let back = match self.back.next_due() {
-            Some(due) => Some(due),
-            None => self.receive_end.map(|(due, _)| due),
-        };
-        let room = self.back.room_at().filter(|_| self.stalled);
-        let given_up = self.out.blocked_since.map(|since| since + CONNECTION_TIMEOUT);
-        [
-            dial,
-            out,
-            send_end,
-            back.filter(|_| !self.read_reported && self.dial == DialState::Open),
-            room,
-            given_up,
-        ]
-        .into_iter()
-        .flatten()
-        .filter(|at| *at < NEVER)
-        .min()
+    /// Moves bytes that have arrived in the model to the real socket, and then their end. Returns whether the model
+    /// has changed.
+    fn write_system(&mut self, around: &mut Surroundings<'_>) -> bool {
+        let (system, socket) = (&mut *around.system, around.socket);
+        let mut has_changed = false;
+        while !self.real.is_full && !self.real.is_reset && self.connection.unread(Server) > 0 {
+            match system.send(socket, self.connection.peek(Server)) {
+                Ok(count) => self.connection.consume(nanos(around.now), Server, count),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.real.is_full = true,
+                Err(_) => {
+                    self.connection.abort(Server);
+                    (self.real.is_reset, self.real.output_has_ended) = (true, true);
+                }
+            }
+            has_changed = true;
+        }
+        // Errors mean that the real connection has ended already.
+        if matches!(self.connection.state(Server), State::Failed(_) | State::Listening) && !self.real.is_reset
+        {
+            (self.real.is_reset, self.real.output_has_ended) = (true, true);
+            let _ = system.disconnect(socket);
+        }
+        if self.connection.has_ended(Server)
+            && self.connection.unread(Server) == 0
+            && !self.real.output_has_ended
+        {
+            self.real.output_has_ended = true;
+            let _ = system.shutdown(socket, Shutdown::Write);
+        }
+        has_changed
     }
 }

@@ -10,7 +10,16 @@ use splay_protocol::Node;
 use splay_protocol::token_bucket::TokenBucket;
 use splay_protocol::topology::{LinkLoad, NetworkPath, PathTable, Topology};
 
+use splay_transport::tcp;
+
 use super::links::Links;
+
+/// Identifies a connection at both ends: the address of the dialling socket, and the port that it has dialled.
+pub(super) type ConnectionKey = (SocketAddr, u16);
+
+fn canonical((from, port): ConnectionKey) -> ConnectionKey {
+    (SocketAddr::new(from.ip().to_canonical(), from.port()), port)
+}
 
 /// Rates and network of a job on this machine.
 #[derive(Debug)]
@@ -133,6 +142,8 @@ pub struct EmulatedNetwork {
     /// Faults may affect every connection.
     follows_all: bool,
     links: Mutex<Links>,
+    /// Options of the accepted sockets of this process, for the ends that have dialled them.
+    accepted: Mutex<BTreeMap<ConnectionKey, tcp::Options>>,
 }
 
 impl EmulatedNetwork {
@@ -170,6 +181,7 @@ impl EmulatedNetwork {
             ways: None,
             follows_all: true,
             links: Mutex::default(),
+            accepted: Mutex::default(),
         }
     }
 
@@ -214,6 +226,19 @@ impl EmulatedNetwork {
     /// Whether connections are emulated even if their path has no effect.
     pub(super) fn follows_all(&self) -> bool {
         self.follows_all
+    }
+
+    /// Sets the options of an accepted socket; `None`: it is closed.
+    pub(super) fn set_accepted_options(&self, key: ConnectionKey, options: Option<tcp::Options>) {
+        match options {
+            Some(options) => lock(&self.accepted).insert(canonical(key), options),
+            None => lock(&self.accepted).remove(&canonical(key)),
+        };
+    }
+
+    /// The options of an accepted socket; `None`: it is not in this process.
+    pub(super) fn accepted_options(&self, key: ConnectionKey) -> Option<tcp::Options> {
+        lock(&self.accepted).get(&canonical(key)).copied()
     }
 
     pub(super) fn seed(&self) -> u64 {

@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use super::datagrams::Delivery;
-use super::stream::{DialState, EmulatedStream};
 use super::{EmulatedDriver, EmulatedSocket, SCRATCH_BYTES, SocketKind, os, would_block};
 use crate::driver::{Family, SocketId};
 
@@ -108,7 +107,7 @@ impl EmulatedDriver {
 
     pub(super) fn send_stream(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
         let now = self.time();
-        let (traffic, faults) = (self.traffic.clone(), self.faults.clone());
+        let traffic = self.traffic.clone();
         let Some(owner) = self.entry(socket).map(|entry| entry.owner) else {
             return self.inner.send(socket, data);
         };
@@ -124,36 +123,9 @@ impl EmulatedDriver {
                 return would_block();
             }
         };
-        let entry = self.sockets[socket.0 as usize].as_mut().expect("it was there above");
-        let sent = match &mut entry.kind {
-            SocketKind::Stream(stream) => {
-                let network = traffic.emulation().expect("only a network has emulated streams");
-                match (stream.dial, stream.broken) {
-                    (DialState::Open, Some(code)) => {
-                        stream.broken = Some(libc::EPIPE);
-                        return Err(os(code));
-                    }
-                    (DialState::Open, None) if stream.send_end.is_some() => return Err(os(libc::EPIPE)),
-                    (DialState::Open, None) => {}
-                    (DialState::Requested(_) | DialState::Sent | DialState::Answered(..), _) => {
-                        return would_block();
-                    }
-                    (DialState::Failed(_) | DialState::Over, _) => return self.inner.send(socket, data),
-                }
-                let taken = stream.out.room(now).min(allowed);
-                if taken == 0 && allowed > 0 {
-                    match stream.out.room_at() {
-                        Some(at) => entry.send_at = Some(at),
-                        None => entry.wants_room = true,
-                    }
-                    self.schedule(socket);
-                    return would_block();
-                }
-                stream.out.push(network, &faults, now, &data[..taken]);
-                taken
-            }
-            SocketKind::Plain | SocketKind::Datagram(_) => self.inner.send(socket, &data[..allowed])?,
-        };
+        let data = &data[..allowed];
+        let emulated = self.with_stream(socket, |stream, _| stream.send(data));
+        let sent = emulated.unwrap_or_else(|| self.inner.send(socket, data))?;
         if let Some(instance) = self.instances.get_mut(&owner) {
             instance.send.take(&traffic, now, sent);
         }
@@ -180,62 +152,18 @@ impl EmulatedDriver {
             }
         };
         let (whole, buffer) = (allowed == buffer.len(), &mut buffer[..allowed]);
-        let mut entry = self.take(socket).expect("it was there above");
-        let received = match &mut entry.kind {
-            SocketKind::Stream(stream) => self.receive_emulated(socket, stream, now, buffer),
-            SocketKind::Plain | SocketKind::Datagram(_) => self.inner.recv(socket, buffer),
-        };
-        if let (Ok(received), Some(instance)) = (&received, self.instances.get_mut(&owner)) {
-            instance.receive.take(&traffic, now, *received);
-            // There may be more data, which no event reports.
-            if !whole && *received == allowed {
-                entry.receive_at = Some(match instance.receive.pass(&traffic, now, SCRATCH_BYTES) {
-                    Ok(_) => now,
-                    Err(held) => held.until,
-                });
-            }
+        let emulated = self.with_stream(socket, |stream, around| stream.receive(around.now, buffer));
+        let received = emulated.unwrap_or_else(|| self.inner.recv(socket, buffer))?;
+        let Some(instance) = self.instances.get_mut(&owner) else { return Ok(received) };
+        instance.receive.take(&traffic, now, received);
+        // There may be more data, which no event reports.
+        if !whole && received == allowed {
+            let at =
+                instance.receive.pass(&traffic, now, SCRATCH_BYTES).map_or_else(|held| held.until, |_| now);
+            self.entry(socket).expect("it was there above").receive_at = Some(at);
+            self.schedule(socket);
         }
-        self.put(socket, entry);
-        received
-    }
-
-    fn receive_emulated(
-        &mut self,
-        socket: SocketId,
-        stream: &mut EmulatedStream,
-        now: Duration,
-        buffer: &mut [u8],
-    ) -> io::Result<usize> {
-        if stream.dial != DialState::Open {
-            return match stream.dial {
-                DialState::Failed(_) | DialState::Over => self.inner.recv(socket, buffer),
-                _ => would_block(),
-            };
-        }
-        stream.read_reported = false;
-        let mut taken = 0;
-        while taken < buffer.len()
-            && let Some(bytes) = stream.back.arrived(now)
-        {
-            let count = bytes.len().min(buffer.len() - taken);
-            buffer[taken..taken + count].copy_from_slice(&bytes[..count]);
-            stream.back.consume(count);
-            taken += count;
-        }
-        if stream.stalled {
-            self.read_inner(socket, stream, now);
-        }
-        match stream.receive_end {
-            _ if taken > 0 || buffer.is_empty() => Ok(taken),
-            Some((due, error)) if due <= now && stream.back.is_empty() => {
-                let Some(code) = error else { return Ok(0) };
-                // The error is returned only once.
-                stream.receive_end = Some((due, None));
-                stream.broken = Some(libc::EPIPE);
-                Err(os(code))
-            }
-            _ => would_block(),
-        }
+        Ok(received)
     }
 
     pub(super) fn receive_datagram(

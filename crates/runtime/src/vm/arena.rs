@@ -78,7 +78,13 @@ thread_local! {
 fn reserved() -> bool {
     static RESERVED: OnceLock<bool> = OnceLock::new();
     let zones = &layout().heaps;
-    *RESERVED.get_or_init(|| map(zones.base, zones.zone_bytes * zones.count))
+    *RESERVED.get_or_init(|| !is_under_valgrind() && map(zones.base, zones.zone_bytes * zones.count))
+}
+
+/// Valgrind's memcheck keeps a record for every 64 KiB that are mapped. For the whole range these would fill the memory
+/// of the machine.
+fn is_under_valgrind() -> bool {
+    std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.contains("/vgpreload_"))
 }
 
 /// Maps memory at an address. It takes none until it is written.

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
+use std::time::Duration;
 
 use splay_protocol::LiveNodeLists;
 
@@ -44,6 +45,8 @@ pub struct WorkerTotals {
     pub collects_states: Cell<bool>,
     /// Some instance has checks (`splay.check`).
     pub has_checks: Cell<bool>,
+    /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
+    pub judge_after: Cell<Option<Duration>>,
     /// Instances announce their steps to the driver.
     pub follows_steps: Cell<bool>,
     /// Traffic and calls, which other OS threads read.

@@ -269,8 +269,11 @@ impl Instance {
         self.context.usage()
     }
 
-    /// Ends the collection of garbage in its Lua state.
-    pub(crate) fn stop_collector(&self) {
+    /// Prepares a look in a copy of the process: no finaliser runs, and writes to open files are dropped instead of failing.
+    pub(crate) fn prepare_look(&self) {
+        if let Some(disk) = self.context.disk() {
+            disk.kill_program();
+        }
         // SAFETY: the state is open and between two resumes.
         unsafe { ffi::lua_gc(self.context.main, ffi::LUA_GCSTOP, 0) };
     }

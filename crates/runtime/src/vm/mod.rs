@@ -15,6 +15,7 @@ mod evaluate;
 mod factory;
 mod inspect;
 mod instance;
+mod kill;
 pub(crate) mod layout;
 mod libraries;
 mod lua_state;

@@ -288,6 +288,10 @@ impl Stack {
         };
         (length == size_of::<T>()).then(|| memory.cast())
     }
+    /// Stream of an open file of `io`.
+    pub(crate) fn stream(self, index: i32) -> Option<*mut libc::FILE> {
+        unsafe { self.slot(index)?.stream() }
+    }
     /// State of a coroutine value.
     #[inline]
     pub fn thread(self, index: i32) -> Option<State> {

@@ -114,6 +114,15 @@ impl Worker {
         }
     }
 
+    /// Ends an instance as SIGKILL ends a process: the bytes in the buffers of its files are lost.
+    pub fn kill(&mut self, number: InstanceNumber) {
+        let slot = self.by_number.get(&number).map(|&slot| &self.slots[slot as usize]);
+        if let Some(instance) = slot.and_then(|slot| slot.instance.as_ref()) {
+            instance.prepare_kill();
+        }
+        self.stop(number);
+    }
+
     /// Calls the program's `job.on_stop`. The instance ends when that has returned, or after `grace`. Without
     /// such a function it ends at once.
     pub fn stop_gracefully(&mut self, number: InstanceNumber, grace: Duration) {

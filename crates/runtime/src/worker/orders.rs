@@ -30,7 +30,7 @@ pub fn apply(engine: &mut impl ScenarioEngine, order: Order) {
         Order::Call(node, code) => engine.worker().call(node, &code),
         Order::Suspend(node) => engine.worker().suspend(node),
         Order::Resume(node) => engine.worker().resume(node),
-        Order::Stop(node) => engine.worker().stop(node),
+        Order::Stop(node) => engine.worker().kill(node),
         Order::Leave(node, grace) => engine.worker().stop_gracefully(node, grace),
         Order::Start(StartOrder { node, keeps_files, conditions, suspended }) => {
             engine.worker().stop(node);

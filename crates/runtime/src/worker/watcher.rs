@@ -50,9 +50,15 @@ impl Worker {
         only: Option<InstanceNumber>,
         exact_looks: u32,
     ) {
-        let (unread, looks, has_states, next_look) = Default::default();
-        self.watch =
-            Some(Box::new(Watch { watcher, only, unread, exact_looks, looks, has_states, next_look }));
+        self.watch = Some(Box::new(Watch {
+            watcher,
+            only,
+            unread: BTreeMap::new(),
+            exact_looks,
+            looks: 0,
+            has_states: false,
+            next_look: Duration::ZERO,
+        }));
     }
 
     /// Notes that an instance is about to run or to end.
@@ -81,18 +87,19 @@ impl Worker {
             Some((at, slot.number, slot.instance.as_ref().filter(|instance| !instance.is_killed())?))
         };
         let unread: Vec<_> = std::mem::take(&mut watch.unread).into_iter().filter_map(live).collect();
-        let read = compute_in_copy(LOOK_SECONDS, || {
+        let read_all = || {
             let mut all = Vec::new();
             for &(at, _, instance) in &unread {
                 self.set_clock_offset(-((self.since - at).as_micros() as i64));
-                // Finalisers would write to files, which the copy shares.
-                instance.stop_collector();
+                instance.prepare_look();
                 let state = watch.watcher.read(instance);
                 all.extend(state.len().to_ne_bytes());
                 all.extend(state);
             }
             all
-        });
+        };
+        // SAFETY: an instance and its simulated world belong to this thread. Other threads reach them only under a lock.
+        let read = unsafe { compute_in_copy(LOOK_SECONDS, read_all) };
         let mut rest = match read {
             Ok(ref all) => &all[..],
             Err(error) => return watch.watcher.fail(error),

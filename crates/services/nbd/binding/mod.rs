@@ -312,7 +312,7 @@ native! {
     /// [`splay_runtime::compat::lua53`].
     fn lua53(cx, stack) {
         let source = stack.check_bytes(1)?;
-        let prepared = splay_runtime::compat::lua53::rewrite(source);
+        let prepared = splay_runtime::compat::lua53::rewrite(source, splay_runtime::compat::lua53::Scope::Bits);
         stack.push_bytes(&prepared);
         stack.push_bool(matches!(prepared, std::borrow::Cow::Owned(_)));
         Ok(Return::Values(2))

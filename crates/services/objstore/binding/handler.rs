@@ -9,7 +9,9 @@ use mlua::ffi;
 use splay_runtime::vm::{BYTECODE, LuaType, NativeError, NativeResult, Return, Stack, State, compile};
 
 use super::{bufferlist, objclass};
-use crate::objstore::nested::{Budget, Chunk, Meter, NestedState, Spent, enter_nested, instantiate};
+use crate::objstore::nested::{
+    Budget, Chunk, Meter, NestedState, Number, Spent, enter_nested, instantiate, unbox,
+};
 use crate::objstore::objects::{Errno, PreparedTransaction, Transaction};
 
 /// Bytes that a logged line costs besides its text.
@@ -148,6 +150,7 @@ fn raised(meter: &Meter, stack: Stack) -> (Errno, String) {
     match meter.take_numbered_error() {
         Some(numbered_error) => (Errno(numbered_error.number), numbered_error.message),
         None => {
+            unbox(stack, -1);
             let kind = stack.type_name(-1);
             let text = stack.text(-1);
             (Errno::EIO, text.unwrap_or_else(|| format!("(error object is a {kind} value)")))
@@ -160,13 +163,9 @@ fn returned(stack: Stack, count: i32) -> Result<i32, (Errno, String)> {
     if count == 0 {
         return Ok(0);
     }
-    let number = match stack.kind(-1) {
-        LuaType::Number | LuaType::String => stack.number(-1),
-        _ => None,
-    };
-    match number {
-        Some(number) if number.fract() == 0.0 && number.abs() < 2_f64.powi(63) => Ok(number as i64 as i32),
-        _ => Err((Errno::EIO, format!("handler returned a {} that is no integer", stack.type_name(-1)))),
+    match Number::parsed_at(stack, -1).and_then(Number::integer) {
+        Some(value) => Ok(value as i32),
+        None => Err((Errno::EIO, format!("handler returned a {} that is no integer", stack.type_name(-1)))),
     }
 }
 

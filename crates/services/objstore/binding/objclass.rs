@@ -8,8 +8,7 @@ use splay_runtime::vm::{LuaType, NativeError, Return, Stack};
 
 use super::bufferlist;
 use super::handler::{HandlerRun, LogLine};
-use crate::objstore::nested::Meter;
-use crate::objstore::nested::nested;
+use crate::objstore::nested::{Meter, Number, nested, unbox};
 use crate::objstore::objects::Errno;
 
 /// Level of a line that was logged without one.
@@ -75,11 +74,10 @@ fn outcome<T>(meter: &Meter, stack: Stack, result: Result<T, Errno>) -> Result<T
 }
 
 fn check_integer(stack: Stack, index: i32) -> Result<i64, NativeError> {
-    let number = stack.check_number(index)?;
-    if number.fract() != 0.0 || number.abs() >= 2_f64.powi(63) || number.is_nan() {
-        return Err(NativeError::Argument(index, "number has no integer representation".to_owned()));
-    }
-    Ok(number as i64)
+    let number = Number::parsed_at(stack, index).ok_or_else(|| stack.wrong_type(index, "number"))?;
+    number
+        .integer()
+        .ok_or_else(|| NativeError::Argument(index, "number has no integer representation".to_owned()))
 }
 
 /// Reads a number of entries; a negative number means all, as in RADOS.
@@ -257,6 +255,7 @@ nested! {
         while stack.next(1) {
             // A copy of the key: `next` needs the key itself unchanged.
             stack.push_value(-2);
+            unbox(stack, -1);
             let key = match stack.kind(-1) {
                 LuaType::String | LuaType::Number => stack.check_bytes(-1)?.to_vec(),
                 _ => {

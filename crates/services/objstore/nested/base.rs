@@ -7,7 +7,7 @@ use mlua::ffi;
 use splay_runtime::vm::{BYTECODE, LuaType, NativeError, Return, Stack, State};
 
 use super::operators::{Chunk, instantiate};
-use super::text;
+use super::{arguments, math, number, text};
 use crate::objstore::nested::nested;
 
 const STANDARD_LIBRARIES: [(&CStr, ffi::lua_CFunction); 5] = [
@@ -61,6 +61,8 @@ unsafe extern "C-unwind" fn counted<const N: usize>(state: State) -> c_int {
 }
 
 nested! {
+    with boxes:
+
     /// `a < b`, counted. A `table.sort` with LuaJIT's own comparison could not be cut.
     fn less(meter, stack) {
         meter.charge(4)?;
@@ -115,7 +117,9 @@ nested! {
             }
         }
     }
+}
 
+nested! {
     /// `load(chunk [, name [, mode [, env]]]) -> function`, or nil and a message. Text only.
     fn load(meter, stack) {
         let mut pieces;
@@ -263,6 +267,9 @@ pub(super) fn open(stack: Stack) {
         stack.push_native(function);
         stack.set_global(name);
     }
+    number::open(stack);
+    math::open(stack);
     assert!(stack.load(include_bytes!("prelude.lua"), c"=prelude"), "the prelude is Lua");
-    stack.call(0, 0);
+    stack.push_native(arguments::convert);
+    stack.call(1, 0);
 }

@@ -6,9 +6,13 @@
 //!   pattern matching and other natives. So the same run is cut at the same place everywhere. The clock cuts
 //!   only code that the count misses.
 //! * Code cannot catch an exhausted budget: `pcall` passes it on.
+//! * Numbers are those of Lua 5.3: integers of 64 bits, and floats.
 //! * The memory has the same addresses in every process, like that of instances in a simulation.
 
+mod arguments;
 mod base;
+mod math;
+mod number;
 mod operators;
 mod pattern;
 mod text;
@@ -22,6 +26,7 @@ use std::time::Instant;
 use mlua::ffi;
 use splay_runtime::vm::{NativeError, NativeResult, Stack, State, enter};
 
+pub use number::{Number, unbox};
 pub use operators::{Chunk, instantiate};
 use zone::ZoneAccount;
 pub use zone::{Budget, MAX_MEMORY_BYTES, Spent};
@@ -33,6 +38,9 @@ unsafe extern "C" {
 
 /// Instructions between two checks of the budget.
 const HOOK_COUNT: c_int = 100;
+
+/// Most of these instructions that are free. So every loop uses steps, whatever it calls.
+const MAX_REFUND: c_int = 80;
 
 thread_local! {
     /// Meter of the nested code that runs on this OS thread.
@@ -49,6 +57,8 @@ pub struct NumberedError {
 /// Budget of a run, and the host's data for natives.
 pub struct Meter {
     account: *const ZoneAccount,
+    /// Free instructions since the last check of the budget.
+    refunded: Cell<c_int>,
     numbered_error: RefCell<Option<NumberedError>>,
     /// Data that the host gave to the run.
     host: Cell<*const c_void>,
@@ -84,6 +94,11 @@ impl Meter {
         let account = self.account();
         account.steps.set(account.steps.get() - i64::try_from(steps).unwrap_or(i64::MAX / 2));
         self.check()
+    }
+
+    /// Notes instructions that the translation of a script has added. They do not count as steps.
+    fn refund(&self, instructions: c_int) {
+        self.refunded.set((self.refunded.get() + instructions).min(MAX_REFUND));
     }
 
     /// Steps that are left.
@@ -172,7 +187,7 @@ impl Spent {
 unsafe extern "C-unwind" fn check_budget(state: State, _: *mut ffi::lua_Debug) {
     let meter = Meter::current();
     let account = meter.account();
-    account.steps.set(account.steps.get() - i64::from(HOOK_COUNT));
+    account.steps.set(account.steps.get() - i64::from(HOOK_COUNT - meter.refunded.take()));
     if let Some(deadline) = account.deadline.get()
         && account.spent.get().is_none()
         && Instant::now() >= deadline
@@ -203,9 +218,9 @@ pub unsafe fn enter_nested(state: State, body: impl FnOnce(&Meter, Stack) -> Nat
 }
 
 /// Declares native functions of a nested state: as [`native!`](splay_runtime::native), with its meter in
-/// place of the instance's context.
+/// place of the instance's context. They get their arguments [unboxed](unbox), unless `with boxes:` precedes them.
 macro_rules! nested {
-    ($( $(#[$meta:meta])* $vis:vis fn $name:ident($meter:ident, $stack:ident) $body:block )*) => {
+    (with boxes: $( $(#[$meta:meta])* $vis:vis fn $name:ident($meter:ident, $stack:ident) $body:block )*) => {
         $(
             $(#[$meta])*
             $vis unsafe extern "C-unwind" fn $name(state: splay_runtime::vm::State) -> std::ffi::c_int {
@@ -215,6 +230,15 @@ macro_rules! nested {
                 unsafe { $crate::objstore::nested::enter_nested(state, body) }
             }
         )*
+    };
+    ($( $(#[$meta:meta])* $vis:vis fn $name:ident($meter:ident, $stack:ident) $body:block )*) => {
+        $crate::objstore::nested::nested! {
+            with boxes:
+            $($(#[$meta])* $vis fn $name($meter, $stack) {
+                (1..=$stack.top()).for_each(|index| $crate::objstore::nested::unbox($stack, index));
+                $body
+            })*
+        }
     };
 }
 pub(crate) use nested;
@@ -291,6 +315,7 @@ impl NestedState {
     fn metered(&self, host: *const c_void, print: fn(&Meter, &[u8]), body: impl FnOnce(&Meter)) {
         let meter = Meter {
             account: &raw const *self.account,
+            refunded: Cell::new(0),
             numbered_error: RefCell::new(None),
             host: Cell::new(host),
             print: Cell::new(print),

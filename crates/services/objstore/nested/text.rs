@@ -7,6 +7,7 @@ use mlua::ffi;
 use splay_runtime::vm::{LuaType, NativeError, NativeResult, Return, Stack};
 
 use super::Meter;
+use super::number::unbox;
 use super::pattern::{Capture, Matcher, PatternError};
 use crate::objstore::nested::nested;
 
@@ -174,6 +175,7 @@ fn replacement(
             stack.call(count, 1);
         }
     }
+    unbox(stack, -1);
     if !stack.truth(-1) {
         made.extend_from_slice(&text[from..to]);
     } else {

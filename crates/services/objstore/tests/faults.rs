@@ -35,7 +35,7 @@ fn run(faults: &str, seed: u64) -> (Vec<String>, Vec<EndReason>, u128) {
         Report::Ended { reason, .. } => ended.borrow_mut().push(reason),
         _ => {}
     };
-    let network = NetworkConfig { latency: Duration::from_millis(10), ..NetworkConfig::default() };
+    let network = NetworkConfig { loopback: Duration::from_millis(10), ..NetworkConfig::default() };
     let script = Script::parse(faults).expect("a script");
     let plan = FaultPlan::new(&script, INSTANCES, Some(seed)).expect("a plan");
     let scenario = ScenarioConfig { faults: Some(plan), ..ScenarioConfig::default() };

@@ -40,9 +40,9 @@ describe("operators on integers", function()
     end
   end)
 
-  it("refuse what no number holds", function()
+  it("refuse what is no integer", function()
     for expression, reason in pairs {
-      ["1 << 62 | 1"] = "more than 53 bits", ["1.5 & 1"] = "no integer representation",
+      ["2 ^ 63 | 1"] = "no integer representation", ["1.5 & 1"] = "no integer representation",
       ["nil | 1"] = "bitwise operation on a nil value", ["1 // 0"] = "attempt to perform 'n//0'",
       ["{} // 1"] = "arithmetic on a table value",
     } do

@@ -165,7 +165,9 @@ describe("copies on other nodes", function()
     append "b"
     expect(own:ship({ peer }, "o", 5, append "c")).same { true }
     expect(there:read("o")).equal("abc")
-    expect(own:ship({ peer, { ip = "127.0.0.1", port = 26906 } }, "o", 5, append "d")).same { true }
+    append "d"
+    expect(own:ship({ peer, { ip = "127.0.0.1", port = 26906 } }, "o", 5, false)).same { true }
+    expect(there:read("o")).equal("abcd")
     expect(own:ship({ peer }, "o", 5, false)).same { true }
   end)
 
@@ -179,7 +181,7 @@ describe("copies on other nodes", function()
   it("refuse the primary of an earlier term, and forget what the next has not", function()
     there:write_full("gone", "never acknowledged")
     expect(own:ask(peer, "promise", "o", 8)).same { true, 5, there:version("o") }
-    expect(own:ship({ peer }, "o", 5, append "f")).same {}
+    expect({ own:ship({ peer }, "o", 5, append "f") }).same { {}, true }
     expect(there:read("o")).equal("abcde")
     expect(own:promise("o", 7)).is_true()
     expect(own:ship({ peer }, "o", 5)).is_nil()
@@ -189,6 +191,13 @@ describe("copies on other nodes", function()
     local _, changes = here:write_full("gone", "new", true)
     expect(own:ship({ peer }, "gone", 1, changes)).same { true }
     expect(there:read("gone")).equal("new")
+  end)
+
+  it("do not count their own removal as a change of the primary", function()
+    there:write_full("stray", "never acknowledged")
+    own:promise("stray", 1)
+    own:ship({ peer }, "stray", 1)
+    expect(own:ask(peer, "promise", "stray", 2)).same { true, 1, 0 }
     rpc.stop_server(26905)
   end)
 end)

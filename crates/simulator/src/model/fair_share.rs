@@ -1,4 +1,4 @@
-//! Bandwidth sharing between flows: every flow gets its max-min fair share, computed by progressive filling.
+//! Bandwidth sharing of the ideal model: every flow gets its max-min fair share, computed by progressive filling.
 //! A new or ended flow changes the shares only of flows that share a link with it, directly or through
 //! others.
 
@@ -9,7 +9,7 @@ use slab::Slab;
 use crate::time::Time;
 
 /// A limit of flows, with its number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LinkId {
     /// Upload of a host.
     Up(u32),

@@ -22,6 +22,10 @@ pub enum Latency {
     /// Pareto distribution: the least delay, and a shape above 1 that makes the tail thinner. The mean is
     /// `least * shape / (shape - 1)`.
     Pareto(Duration, f64),
+    /// Exponential distribution with this mean.
+    Exponential(Duration),
+    /// Log-normal distribution whose delays have this mean and standard deviation.
+    LogNormal(Duration, Duration),
 }
 
 impl Latency {
@@ -31,7 +35,10 @@ impl Latency {
     /// Mean, for paths and timers.
     pub fn mean(&self) -> Duration {
         match *self {
-            Latency::Constant(delay) | Latency::Normal(delay, _) => delay,
+            Latency::Constant(mean)
+            | Latency::Normal(mean, _)
+            | Latency::Exponential(mean)
+            | Latency::LogNormal(mean, _) => mean,
             Latency::Uniform(least, most) => (least + most) / 2,
             Latency::Pareto(least, shape) => least.mul_f64(shape / (shape - 1.0)),
         }
@@ -53,6 +60,12 @@ impl Latency {
             Latency::Pareto(least, shape) => {
                 (nanoseconds(least) * (1.0 - random.unit()).powf(-1.0 / shape)) as Time
             }
+            Latency::Exponential(mean) => (nanoseconds(mean) * -(1.0 - random.unit()).ln()) as Time,
+            Latency::LogNormal(mean, deviation) => {
+                // The variance of the logarithm.
+                let variance = (nanoseconds(deviation) / nanoseconds(mean)).powi(2).ln_1p();
+                (nanoseconds(mean) * (variance.sqrt() * random.normal() - variance / 2.0).exp()) as Time
+            }
         }
     }
 }
@@ -65,24 +78,41 @@ impl FromStr for Latency {
         let Some((name, rest)) = text.split_once('(') else { return duration(text).map(Latency::Constant) };
         let inside = rest.strip_suffix(')').ok_or_else(|| format!("`{text}` lacks its closing bracket"))?;
         let parts: Vec<&str> = inside.split(',').map(str::trim).collect();
-        let &[first, second] = &parts[..] else {
-            return Err(format!("`{text}` has not two values in brackets"));
-        };
-        match name.trim() {
-            "normal" => Ok(Latency::Normal(duration(first)?, duration(second)?)),
-            "uniform" => {
-                let (least, most) = (duration(first)?, duration(second)?);
+        match (name.trim(), &parts[..]) {
+            ("normal", [mean, deviation]) => Ok(Latency::Normal(duration(mean)?, duration(deviation)?)),
+            ("uniform", [least, most]) => {
+                let (least, most) = (duration(least)?, duration(most)?);
                 let fits = least <= most;
                 fits.then_some(Latency::Uniform(least, most))
                     .ok_or_else(|| format!("`{text}` ends before it begins"))
             }
-            "pareto" => match second.parse::<f64>() {
-                Ok(shape) if shape > 1.0 && shape.is_finite() => Ok(Latency::Pareto(duration(first)?, shape)),
-                _ => Err(format!("`{second}` is not a shape: a number greater than 1, such as 3")),
+            ("pareto", [least, shape]) => match shape.parse::<f64>() {
+                Ok(shape) if shape > 1.0 && shape.is_finite() => Ok(Latency::Pareto(duration(least)?, shape)),
+                _ => Err(format!("`{shape}` is not a shape: a number greater than 1, such as 3")),
             },
-            other => Err(format!("`{other}` is not one of normal, uniform, pareto")),
+            ("exponential", [mean]) => Ok(Latency::Exponential(duration(mean)?)),
+            ("lognormal", [mean, deviation]) => match deviation.parse::<f64>() {
+                Ok(sigma) => Err(sigma_advice(duration(mean)?, sigma)),
+                Err(_) => Ok(Latency::LogNormal(duration(mean)?, duration(deviation)?)),
+            },
+            _ => Err(format!(
+                "`{text}` is not one of uniform(LEAST,MOST), normal(MEAN,DEVIATION), lognormal(MEAN,DEVIATION), \
+                 exponential(MEAN), pareto(LEAST,SHAPE)"
+            )),
         }
     }
+}
+
+/// Papers often describe a log-normal distribution by its median, and the standard deviation of its logarithm.
+fn sigma_advice(median: Duration, sigma: f64) -> String {
+    let median_ms = median.as_secs_f64() * 1e3;
+    let mean_ms = median_ms * (sigma * sigma / 2.0).exp();
+    let deviation_ms = mean_ms * (sigma * sigma).exp_m1().sqrt();
+    format!(
+        "lognormal takes the mean and the standard deviation of the delay, each with a unit; for the median {} and \
+         sigma {sigma}, write lognormal({mean_ms:.3}ms,{deviation_ms:.3}ms)",
+        short_duration_text(median)
+    )
 }
 
 impl fmt::Display for Latency {
@@ -94,6 +124,10 @@ impl fmt::Display for Latency {
             }
             Latency::Normal(mean, deviation) => {
                 write!(f, "normal({},{})", short_duration_text(mean), short_duration_text(deviation))
+            }
+            Latency::Exponential(mean) => write!(f, "exponential({})", short_duration_text(mean)),
+            Latency::LogNormal(mean, deviation) => {
+                write!(f, "lognormal({},{})", short_duration_text(mean), short_duration_text(deviation))
             }
             Latency::Pareto(least, shape) => write!(f, "pareto({},{shape})", short_duration_text(least)),
         }
@@ -129,6 +163,33 @@ mod tests {
         // Shape 5: mean 20 * 5/4 = 25; deviation 20 / 4 * sqrt(5 / 3) = 6.455
         let (mean, deviation) = measured("pareto(20ms,5)");
         assert!(near(mean, 25.0) && near(deviation, 6.455), "{mean} {deviation}");
+        let (mean, deviation) = measured("exponential(50ms)");
+        assert!(near(mean, 50.0) && near(deviation, 50.0), "{mean} {deviation}");
+        let (mean, deviation) = measured("lognormal(50ms,20ms)");
+        assert!(near(mean, 50.0) && near(deviation, 20.0), "{mean} {deviation}");
+    }
+
+    #[test]
+    fn quantiles_are_those_of_scipy() {
+        // `expon(scale=50)` and `lognorm(s=0.385253, scale=46.42383)` at 0.1, 0.5 and 0.99
+        for (text, expected) in [
+            ("exponential(50ms)", [5.268, 34.657, 230.259]),
+            ("lognormal(50ms,20ms)", [28.335, 46.424, 113.755]),
+        ] {
+            let (latency, mut random) = (text.parse::<Latency>().unwrap(), SplitMix64::new(11));
+            let mut draws: Vec<Time> = (0..200_000).map(|_| latency.draw(&mut random)).collect();
+            draws.sort_unstable();
+            for (index, expected) in [20_000, 100_000, 198_000].into_iter().zip(expected) {
+                let found = draws[index] as f64 / 1e6;
+                assert!((found / expected - 1.0).abs() < 0.02, "{text}: {found}, not {expected}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_sigma_is_not_taken_for_seconds() {
+        let error = "lognormal(50ms,0.5)".parse::<Latency>().unwrap_err();
+        assert!(error.contains("write lognormal(56.657ms,30.195ms)"), "{error}");
     }
 
     #[test]
@@ -141,6 +202,8 @@ mod tests {
             "uniform(3ms,2ms)",
             "pareto(1ms,1)",
             "poisson(1ms,2ms)",
+            "exponential(1ms,2ms)",
+            "lognormal(1ms)",
         ] {
             assert!(bad.parse::<Latency>().is_err(), "{bad}");
         }

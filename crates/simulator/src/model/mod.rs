@@ -18,18 +18,17 @@ use splay_protocol::faults::{Fault, packets};
 use splay_protocol::seed::SplitMix64;
 use splay_protocol::topology::{NetworkPath, PathTable, Topology};
 use splay_runtime::driver::Owner;
+use splay_transport::link_queue::datagram_loss;
+use splay_transport::tcp::CONNECTION_TIMEOUT;
 
 pub use fair_share::{FairShares, FlowId, LinkId};
 pub use latency::Latency;
 pub use nodes::FaultId;
 use nodes::nodes;
-pub(crate) use nodes::{covers, node};
+pub(crate) use nodes::{covers, is_modelled, node};
 
 use crate::network::NO_OWNER;
 use crate::time::{Time, nanoseconds};
-
-pub use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
-pub use splay_protocol::topology::tcp::CONNECTION_TIMEOUT;
 
 /// Source of delays.
 #[derive(Debug, Clone)]
@@ -55,8 +54,9 @@ pub struct ModelConfig {
     pub reorder: (f64, Duration),
     /// Capacity of every host's upload and download in bits per second, in addition to the topology's limits.
     pub bandwidth_bps: Option<u64>,
-    /// Datagrams that a limited link queues, where the topology sets no number.
-    pub queue_packets: u32,
+    /// Packets of a flow that a limited link queues, where the topology sets no number; `None`: the default of the
+    /// transport.
+    pub queue_packets: Option<u32>,
     /// Time without an acknowledgement after which a stream gives up its connection.
     pub give_up: Duration,
 }
@@ -71,7 +71,7 @@ impl ModelConfig {
             duplicate: 0.0,
             reorder: (0.0, Duration::ZERO),
             bandwidth_bps: None,
-            queue_packets: DEFAULT_QUEUE_PACKETS,
+            queue_packets: None,
             give_up: CONNECTION_TIMEOUT,
         }
     }
@@ -93,8 +93,8 @@ struct HostPair {
     random: SplitMix64,
     latency: Latency,
     loss: f64,
-    /// A link on the path has a limited capacity.
-    limited: bool,
+    /// The path through the topology, if a link on it has a limited capacity.
+    limited: Option<Box<NetworkPath>>,
 }
 
 /// The state of the network between hosts. A host is identified by the owner of its first instance.
@@ -110,6 +110,8 @@ pub(crate) struct NetworkModel {
     fixed_delay: Option<Time>,
     faults: BTreeMap<FaultId, Fault>,
     applied: u32,
+    /// The end of the last reservation of each link. Never iterated.
+    reserved_until: FxHashMap<LinkId, Time>,
 }
 
 /// Distribution of a fault's delay. A constant takes nothing from the generator.
@@ -123,8 +125,16 @@ impl NetworkModel {
             DelaySource::Topology(topology) => Some(PathTable::new(topology.clone())),
             DelaySource::AllPairs(_) => None,
         };
-        let (pairs, faults) = Default::default();
-        let model = NetworkModel { seed, config, paths, pairs, fixed_delay: None, faults, applied: 0 };
+        let model = NetworkModel {
+            seed,
+            config,
+            paths,
+            pairs: FxHashMap::default(),
+            fixed_delay: None,
+            faults: BTreeMap::new(),
+            applied: 0,
+            reserved_until: FxHashMap::default(),
+        };
         NetworkModel { fixed_delay: model.find_fixed_delay(), ..model }
     }
 
@@ -165,13 +175,13 @@ impl NetworkModel {
         let (latency, loss, limited) = match (&config.base, &mut self.paths) {
             (DelaySource::Topology(_), Some(paths)) => {
                 let path = NetworkModel::path(paths, from, to);
-                (Latency::Constant(path.latency), path.loss, !path.links.is_empty())
+                (Latency::Constant(path.latency), path.loss, (!path.links.is_empty()).then(|| Box::new(path)))
             }
-            (DelaySource::AllPairs(latency), _) => (*latency, 0.0, false),
+            (DelaySource::AllPairs(latency), _) => (*latency, 0.0, None),
             (DelaySource::Topology(_), None) => unreachable!("a topology has paths"),
         };
         let loss = 1.0 - (1.0 - loss) * (1.0 - config.loss);
-        HostPair { random, latency, loss, limited: limited || config.bandwidth_bps.is_some() }
+        HostPair { random, latency, loss, limited }
     }
 
     /// Whether a fault drops all packets from one host to the other.
@@ -191,14 +201,22 @@ impl NetworkModel {
         1.0 - passes * (1.0 - self.pair(from, to).loss)
     }
 
-    /// Returns the fate of a packet that is sent at this time; `None`: it is lost.
-    pub(crate) fn pass(&mut self, from: Owner, to: Owner) -> Option<Delivery> {
-        if let Some(delay) = self.fixed_delay {
-            return (!self.is_cut(from, to)).then_some(Delivery { delay, copy: None, faulted: false });
+    /// Draws whether a packet is lost. A datagram of many bytes is lost with any of its fragments.
+    pub(crate) fn loses(&mut self, from: Owner, to: Owner, datagram_bytes: usize) -> bool {
+        if self.fixed_delay.is_some() {
+            return self.is_cut(from, to);
         }
-        let loss = self.loss(from, to);
-        if loss >= 1.0 || (loss > 0.0 && self.pair(from, to).random.unit() < loss) {
+        let loss = datagram_loss(self.loss(from, to), datagram_bytes);
+        loss >= 1.0 || (loss > 0.0 && self.pair(from, to).random.unit() < loss)
+    }
+
+    /// Returns the fate of a packet that is sent at this time; `None`: it is lost.
+    pub(crate) fn pass(&mut self, from: Owner, to: Owner, datagram_bytes: usize) -> Option<Delivery> {
+        if self.loses(from, to, datagram_bytes) {
             return None;
+        }
+        if let Some(delay) = self.fixed_delay {
+            return Some(Delivery { delay, copy: None, faulted: false });
         }
         let (delay, late) = self.delay(from, to);
         let doubled = self.doubled(from, to);
@@ -224,7 +242,10 @@ impl NetworkModel {
     }
 
     /// Returns the delay of a packet, and whether a fault changed it.
-    fn delay(&mut self, from: Owner, to: Owner) -> (Time, bool) {
+    pub(crate) fn delay(&mut self, from: Owner, to: Owner) -> (Time, bool) {
+        if let Some(delay) = self.fixed_delay {
+            return (delay, false);
+        }
         self.pair(from, to);
         let pair = self.pairs.get_mut(&(from, to)).expect("it has just been looked up");
         let random = &mut pair.random;
@@ -258,19 +279,25 @@ impl NetworkModel {
     pub(crate) fn is_limited(&mut self, from: Owner, to: Owner) -> bool {
         let limits =
             |fault: &Fault| matches!(fault, Fault::Bandwidth(between, _) if covers(between, from, to));
-        self.fixed_delay.is_none() && (self.pair(from, to).limited || self.faults.values().any(limits))
+        self.fixed_delay.is_none()
+            && (self.config.bandwidth_bps.is_some()
+                || self.pair(from, to).limited.is_some()
+                || self.faults.values().any(limits))
     }
 
-    /// Returns the limited links of the path, and the number of datagrams that they queue.
-    pub(crate) fn route(&mut self, from: Owner, to: Owner) -> (Vec<(LinkId, u64)>, u32) {
+    /// Packets of a flow that the limited links of the path queue; `None`: nothing sets the number.
+    pub(crate) fn queue_packets(&mut self, from: Owner, to: Owner) -> Option<u32> {
+        let of_topology = self.pair(from, to).limited.as_ref().and_then(|path| path.queue_packets);
+        of_topology.or(self.config.queue_packets)
+    }
+
+    /// Returns the limited links of the path, with their capacities in bits per second.
+    pub(crate) fn route(&mut self, from: Owner, to: Owner) -> Vec<(LinkId, u64)> {
         let mut links = Vec::new();
-        let mut queue = self.config.queue_packets;
         if let Some(rate) = self.config.bandwidth_bps {
             links.extend([(LinkId::Up(from.0), rate), (LinkId::Down(to.0), rate)]);
         }
-        if let Some(paths) = &mut self.paths {
-            let path = NetworkModel::path(paths, from, to);
-            queue = path.queue_packets.unwrap_or(queue);
+        if let Some(path) = &self.pair(from, to).limited {
             links.extend(path.links.iter().map(|&(link, rate)| (LinkId::Link(link), rate)));
         }
         for (id, fault) in &self.faults {
@@ -281,7 +308,18 @@ impl NetworkModel {
                 _ => {}
             }
         }
-        (links, queue)
+        links
+    }
+
+    /// Reserves the limited links of the path for a packet. Returns the time at which it has passed all of them.
+    pub(crate) fn reserve(&mut self, from: Owner, to: Owner, now: Time, bytes: usize) -> Time {
+        let mut passed = now;
+        for (link, bits_per_second) in self.route(from, to) {
+            let until = self.reserved_until.entry(link).or_default();
+            *until = now.max(*until) + (bytes as u64 * 8 * 1_000_000_000).div_ceil(bits_per_second.max(1));
+            passed = passed.max(*until);
+        }
+        passed
     }
 
     /// Adds a fault.

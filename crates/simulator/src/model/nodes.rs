@@ -3,6 +3,8 @@
 use splay_protocol::faults::LinkSet;
 use splay_runtime::driver::Owner;
 
+use crate::network::NO_OWNER;
+
 /// An active fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FaultId(pub u32);
@@ -21,4 +23,9 @@ pub(super) fn nodes(from: Owner, to: Owner) -> (u32, u32) {
 /// Whether packets from one instance to another belong to a set of links.
 pub(crate) fn covers(between: &LinkSet, from: Owner, to: Owner) -> bool {
     between.covers(node(from), node(to))
+}
+
+/// Whether the model decides about packets between two hosts: they are different, and both have instances.
+pub(crate) fn is_modelled(here: Owner, there: Owner) -> bool {
+    here != there && here != NO_OWNER && there != NO_OWNER
 }

@@ -10,8 +10,8 @@ use splay_runtime::driver::{
 use splay_runtime::real::UNKNOWN_HOST;
 
 use super::ports::Binding;
-use super::socket::{Datagrams, SocketRef, SocketState, error};
-use super::{Event, Network};
+use super::socket::{Datagrams, SocketState, error};
+use super::{Event, Network, TcpModel, ideal};
 use crate::recording::EntryKind;
 
 /// The unspecified address and port.
@@ -82,9 +82,9 @@ impl Network {
         let side = self.side(socket);
         let binding = self.claim_of(id)?;
         if address.port() == 0 {
-            let port = self.ports.choose(side, ip).ok_or_else(|| error(libc::EADDRINUSE))?;
+            let port = self.ports.choose(side, ip, self.now).ok_or_else(|| error(libc::EADDRINUSE))?;
             address.set_port(port);
-        } else if !self.ports.is_free(side, address, &binding) {
+        } else if !self.ports.is_free(side, address, &binding, self.now) {
             return Err(error(libc::EADDRINUSE));
         }
         self.ports.claim(side, address, binding);
@@ -100,13 +100,14 @@ impl Network {
         if let Some(local) = socket.local.filter(|_| socket.claimed) {
             self.ports.release(self.side(&socket), local, id);
         }
-        let from = SocketRef { id, generation: socket.generation };
         match socket.state {
-            SocketState::Stream(stream) => {
+            SocketState::Stream(ref stream) => {
                 let here = socket.local.unwrap_or_else(|| unspecified(socket.family));
-                self.observe_close(here, &stream, &socket.options);
-                self.close_stream(from, socket.owner, &socket.options, *stream);
+                self.observe_close(here, stream, &socket.options);
+                let is_broken = stream.breaks_off(&socket.options);
+                self.close_stream(id, socket, is_broken);
             }
+            SocketState::Connecting { .. } => self.close_stream(id, socket, true),
             SocketState::Listening(listener) => {
                 for waiting in listener.waiting {
                     self.abort(waiting);
@@ -142,7 +143,16 @@ impl Network {
 
     /// See [`splay_runtime::driver::Driver::set_option`].
     pub fn set_option(&mut self, id: SocketId, option: &SocketOption) -> io::Result<()> {
-        self.entry(id)?.set_option(option)
+        let (is_ideal, socket) = (self.tcp == TcpModel::Ideal, self.entry(id)?);
+        socket.set_option(option)?;
+        if is_ideal {
+            ideal::limit_buffers(&mut socket.options);
+        }
+        if let Some(end) = socket.connection() {
+            let options = socket.options.of_connection();
+            self.change_connection(end, |connection| *connection.options(end.side) = options);
+        }
+        Ok(())
     }
 
     /// See [`splay_runtime::driver::Driver::option`].

@@ -48,6 +48,12 @@ impl<E> EventQueue<E> {
         }
     }
 
+    /// Schedules an event that is later than most, which must not close the lane to them.
+    pub(super) fn schedule_late(&mut self, at: Time, event: E) {
+        self.heap.push(Reverse(((at, self.planned), self.events.insert(event) as u32)));
+        self.planned += 1;
+    }
+
     /// Time and part of the earliest event.
     #[inline]
     pub(super) fn first(&self) -> Option<(Time, QueuePart)> {

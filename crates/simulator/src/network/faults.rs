@@ -5,7 +5,7 @@ use std::time::Duration;
 use splay_protocol::faults::{CrashMode, Fault, FaultError, NodeSet};
 use splay_runtime::driver::{Owner, SocketId, SocketOption};
 
-use super::link_queue::Datagram;
+use super::datagrams::Datagram;
 use super::socket::{SocketRef, SocketState};
 use super::{Event, HostId, Network, Request};
 use crate::model::{DelaySource, FaultId, Latency, ModelConfig, NetworkModel, covers, node};
@@ -28,8 +28,17 @@ impl Network {
             // A graceful leave closes sockets from the program.
             Fault::Crash { mode: CrashMode::Gracefully, .. }
             | Fault::Restart { mode: CrashMode::Gracefully, .. } => {}
-            Fault::Crash { nodes, .. } | Fault::Restart { nodes, .. } => self.crash(&nodes),
-            Fault::Reset(between) => self.reset_all(|here, there| covers(&between, here, there)),
+            Fault::Crash { nodes, mode, .. } | Fault::Restart { nodes, mode, .. } => {
+                if mode == CrashMode::Silently {
+                    self.forget_connections(&nodes);
+                }
+                self.crash(&nodes);
+            }
+            Fault::Reset(between) => {
+                let covered = |here, there| covers(&between, here, there) || covers(&between, there, here);
+                self.reset_connections(covered);
+                self.reset_ideal_streams(covered);
+            }
             Fault::Bandwidth(between, _) => self.reroute(|here, there| covers(&between, here, there)),
             _ => {}
         }
@@ -69,14 +78,12 @@ impl Network {
         }
     }
 
-    fn reset_all(&mut self, covered: impl Fn(Owner, Owner) -> bool) {
+    fn reset_ideal_streams(&mut self, covered: impl Fn(Owner, Owner) -> bool) {
         let mut broken = Vec::new();
         for (number, socket) in self.sockets.iter() {
             let SocketState::Stream(stream) = &socket.state else { continue };
-            let there = self.hosts.host_at(socket.owner, stream.peer_address.ip());
-            let there = there.map_or(super::NO_OWNER, |host| self.hosts.owner_on(host));
-            let here = self.hosts.owner_on(self.hosts.host_of(socket.owner));
-            if covered(here, there) || covered(there, here) {
+            let (here, there) = self.ends(socket.owner, stream.peer_address);
+            if stream.ideal().is_some() && covered(here, there) {
                 broken.push(SocketRef { id: SocketId(number as u32), generation: socket.generation });
             }
         }
@@ -112,14 +119,6 @@ impl Network {
         let host = self.hosts.owner_on(host);
         let silently = |fault: &Fault| matches!(fault, Fault::Crash { mode: CrashMode::Silently, nodes, .. } if nodes.contains(node(host)));
         self.any_fault(silently)
-    }
-
-    /// Whether packets from a socket reach another at present.
-    pub(super) fn is_open(&self, sender: SocketRef, receiver: SocketId) -> bool {
-        let Some(model) = &self.model else { return true };
-        let (Ok(from), Ok(to)) = (self.get(sender.id), self.get(receiver)) else { return true };
-        let [from, to] = [from, to].map(|socket| self.hosts.owner_on(self.hosts.host_of(socket.owner)));
-        from == to || !model.is_cut(from, to)
     }
 
     /// Returns the extra delay of the name service, and whether it resolves names.
@@ -159,6 +158,7 @@ impl Network {
             | Event::Room { to }
             | Event::Unreachable { to, .. } => of(self, *to),
             Event::Retransmit { from, .. } => self.sender_host(*from),
+            Event::ResumeConnection(host, _) => Some(*host),
             _ => None,
         };
         match host.filter(|host| self.is_paused(*host)) {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::link_queue::Datagram;
+use super::datagrams::Datagram;
 use super::socket::SocketRef;
-use super::{Event, Network};
+use super::{Event, Network, TcpModel};
 use crate::model::node;
 use crate::observer::{Observation, Packet};
 use crate::time::Time;
@@ -71,10 +71,11 @@ fn is_acknowledgement(bytes: &[u8]) -> bool {
 }
 
 impl Network {
-    /// Messages between nodes wait for [`Network::release`] from now on. The network must have no model.
+    /// Messages between nodes wait for [`Network::release`] from now on. The network must have no model. Its
+    /// connections are ideal ones, in which a write is a message.
     pub fn hold_messages(&mut self) {
         debug_assert!(self.model.is_none(), "a model decides about the time of arrival itself");
-        self.held = Some(Box::default());
+        (self.held, self.tcp) = (Some(Box::default()), TcpModel::Ideal);
     }
 
     pub(super) fn holds_messages(&self) -> bool {

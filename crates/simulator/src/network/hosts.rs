@@ -58,6 +58,12 @@ impl HostTable {
         }
     }
 
+    /// The host of an owner and all others that have instances.
+    pub(super) fn neighbours(&self, owner: Owner) -> Vec<HostId> {
+        let all = (0..self.owners.len().max(1) as u32).map(HostId);
+        all.filter(|host| *host == self.host_of(owner) || self.owner_on(*host) != NO_OWNER).collect()
+    }
+
     /// Returns the owner that identifies a host in the model.
     pub(super) fn owner_on(&self, host: HostId) -> Owner {
         // Faults and topologies name only hosts with instances.

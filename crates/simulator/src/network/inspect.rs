@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use splay_runtime::driver::{Owner, SocketId};
 
-use super::link_queue::{Datagram, Flow, Transmission};
+use super::datagrams::Datagram;
+use super::ideal::{Flow, Transmission};
 use super::socket::{Socket, SocketRef, SocketState};
 use super::{Event, Network, Request};
 use crate::time::Time;
@@ -30,7 +31,7 @@ pub struct SocketView {
 pub struct PacketView {
     /// Time of the arrival or event.
     pub at: Time,
-    /// "datagram", "bytes", "connect", "answer", "end", "reset", "room", "unreachable" or "name"; with a
+    /// "datagram", "bytes", "connect", "answer", "end", "reset", "ack", "room", "unreachable" or "name"; with a
     /// model also "departure", "retransmission" or "link".
     pub what: &'static str,
     /// Sender, where it is known.
@@ -51,11 +52,11 @@ impl Network {
             let socket = self.sockets.get(key as usize)?;
             let (what, peer, waiting) = match &socket.state {
                 SocketState::Fresh => ("tcp", None, 0),
-                SocketState::Connecting { peer } => ("tcp connecting", Some(**peer), 0),
+                SocketState::Connecting { peer, .. } => ("tcp connecting", Some(**peer), 0),
                 SocketState::Listening(listener) => ("tcp listening", None, listener.waiting.len()),
                 SocketState::Stream(stream) => {
                     let what = if stream.reset { "tcp broken" } else { "tcp connected" };
-                    (what, Some(stream.peer_address), stream.inbox.len())
+                    (what, Some(stream.peer_address), stream.unread)
                 }
                 SocketState::Datagrams(datagrams) => ("udp", datagrams.peer, datagrams.inbox.len()),
             };
@@ -68,12 +69,20 @@ impl Network {
     pub fn in_flight(&self) -> Vec<PacketView> {
         let mut all: Vec<_> = self.events.iter().collect();
         all.sort_by_key(|(at, planned, _)| (*at, *planned));
-        all.into_iter().map(|(at, _, event)| self.packet(at, event)).collect()
+        let mut views: Vec<_> = all.into_iter().filter_map(|(at, _, event)| self.packet(at, event)).collect();
+        views.extend(self.segments_in_flight());
+        views.sort_by_key(|view| view.at);
+        views
     }
 
-    fn packet(&self, at: Time, event: &Event) -> PacketView {
+    fn packet(&self, at: Time, event: &Event) -> Option<PacketView> {
         let mut view = PacketView { at, what: "", from: None, to: None, receiver: None, bytes: Vec::new() };
         let target = match event {
+            Event::Connection(_) | Event::ResumeConnection(..) => return None,
+            Event::DatagramTurn(..) => {
+                view.what = "link";
+                None
+            }
             Event::Dial(Request { ends, .. }) | Event::Request(Request { ends, .. }) => {
                 (view.what, view.from, view.to) = ("connect", Some(ends.from()), Some(ends.to()));
                 None
@@ -101,7 +110,7 @@ impl Network {
             }
             Event::Datagram(datagram) => {
                 view.what = "datagram";
-                return of_datagram(datagram, view);
+                return Some(of_datagram(datagram, view));
             }
             Event::Unreachable { to, .. } => {
                 view.what = "unreachable";
@@ -116,22 +125,22 @@ impl Network {
                 if let Transmission::Bytes(bytes) = transmission {
                     view.bytes = bytes.to_vec();
                 }
-                return self.sent_by(*from, view);
+                return Some(self.sent_by(*from, view));
             }
             Event::DepartDatagram(datagram) => {
                 view.what = "departure";
-                return of_datagram(datagram, view);
+                return Some(of_datagram(datagram, view));
             }
             Event::Retransmit { from, .. } => {
                 view.what = "retransmission";
-                return self.sent_by(*from, view);
+                return Some(self.sent_by(*from, view));
             }
             Event::Completed(due) => {
                 view.what = "link";
-                return match due.key {
+                return Some(match due.key {
                     Flow::Stream(from) => self.sent_by(from, view),
                     Flow::Datagrams(..) => view,
-                };
+                });
             }
         };
         if let Some(socket) = target.and_then(|target| self.live_socket(*target)) {
@@ -141,7 +150,7 @@ impl Network {
                 view.from = Some(stream.peer_address);
             }
         }
-        view
+        Some(view)
     }
 
     /// Adds the addresses of a sending stream to a view.
@@ -155,7 +164,7 @@ impl Network {
         view
     }
 
-    fn live_socket(&self, which: SocketRef) -> Option<&Socket> {
+    pub(super) fn live_socket(&self, which: SocketRef) -> Option<&Socket> {
         self.sockets.get(which.id.0 as usize).filter(|socket| socket.generation == which.generation)
     }
 }

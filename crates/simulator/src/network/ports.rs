@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 use splay_runtime::driver::{SocketId, Transport};
 
 use super::HostId;
+use crate::time::Time;
 
 /// Ports for sockets that do not choose one, Linux's default range.
 const EPHEMERAL: std::ops::RangeInclusive<u16> = 32768..=60999;
@@ -23,6 +24,24 @@ pub(super) struct Binding {
     pub(super) listening: bool,
 }
 
+/// A port that a connection uses, even after its socket and its listener are closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct PortUse {
+    pub(super) host: HostId,
+    pub(super) address: SocketAddr,
+    pub(super) reuse_address: bool,
+    pub(super) reuse_port: bool,
+}
+
+/// The connections with the same [`PortUse`].
+#[derive(Debug)]
+struct Users {
+    of: PortUse,
+    open: u32,
+    /// End of the state TIME_WAIT of the closed ones.
+    until: Time,
+}
+
 /// A host and a transport, which have their own ports.
 pub(super) type Side = (HostId, Transport);
 
@@ -33,6 +52,8 @@ type Key = (HostId, bool, u16);
 pub(super) struct Ports {
     /// Bindings in the order in which they were made. The map is never iterated in its own order.
     bindings: FxHashMap<Key, Vec<(IpAddr, Binding)>>,
+    /// Only their number counts, because a server can have many. The map is never iterated in its own order.
+    connections: FxHashMap<Key, Vec<Users>>,
     /// By host: number of ports that were chosen for sockets.
     chosen: Vec<u16>,
     /// By host: the socket that got the last datagram. Small entries, so that those of many hosts fit into
@@ -70,8 +91,47 @@ impl Ports {
         held.iter().map(|(ip, claim)| (*ip, claim))
     }
 
-    /// Whether `new` may bind `address` beside the present bindings.
-    pub(super) fn is_free(&self, side: Side, address: SocketAddr, new: &Binding) -> bool {
+    /// Iterates over the uses of a port by connections.
+    fn uses(&self, side: Side, port: u16, now: Time) -> impl Iterator<Item = &PortUse> {
+        let users = self.connections.get(&key(side, port)).into_iter().flatten();
+        users.filter(move |users| users.open > 0 || users.until > now).map(|users| &users.of)
+    }
+
+    fn users(&mut self, of: PortUse) -> &mut Users {
+        let all = self.connections.entry(key((of.host, Transport::Tcp), of.address.port())).or_default();
+        let index = all.iter().position(|users| users.of == of).unwrap_or_else(|| {
+            all.push(Users { of, open: 0, until: 0 });
+            all.len() - 1
+        });
+        &mut all[index]
+    }
+
+    pub(super) fn begin_use(&mut self, of: PortUse) {
+        self.users(of).open += 1;
+    }
+
+    /// Ends the use of a port by one connection, at the time `until`.
+    pub(super) fn end_use(&mut self, of: PortUse, until: Time) {
+        let users = self.users(of);
+        (users.open, users.until) = (users.open - 1, users.until.max(until));
+    }
+
+    /// Ends the state TIME_WAIT on the hosts that have lost power.
+    pub(super) fn forget_closed(&mut self, has_lost_power: impl Fn(HostId) -> bool) {
+        let all = self.connections.values_mut().flatten();
+        all.filter(|users| has_lost_power(users.of.host)).for_each(|users| users.until = 0);
+    }
+
+    /// Whether `new` may bind `address` beside the present bindings and connections.
+    pub(super) fn is_free(&self, side: Side, address: SocketAddr, new: &Binding, now: Time) -> bool {
+        let allows = |used: &PortUse| {
+            !overlap(used.address.ip().to_canonical(), false, address.ip(), new.v6_only)
+                || (used.reuse_port && new.reuse_port)
+                || (used.reuse_address && new.reuse_address)
+        };
+        if !self.uses(side, address.port(), now).all(allows) {
+            return false;
+        }
         self.claims(side, address.port())
             .filter(|(ip, held)| {
                 held.socket != new.socket && overlap(*ip, held.v6_only, address.ip(), new.v6_only)
@@ -83,7 +143,7 @@ impl Ports {
     }
 
     /// Chooses a port that is free on an address.
-    pub(super) fn choose(&mut self, side: Side, ip: IpAddr) -> Option<u16> {
+    pub(super) fn choose(&mut self, side: Side, ip: IpAddr, now: Time) -> Option<u16> {
         let host = side.0.0 as usize;
         if self.chosen.len() <= host {
             self.chosen.resize(host + 1, 0);
@@ -92,7 +152,8 @@ impl Ports {
         for _ in EPHEMERAL {
             let port = EPHEMERAL.start() + self.chosen[host];
             self.chosen[host] = (self.chosen[host] + 1) % amount;
-            if self.claims(side, port).all(|(held, _)| !overlap(held, false, ip, false)) {
+            let is_bound = self.claims(side, port).any(|(held, _)| overlap(held, false, ip, false));
+            if !is_bound && self.uses(side, port, now).next().is_none() {
                 return Some(port);
             }
         }
@@ -182,15 +243,9 @@ impl Ports {
         }
     }
 
-    /// Returns the sockets of all hosts that are bound to a port, for a broadcast.
-    pub(super) fn all(&self, transport: Transport, port: u16) -> Vec<SocketId> {
-        let tcp = transport == Transport::Tcp;
-        let held = self.bindings.iter().filter(|((_, held, at), _)| *held == tcp && *at == port);
-        let mut held: Vec<_> = held
-            .flat_map(|((host, ..), claims)| claims.iter().map(|(ip, claim)| (*host, *ip, claim.socket)))
-            .collect();
-        held.sort_by_key(|(host, ip, _)| (*host, *ip));
-        held.into_iter().map(|(.., socket)| socket).collect()
+    /// Iterates over the sockets of a host that are bound to a port, for a broadcast.
+    pub(super) fn all(&self, side: Side, port: u16) -> impl Iterator<Item = SocketId> {
+        self.claims(side, port).map(|(_, claim)| claim.socket)
     }
 }
 

@@ -5,17 +5,16 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 
 use splay_runtime::driver::{Family, Mark, OptionName, Owner, SocketId, SocketOption, Transport, WatchMode};
+use splay_transport::tcp;
 
 use super::addresses;
-use super::bytes::ByteQueue;
+use super::connections::ConnectionEnd;
 use super::endpoints::Endpoints;
+use super::ideal::IdealEnd;
 use crate::time::Time;
 
-/// Buffer size of a new socket. A stream has room for the sender's and the receiver's together.
+/// Buffer size of a new socket, unless it grows by itself.
 const DEFAULT_BUFFER_BYTES: u32 = 128 * 1024;
-
-/// Linux's default `net.core.rmem_max`, which bounds requested sizes.
-const MAX_BUFFER_BYTES: usize = 212_992;
 
 pub(super) fn error(code: i32) -> io::Error {
     io::Error::from_raw_os_error(code)
@@ -73,6 +72,8 @@ pub(super) enum SocketState {
     Fresh,
     Connecting {
         peer: Box<SocketAddr>,
+        /// `None`: the model is the ideal one.
+        end: Option<ConnectionEnd>,
     },
     Listening(Box<Listener>),
     Stream(Box<Stream>),
@@ -85,14 +86,28 @@ pub(super) struct Listener {
     /// Connections that may wait to be accepted.
     pub(super) backlog: usize,
     pub(super) waiting: VecDeque<SocketId>,
+    /// Arrival of the last of them.
+    pub(super) last_arrival: Time,
+    /// Clients on its own host whose handshakes are in flight. They have their places in the backlog, because Linux
+    /// completes such a handshake within the call.
+    pub(super) local_handshakes: usize,
 }
 
-/// One end of a connection.
+impl Listener {
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting.len() >= self.backlog
+    }
+}
+
+/// One end of a connection, as its program sees it.
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) peer_address: SocketAddr,
-    pub(super) peer: SocketRef,
-    pub(super) inbox: ByteQueue,
+    pub(super) carrier: Carrier,
+    /// Bytes that wait to be read.
+    pub(super) unread: usize,
+    /// Bytes that can be sent.
+    pub(super) room: usize,
     /// The connection exists, and no call of `connect` has reported that yet.
     pub(super) unconfirmed: bool,
     /// The peer sends no more.
@@ -101,37 +116,36 @@ pub(super) struct Stream {
     pub(super) reset: bool,
     pub(super) read_closed: bool,
     pub(super) write_closed: bool,
-    /// Bytes that were sent and that the peer has not read.
-    pub(super) outstanding: usize,
-    /// Bound of `outstanding`.
-    pub(super) window: usize,
-    /// A send found no room: report when there is some.
+    /// A send has left no room: report when there is some.
     pub(super) blocked: bool,
-    /// Arrival of the last transmission, which later ones may not overtake.
-    pub(super) last_arrival: Time,
+}
+
+/// The model that has the bytes of a stream.
+#[derive(Debug)]
+pub(super) enum Carrier {
+    Linux(ConnectionEnd),
+    Ideal(IdealEnd),
 }
 
 impl Stream {
-    /// Whether closing resets the connection, because unread bytes are lost or the program asked for it.
-    pub(super) fn breaks_off(&self, options: &SocketOptions) -> bool {
-        !self.inbox.is_empty() || options.linger == Some(0)
-    }
-
-    pub(super) fn new(peer: SocketRef, peer_address: SocketAddr, window: usize) -> Stream {
+    pub(super) fn new(peer_address: SocketAddr, carrier: Carrier, room: usize) -> Stream {
         Stream {
             peer_address,
-            peer,
-            inbox: ByteQueue::default(),
+            carrier,
+            unread: 0,
+            room,
             unconfirmed: false,
             ended: false,
             reset: false,
             read_closed: false,
             write_closed: false,
-            outstanding: 0,
-            window,
             blocked: false,
-            last_arrival: 0,
         }
+    }
+
+    /// Whether closing resets the connection, because unread bytes are lost or the program asked for it.
+    pub(super) fn breaks_off(&self, options: &SocketOptions) -> bool {
+        self.unread > 0 || options.linger == Some(0)
     }
 
     /// Whether the connection has ended: it was reset, or both directions are closed.
@@ -139,8 +153,18 @@ impl Stream {
         self.reset || (self.ended && self.write_closed)
     }
 
-    pub(super) fn room(&self) -> usize {
-        self.window.saturating_sub(self.outstanding)
+    pub(super) fn linux(&self) -> Option<ConnectionEnd> {
+        match self.carrier {
+            Carrier::Linux(end) => Some(end),
+            Carrier::Ideal(_) => None,
+        }
+    }
+
+    pub(super) fn ideal(&self) -> Option<&IdealEnd> {
+        match &self.carrier {
+            Carrier::Linux(_) => None,
+            Carrier::Ideal(end) => Some(end),
+        }
     }
 }
 
@@ -254,6 +278,15 @@ impl Socket {
         is_plain.then(|| Endpoints::V4 { from: SocketAddrV4::new(ip, local.port()), to })
     }
 
+    /// Its end of a connection of the Linux model.
+    pub(super) fn connection(&self) -> Option<ConnectionEnd> {
+        match &self.state {
+            SocketState::Connecting { end, .. } => *end,
+            SocketState::Stream(stream) => stream.linux(),
+            _ => None,
+        }
+    }
+
     pub(super) fn transport(&self) -> Transport {
         match self.state {
             SocketState::Datagrams(_) => Transport::Udp,
@@ -272,7 +305,7 @@ impl Socket {
                 SocketState::Fresh | SocketState::Connecting { .. } => false,
                 SocketState::Listening(listener) => !listener.waiting.is_empty(),
                 SocketState::Stream(stream) => {
-                    !stream.inbox.is_empty() || stream.ended || stream.reset || stream.read_closed
+                    stream.unread > 0 || stream.ended || stream.reset || stream.read_closed
                 }
                 SocketState::Datagrams(datagrams) => {
                     !datagrams.inbox.is_empty() || !datagrams.refusals.is_empty()
@@ -284,7 +317,7 @@ impl Socket {
         self.pending.is_some()
             || match &self.state {
                 SocketState::Fresh | SocketState::Connecting { .. } | SocketState::Listening(_) => false,
-                SocketState::Stream(stream) => stream.reset || stream.write_closed || stream.room() > 0,
+                SocketState::Stream(stream) => stream.reset || stream.write_closed || stream.room > 0,
                 SocketState::Datagrams(_) => true,
             }
     }
@@ -315,6 +348,19 @@ pub(super) struct SocketOptions {
     pub(super) unicast_hops: u8,
     pub(super) receive_buffer: u32,
     pub(super) send_buffer: u32,
+    /// The program has set the size of the buffer.
+    has_receive_buffer: bool,
+    has_send_buffer: bool,
+}
+
+impl SocketOptions {
+    pub(super) fn of_connection(&self) -> tcp::Options {
+        tcp::Options {
+            no_delay: self.no_delay,
+            send_buffer_bytes: self.has_send_buffer.then_some(self.send_buffer),
+            receive_buffer_bytes: self.has_receive_buffer.then_some(self.receive_buffer),
+        }
+    }
 }
 
 impl Default for SocketOptions {
@@ -334,13 +380,10 @@ impl Default for SocketOptions {
             unicast_hops: 64,
             receive_buffer: DEFAULT_BUFFER_BYTES,
             send_buffer: DEFAULT_BUFFER_BYTES,
+            has_receive_buffer: false,
+            has_send_buffer: false,
         }
     }
-}
-
-/// Linux doubles the requested size for its own overhead.
-fn buffer_bytes(wished: usize) -> u32 {
-    u32::try_from(wished.clamp(1152, MAX_BUFFER_BYTES) * 2).expect("twice the limit fits")
 }
 
 fn hops(count: u32) -> io::Result<u8> {
@@ -375,8 +418,12 @@ impl Socket {
                 only_if(is_udp)?;
                 options.refusals = on;
             }
-            SocketOption::ReceiveBuffer(bytes) => options.receive_buffer = buffer_bytes(bytes),
-            SocketOption::SendBuffer(bytes) => options.send_buffer = buffer_bytes(bytes),
+            SocketOption::ReceiveBuffer(bytes) => {
+                (options.receive_buffer, options.has_receive_buffer) = (tcp::buffer_bytes(bytes), true)
+            }
+            SocketOption::SendBuffer(bytes) => {
+                (options.send_buffer, options.has_send_buffer) = (tcp::buffer_bytes(bytes), true)
+            }
             SocketOption::MulticastInterface(_) => {}
             SocketOption::MulticastTtl(count) => options.multicast_ttl = hops(count)?,
             SocketOption::MulticastLoop(on) => options.multicast_loop = on,

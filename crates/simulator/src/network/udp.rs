@@ -1,17 +1,18 @@
 //! UDP of the simulated network: sending never blocks, and a datagram without room at its receiver is lost.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use splay_runtime::driver::{Family, Mark, Owner, SocketId, Transport};
 use splay_runtime::vm::prefetch::{fetch, fetch_bytes};
 
 use super::calls::{destination, unspecified};
+use super::datagrams::Datagram;
 use super::endpoints::Endpoints;
-use super::link_queue::Datagram;
+use super::multicast::is_for_many;
 use super::socket::{Datagrams, ReceivedDatagram, Socket, SocketRef, SocketState, error};
 use super::tcp::seen_by;
-use super::{EntryKind, Event, Fate, HostId, NO_OWNER, Network};
+use super::{EntryKind, Event, HostId, Network};
 
 /// Greatest payload of a datagram: 65,535 less the IPv4 and UDP headers.
 const MAX_V4_BYTES: usize = 65_507;
@@ -127,18 +128,11 @@ impl Network {
         self.note(EntryKind::Datagram, owner, b"", &ends, data);
         let datagram =
             Datagram { sender: SocketRef { id, generation }, owner, ends, at, mark, bytes: data.into() };
-        if self.model.is_some() {
+        if at.is_none() && is_for_many(datagram.ends.to().ip()) {
+            self.send_to_many(datagram);
+        } else {
             self.send_datagram(datagram);
-            return Ok(data.len());
         }
-        let arrives = self.now + self.latency;
-        if self.is_observed() {
-            let there = at.map_or(NO_OWNER, |host| self.hosts.owner_on(host));
-            let here = self.hosts.owner_on(self.hosts.host_of(owner));
-            let fate = Fate { arrives: Some(arrives), faulted: false };
-            self.observe((here, there), fate, Transport::Udp, data);
-        }
-        self.send_event(arrives, Event::Datagram(datagram));
         Ok(data.len())
     }
 
@@ -168,18 +162,12 @@ impl Network {
 
     /// Handles the arrival of a datagram.
     pub(super) fn datagram(&mut self, datagram: Datagram) {
-        // No host has this address.
-        let Some(host) = datagram.at else {
-            match datagram.ends.to().ip() {
-                ip if ip.is_multicast() => self.spread(datagram),
-                IpAddr::V4(ip) if ip.is_broadcast() => self.spread(datagram),
-                _ => self.counters.drops += 1,
-            }
-            return;
-        };
-        if self.model.is_some() && self.is_off(host) {
+        let Some(host) = datagram.at.filter(|host| self.model.is_none() || !self.is_off(*host)) else {
             self.counters.drops += 1;
             return;
+        };
+        if is_for_many(datagram.ends.to().ip()) {
+            return self.deliver_to_members(host, &datagram);
         }
         let Datagram { sender, ends, mark, bytes, .. } = datagram;
         let (from, to) = (ends.from(), ends.to());
@@ -216,7 +204,8 @@ impl Network {
         {
             let owner = socket.owner;
             let back = self.hosts.host_of(owner);
-            if let Some(delivery) = self.delivery(host, Some(back)) {
+            let (here, there) = self.model_ends(host, Some(back));
+            if let Some(delivery) = self.delivery(here, there, 0) {
                 self.events.schedule(self.now + delivery.delay, Event::Unreachable { to: sender, port: to });
             }
         }
@@ -239,27 +228,8 @@ impl Network {
         self.datagrams(id).ok()?.refusals.pop_front()
     }
 
-    /// Delivers a datagram to all sockets on a port, or to the members of a group.
-    #[inline(never)]
-    fn spread(&mut self, datagram: Datagram) {
-        let Datagram { sender, ends, bytes, .. } = datagram;
-        let (from, to) = (ends.from(), ends.to());
-        let ip = to.ip();
-        for id in self.ports.all(Transport::Udp, to.port()) {
-            let member = match self.sockets.get(id.0 as usize).map(|socket| &socket.state) {
-                Some(SocketState::Datagrams(datagrams)) => {
-                    !ip.is_multicast() || datagrams.groups.contains(&ip)
-                }
-                _ => false,
-            };
-            if member && self.is_open(sender, id) {
-                self.deliver(id, ReceivedDatagram { from, mark: None, bytes: bytes.clone() });
-            }
-        }
-    }
-
     #[inline]
-    fn deliver(&mut self, id: SocketId, mut arrived: ReceivedDatagram) {
+    pub(super) fn deliver(&mut self, id: SocketId, mut arrived: ReceivedDatagram) {
         let Some(socket) = self.sockets.get_mut(id.0 as usize) else { return };
         arrived.from = seen_by(socket.family, arrived.from);
         let limit = socket.options.receive_buffer as usize;

@@ -75,6 +75,8 @@ pub struct SimulationConfig {
     pub network: NetworkConfig,
     /// Churn and faults.
     pub scenario: ScenarioConfig,
+    /// Virtual time from which verdicts of `proof.judge` count, as checks; `None`: they count at once, and are no checks.
+    pub judge_after: Option<Duration>,
     /// Order of messages and timers; `None`: that of the latencies. The network must have no model then.
     pub schedule: Option<Vec<Move>>,
     /// Real time that a thread may run without yielding; `None`: no limit, and no OS thread that watches.
@@ -101,6 +103,7 @@ impl SimulationConfig {
             garbage_percent: None,
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },
             scenario: ScenarioConfig::default(),
+            judge_after: None,
             schedule: None,
             slice: Some(SLICE),
         }

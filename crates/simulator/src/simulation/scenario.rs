@@ -4,8 +4,11 @@ use std::net::IpAddr;
 
 use splay_protocol::churn::{ChurnEvent, NodeAction};
 use splay_protocol::faults::{CrashMode, Fault};
-use splay_protocol::scenario::{Due, FaultEvent, OccurrenceId, Order, ScenarioChange, ScenarioReport};
+use splay_protocol::scenario::{
+    Due, FaultEvent, OccurrenceId, Order, ScenarioChange, ScenarioReport, StartOrder,
+};
 use splay_protocol::seed::instance_seed;
+use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 
@@ -51,7 +54,7 @@ impl Simulation {
     fn restart_pending(&mut self) {
         let worker = &self.worker;
         let orders = self.scenario.restart_pending(|node| worker.is_live(node));
-        orders.into_iter().for_each(|order| apply(self, order));
+        orders.into_iter().for_each(|order| self.apply_order(order, false));
     }
 
     fn report(&mut self, change: ScenarioChange) {
@@ -72,18 +75,18 @@ impl Simulation {
         self.apply_order(order, false);
     }
 
-    /// Carries out an order. An instance that is stopped at once loses data that it has not synced.
+    /// Executes an order, with its effects on the disk of the instance.
     fn apply_order(&mut self, order: Order, loses_power: bool) {
-        let killed = match order {
-            Order::Stop(node) if self.worker.is_live(node) => Some(node),
-            _ => None,
-        };
-        if let Some(disk) = killed.and_then(|node| self.disks.get(node)) {
-            disk.kill_program();
-        }
-        apply(self, order);
-        if let Some(node) = killed.filter(|_| loses_power) {
-            self.disks.fail_power(node);
+        match order {
+            Order::Stop(node) if loses_power && self.worker.is_live(node) => {
+                apply(self, order);
+                self.disks.fail_power(node);
+            }
+            Order::Start(StartOrder { node, keeps_files: false, .. }) => {
+                apply(self, order);
+                self.disks.get(node).into_iter().for_each(SimulatedDisk::forget_files);
+            }
+            _ => apply(self, order),
         }
     }
 }

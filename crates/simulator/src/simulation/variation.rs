@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use splay_protocol::scenario::FaultPlan;
+use splay_runtime::fork::SingleThread;
 use splay_runtime::real::thread_time;
 
 use super::{SAMPLE_EVERY, Simulation};
@@ -71,8 +72,11 @@ impl Simulation {
         self.now() >= self.sample_at && !self.reached_fault.get() && self.disks.stay_within(files)
     }
 
-    /// Calls a function that may fork the process.
-    pub fn with_single_thread<T>(&mut self, body: impl FnOnce() -> T) -> io::Result<T> {
+    /// Calls a function that may fork the process: see [`splay_runtime::worker::Worker::with_single_thread`].
+    pub fn with_single_thread<T>(
+        &mut self,
+        body: impl FnOnce(&SingleThread) -> io::Result<T>,
+    ) -> io::Result<io::Result<T>> {
         let before = self.earlier_processor_time + thread_time();
         let result = self.worker.with_single_thread(body);
         self.earlier_processor_time = before.saturating_sub(thread_time());

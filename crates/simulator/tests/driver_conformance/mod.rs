@@ -55,6 +55,7 @@ fn shaped() -> EmulatedDriver {
 }
 
 mod addresses;
+mod conversations;
 mod datagrams;
 mod random;
 mod streams;

@@ -16,6 +16,7 @@ on_every_driver!(
     needs_a_connection_to_talk,
     accepted_connections_outlive_their_listener,
     a_full_backlog_makes_others_wait,
+    the_end_that_closes_first_keeps_its_port,
 );
 
 fn connects_and_accepts(driver: &mut dyn Driver) {
@@ -107,12 +108,17 @@ fn sends_part_when_the_peer_does_not_read(driver: &mut dyn Driver) {
     assert!(total > 16 * 1024);
     let mut rest = total;
     let mut buffer = vec![0; 64 * 1024];
-    let mut writable = false;
+    let (mut writable, deadline) = (false, driver.now() + EVENT_TIMEOUT);
     while rest > 0 {
         let mut wakes = Vec::new();
-        let read = retry(driver, |driver| driver.recv(server, &mut buffer)).unwrap();
-        rest -= read;
-        driver.poll(Some(Duration::ZERO), &mut wakes).unwrap();
+        match driver.recv(server, &mut buffer) {
+            Ok(read) => rest -= read,
+            Err(error) => {
+                assert!(error.kind() == ErrorKind::WouldBlock && driver.now() < deadline, "{error}")
+            }
+        }
+        let soon = driver.now() + Duration::from_micros(100);
+        driver.poll(Some(soon), &mut wakes).unwrap();
         writable |= wakes
             .iter()
             .any(|wake| matches!(wake, Wake::Socket { socket, writable: true, .. } if *socket == client));
@@ -212,5 +218,32 @@ fn a_full_backlog_makes_others_wait(driver: &mut dyn Driver) {
     }
     for client in clients {
         retry(driver, |driver| driver.connect_result(client)).unwrap();
+    }
+}
+
+fn the_end_that_closes_first_keeps_its_port(driver: &mut dyn Driver) {
+    // Whether the server closes first, whether its old and its new socket have `reuseaddr`, and whether the new one binds.
+    for case @ (server_first, old, new, binds) in [
+        (true, false, false, false),
+        (true, false, true, false),
+        (true, true, false, false),
+        (true, true, true, true),
+        (false, false, false, true),
+    ] {
+        let [server, again] = [old, new].map(|reuses| {
+            let socket = driver.open(ME, Transport::Tcp, Family::V4).unwrap();
+            driver.set_option(socket, &SocketOption::ReuseAddr(reuses)).unwrap();
+            socket
+        });
+        driver.bind(server, any()).unwrap();
+        driver.listen(server, 1).unwrap();
+        let address = driver.local_address(server).unwrap();
+        let client = connect(driver, address).unwrap();
+        let (accepted, _) = retry(driver, |driver| driver.accept(server)).unwrap();
+        for socket in if server_first { [server, accepted, client] } else { [server, client, accepted] } {
+            driver.close(socket);
+            pause(driver);
+        }
+        assert_eq!(driver.bind(again, address).is_ok(), binds, "{case:?}");
     }
 }

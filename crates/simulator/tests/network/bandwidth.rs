@@ -1,8 +1,10 @@
 //! Shares of bandwidth, compared with hand-solved and published cases, and measured through sockets.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use splay_protocol::seed::SplitMix64;
 use splay_protocol::topology::{Generator, Topology};
 use splay_simulator::model::{FairShares, FlowId, LinkId};
 
@@ -122,7 +124,7 @@ proptest! {
         let count = capacities.len();
         let mut flows: Vec<Vec<usize>> = picks
             .iter()
-            .map(|links| links.iter().map(|link| link % count).collect::<std::collections::BTreeSet<_>>().into_iter().collect())
+            .map(|links| links.iter().map(|link| link % count).collect::<BTreeSet<_>>().into_iter().collect())
             .collect();
         let mut shares = FairShares::default();
         let mut ids: Vec<FlowId> = flows.iter().map(|links| open(&mut shares, &capacities, links)).collect();
@@ -159,7 +161,7 @@ fn transfer(driver: &mut VirtualDriver, flows: &[(u32, u32)], bytes: usize) -> V
         let client = driver.open(Owner(from), Transport::Tcp, Family::V4).unwrap();
         driver.connect(client, SocketAddr::new(ip(to), port)).unwrap_err();
         outcome(driver, client).0.unwrap();
-        let (accepted, _) = driver.accept(server).unwrap();
+        let accepted = accept(driver, server);
         driver.watch(client, splay_runtime::driver::WatchMode::Edge).unwrap();
         driver.watch(accepted, splay_runtime::driver::WatchMode::Readable).unwrap();
         ends.push((client, accepted, 0, 0, Duration::ZERO));
@@ -198,12 +200,12 @@ fn limited() -> ModelConfig {
 }
 
 #[test]
-fn streams_get_their_shares() {
+fn ideal_streams_get_their_shares() {
     // 4 MB take so long that 20 ms of delay are less than 1 %.
-    assert_rates(&transfer(&mut world(2, limited()), &[(0, 1)], 4_000_000), &[8e6]);
-    assert_rates(&transfer(&mut world(3, limited()), &[(0, 2), (1, 2)], 4_000_000), &[4e6; 2]);
+    assert_rates(&transfer(&mut ideal(2, limited()), &[(0, 1)], 4_000_000), &[8e6]);
+    assert_rates(&transfer(&mut ideal(3, limited()), &[(0, 2), (1, 2)], 4_000_000), &[4e6; 2]);
     // The two directions do not share bandwidth.
-    assert_rates(&transfer(&mut world(2, limited()), &[(0, 1), (1, 0)], 4_000_000), &[8e6; 2]);
+    assert_rates(&transfer(&mut ideal(2, limited()), &[(0, 1), (1, 0)], 4_000_000), &[8e6; 2]);
 }
 
 #[test]
@@ -211,7 +213,7 @@ fn a_dumbbell_is_shared_in_its_middle() {
     let text = "dumbbell:n=4,bottleneck=8Mbps,latency=1ms,bottleneck-latency=5ms";
     let graph = text.parse::<Generator>().unwrap().generate(4, 1).unwrap();
     let model = ModelConfig::new(DelaySource::Topology(Arc::new(Topology::Graph(graph))));
-    let mut driver = world(4, model);
+    let mut driver = ideal(4, model);
     // Nodes 0 and 1 are on the left, 2 and 3 on the right. Traffic within a side is not limited.
     assert_rates(&transfer(&mut driver, &[(0, 2), (1, 3)], 4_000_000), &[4e6; 2]);
     let found = transfer(&mut driver, &[(0, 1), (0, 2)], 4_000_000);
@@ -220,21 +222,21 @@ fn a_dumbbell_is_shared_in_its_middle() {
 }
 
 #[test]
-fn datagrams_wait_and_are_dropped_at_the_tail() {
+fn ideal_datagrams_wait_and_are_dropped_at_the_tail() {
     // 1,000 bytes take 8 ms at 1 Mbps. Below the capacity there is no queueing delay.
-    let model = |queue| ModelConfig { bandwidth_bps: Some(1_000_000), queue_packets: queue, ..plain() };
-    let arrivals = stream_of_datagrams(&mut world(2, model(10)), 500, 1000, ms(16));
+    let model = |queue| ModelConfig { bandwidth_bps: Some(1_000_000), queue_packets: Some(queue), ..plain() };
+    let arrivals = stream_of_datagrams(&mut ideal(2, model(10)), 500, 1000, ms(16));
     assert_eq!((arrivals.len(), spread(&arrivals).0.round()), (500, 28.0));
     // At twice the capacity half of the datagrams are lost. The others wait for ten before them: 20 + 8 * 11
     // ms, minus up to 8 ms for the part of the first one that is already sent.
-    let arrivals = stream_of_datagrams(&mut world(2, model(10)), 4_000, 1000, ms(4));
+    let arrivals = stream_of_datagrams(&mut ideal(2, model(10)), 4_000, 1000, ms(4));
     let share = arrivals.len() as f64 / 4_000.0;
     assert!((share - 0.5).abs() < 0.01, "{share}");
     let late = arrivals[1000..].iter().map(|(_, sent, got)| (*got - *sent).as_millis());
     let (least, most) = late.fold((u128::MAX, 0), |(least, most), delay| (least.min(delay), most.max(delay)));
     assert!(least >= 100 && most <= 108, "{least} to {most}");
     // A longer queue does not reduce the loss. It adds delay.
-    let arrivals = stream_of_datagrams(&mut world(2, model(50)), 4_000, 1000, ms(4));
+    let arrivals = stream_of_datagrams(&mut ideal(2, model(50)), 4_000, 1000, ms(4));
     let delay = arrivals[1500..].iter().map(|(_, sent, got)| (*got - *sent).as_millis()).max().unwrap();
     assert!((420..=428).contains(&delay), "{delay}");
 }
@@ -244,6 +246,62 @@ fn arrivals_keep_the_rate_of_the_link() {
     let model = ModelConfig { bandwidth_bps: Some(2_000_000), ..plain() };
     let arrivals = stream_of_datagrams(&mut world(2, model), 1_000, 500, ms(1));
     let (first, last) = (arrivals.first().unwrap().2, arrivals.last().unwrap().2);
-    let rate = (arrivals.len() - 1) as f64 * 4_000.0 / (last - first).as_secs_f64();
+    // With the headers of IPv4 and UDP.
+    let rate = (arrivals.len() - 1) as f64 * 528.0 * 8.0 / (last - first).as_secs_f64();
     assert!((rate / 2e6 - 1.0).abs() < 0.02, "{rate}");
+}
+
+#[test]
+fn datagrams_wait_and_are_dropped_at_the_tail() {
+    // 972 bytes and their headers take 8 ms at 1 Mbps. At twice the capacity half are lost, and the others wait for ten.
+    let model = ModelConfig { bandwidth_bps: Some(1_000_000), queue_packets: Some(10), ..plain() };
+    let arrivals = stream_of_datagrams(&mut world(2, model), 4_000, 972, ms(4));
+    assert!(arrivals.len().abs_diff(2_000) < 20, "{}", arrivals.len());
+    let is_late =
+        |(_, sent, got): &(u32, Duration, Duration)| (100..=108).contains(&(*got - *sent).as_millis());
+    assert!(arrivals[1000..].iter().all(is_late));
+}
+
+/// Flows that take turns on their links get the shares of progressive filling, which the cases above check.
+#[test]
+fn turns_give_max_min_shares() {
+    for seed in 0..20 {
+        let mut random = SplitMix64::new(seed);
+        let mut flows = BTreeSet::new();
+        while flows.len() < 12 {
+            flows.extend(Some((random.below(6), random.below(6))).filter(|(from, to)| from != to));
+        }
+        let mut driver = world(6, limited());
+        let sockets: Vec<SocketId> = (0..6).map(|host| udp(&mut driver, host)).collect();
+        let mut received: BTreeMap<(IpAddr, u32), f64> = BTreeMap::new();
+        for _ in 0..5_000 {
+            for &(from, to) in &flows {
+                driver.send_to(sockets[from as usize], &[0; 972], at(to)).unwrap();
+            }
+            pass(&mut driver, ms(1));
+            for (to, &socket) in (0..).zip(&sockets) {
+                while let Ok((_, from)) = driver.recv_from(socket, &mut [0; 1]) {
+                    *received.entry((from.ip(), to)).or_default() += 0.008 / 5.0;
+                }
+            }
+        }
+        let links: Vec<[usize; 2]> =
+            flows.iter().map(|&(from, to)| [from as usize, 6 + to as usize]).collect();
+        let expected = rates(&[8; 12], &links.iter().map(|links| &links[..]).collect::<Vec<_>>());
+        for (&(from, to), expected) in flows.iter().zip(expected) {
+            let found = received[&(ip(from), to)];
+            assert!(
+                (found / expected - 1.0).abs() < 0.1,
+                "seed {seed}, {from} to {to}: {found}, not {expected}"
+            );
+        }
+    }
+}
+
+#[test]
+fn connections_share_a_link() {
+    // 52 of 1500 bytes are headers.
+    let payload = 8e6 * 1448.0 / 1500.0;
+    assert_rates(&transfer(&mut world(2, limited()), &[(0, 1)], 10_000_000), &[payload]);
+    assert_rates(&transfer(&mut world(3, limited()), &[(0, 2), (1, 2)], 10_000_000), &[payload / 2.0; 2]);
 }

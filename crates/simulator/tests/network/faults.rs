@@ -90,7 +90,7 @@ fn delay_jitter_copies_and_order() {
 
 #[test]
 fn bandwidth_narrows_and_widens_what_is_under_way() {
-    let mut driver = world(2, plain());
+    let mut driver = ideal(2, plain());
     let (client, server) = pair(&mut driver);
     let id = apply(&mut driver, Fault::Bandwidth(zero_to_one(), 800_000));
     let start = driver.now();
@@ -123,8 +123,8 @@ fn refused_flooded_and_recovered() {
     let start = driver.now();
     let (result, _) = outcome(&mut driver, client);
     result.unwrap();
-    // The resolver asks again one second after the request was dropped.
-    assert_eq!(driver.now() - start, ms(560));
+    // The client asks again one second after its first request.
+    assert_eq!(driver.now() - start, ms(540));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn names_are_slow_or_unknown() {
 
 #[test]
 fn packets_wait_for_a_paused_node() {
-    let mut driver = world(2, plain());
+    let mut driver = ideal(2, plain());
     let (client, server) = pair(&mut driver);
     let (from, to) = (udp(&mut driver, 0), udp(&mut driver, 1));
     let id = apply(&mut driver, Fault::Pause(NodeSet::numbers([2])));

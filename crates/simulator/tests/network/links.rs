@@ -144,3 +144,13 @@ fn traffic_within_a_host_is_not_modelled() {
     pass(&mut driver, Duration::from_micros(60));
     assert_eq!(driver.recv_from(to, &mut [0; 4]).unwrap().0, 1);
 }
+
+#[test]
+fn a_large_datagram_is_lost_with_any_of_its_fragments() {
+    // 1472 bytes fill one packet. 60,000 bytes are 41 fragments: 0.99^41 = 0.662.
+    for (bytes, share) in [(1_472, 0.99), (1_473, 0.9801), (60_000, 0.662)] {
+        let mut driver = world(2, ModelConfig { loss: 0.01, ..plain() });
+        let arrived = stream_of_datagrams(&mut driver, 20_000, bytes, ms(1)).len();
+        near(1.0 - arrived as f64 / 20_000.0, 1.0 - share, 0.2, &format!("loss of {bytes} bytes"));
+    }
+}

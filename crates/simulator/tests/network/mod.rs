@@ -2,7 +2,10 @@
 
 mod bandwidth;
 mod faults;
+mod ideal_streams;
+mod kernel_times;
 mod links;
+mod multicast;
 mod streams;
 
 use std::collections::BTreeMap;
@@ -12,7 +15,7 @@ use std::time::Duration;
 
 use splay_runtime::driver::{Driver, Family, Owner, SocketId, Transport};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
-use splay_simulator::{NetworkConfig, VirtualDriver};
+use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
 
 const PORT: u16 = 5000;
 
@@ -38,9 +41,17 @@ fn world(hosts: u32, model: ModelConfig) -> VirtualDriver {
     seeded(hosts, model, 3)
 }
 
+/// The same with ideal connections.
+fn ideal(hosts: u32, model: ModelConfig) -> VirtualDriver {
+    world_of(hosts, model, 3, TcpModel::Ideal)
+}
+
 fn seeded(hosts: u32, model: ModelConfig, seed: u64) -> VirtualDriver {
-    let config =
-        NetworkConfig { model: Some(model), latency: Duration::from_micros(50), ..NetworkConfig::default() };
+    world_of(hosts, model, seed, TcpModel::Linux)
+}
+
+fn world_of(hosts: u32, model: ModelConfig, seed: u64, tcp: TcpModel) -> VirtualDriver {
+    let config = NetworkConfig { model: Some(model), tcp, ..NetworkConfig::default() };
     let mut driver = VirtualDriver::new(seed, &config);
     (0..hosts).for_each(|host| driver.set_home(Owner(host), ip(host)));
     driver
@@ -151,9 +162,21 @@ fn pair(driver: &mut VirtualDriver) -> (SocketId, SocketId) {
     let server = listener(driver, 1);
     let client = dial(driver, 0, 1);
     outcome(driver, client).0.unwrap();
-    let (accepted, _) = driver.accept(server).unwrap();
+    let accepted = accept(driver, server);
     driver.close(server);
     (client, accepted)
+}
+
+/// Waits for a connection.
+fn accept(driver: &mut VirtualDriver, server: SocketId) -> SocketId {
+    driver.watch(server, splay_runtime::driver::WatchMode::Edge).unwrap();
+    loop {
+        if let Ok((accepted, _)) = driver.accept(server) {
+            return accepted;
+        }
+        assert!(!driver.is_idle(), "no connection arrives");
+        driver.poll(None, &mut Vec::new()).unwrap();
+    }
 }
 
 fn code<T: std::fmt::Debug>(result: io::Result<T>) -> i32 {

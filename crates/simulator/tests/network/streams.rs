@@ -1,204 +1,216 @@
-//! Streams over links with loss, partitions and delay.
+//! The handshake, the timers and the close of connections, with the times of Linux's documents (ip-sysctl, tcp(7)).
 
-use splay_protocol::faults::{Fault, LinkSet, NodeSet};
+use std::net::Shutdown;
+
+use splay_protocol::faults::{CrashMode, Fault, LinkSet, NodeSet};
+use splay_runtime::driver::{SocketOption, WatchMode};
 
 use super::*;
 
+fn seconds(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+fn from_server() -> LinkSet {
+    LinkSet::one_way(NodeSet::numbers([2]), NodeSet::numbers([1]))
+}
+
+/// Sends until the socket takes no more for a second. Returns the number of bytes.
+fn fill(driver: &mut VirtualDriver, socket: SocketId) -> usize {
+    let mut total = 0;
+    while let Ok(count) = driver.send(socket, &vec![7; 1 << 20]) {
+        total += count;
+        pass(driver, seconds(1));
+    }
+    total
+}
+
 #[test]
-fn a_connection_takes_a_round_trip() {
+fn the_server_has_a_connection_with_the_third_packet() {
     let mut driver = world(2, plain());
-    listener(&mut driver, 1);
-    let client = dial(&mut driver, 0, 1);
-    let (result, taken) = outcome(&mut driver, client);
-    result.unwrap();
-    assert_eq!(taken, ms(40));
-}
-
-#[test]
-fn lost_requests_are_retransmitted_after_seconds() {
-    // A request or its answer is lost with p = 1 - 0.7^2 = 0.51. The first retransmission is sent after 1 s,
-    // the second 2 s after it, and so on. The connection is made at once with probability 0.49, and within
-    // 1.04 s with 1 - 0.51^2 = 0.74.
-    let mut driver = world(2, ModelConfig { loss: 0.3, ..plain() });
     let server = listener(&mut driver, 1);
-    let (mut at_once, mut soon) = (0, 0);
-    for _ in 0..400 {
+    let client = dial(&mut driver, 0, 1);
+    assert_eq!(outcome(&mut driver, client).1, ms(40));
+    let accepted = accept(&mut driver, server);
+    assert_eq!(driver.now().as_millis(), 60);
+    driver.send(accepted, b"hello").unwrap();
+    receive(&mut driver, client, 5, seconds(1)).unwrap();
+    assert_eq!(driver.now().as_millis(), 80);
+}
+
+#[test]
+fn requests_are_retransmitted_five_times_a_second_apart_and_then_at_doubling_intervals() {
+    for (cut_ms, request_s) in [(500, 1), (4_500, 5), (5_500, 7), (7_500, 11), (40_000, 67)] {
+        let mut driver = world(2, plain());
+        listener(&mut driver, 1);
+        let cut = driver.network_mut().begin_fault(Fault::Drop(LinkSet::all())).unwrap();
         let client = dial(&mut driver, 0, 1);
-        let (result, taken) = outcome(&mut driver, client);
-        at_once += i32::from(result.is_ok() && taken <= ms(100));
-        soon += i32::from(result.is_ok() && taken <= ms(1_100));
-        driver.close(client);
-        pass(&mut driver, ms(2_000));
-        while let Ok((accepted, _)) = driver.accept(server) {
-            driver.close(accepted);
-        }
+        pass(&mut driver, ms(cut_ms));
+        driver.network_mut().end_fault(cut);
+        outcome(&mut driver, client).0.unwrap();
+        assert_eq!(driver.now(), seconds(request_s) + ms(40));
     }
-    assert!((f64::from(at_once) / 400.0 - 0.49).abs() < 0.08, "{at_once}");
-    assert!((f64::from(soon) / 400.0 - 0.74).abs() < 0.08, "{soon}");
 }
 
 #[test]
-fn a_lost_segment_comes_after_the_timeout() {
-    // A lost segment with no others behind it is sent again 200 ms + the round trip of 40 ms later, then
-    // after another 480 ms, and so on. It arrives 20 ms after it was sent. The delay is 20 ms with
-    // probability 0.8, 260 ms with 0.16, 740 ms with 0.032 ...
-    let mut driver = world(2, ModelConfig { loss: 0.2, ..plain() });
+fn a_server_accepts_between_connections_that_arrive_together() {
+    let mut driver = world(2, plain());
+    let server = listener(&mut driver, 1);
+    let clients: Vec<SocketId> = (0..500).map(|_| dial(&mut driver, 0, 1)).collect();
+    for _ in clients {
+        accept(&mut driver, server);
+    }
+    assert!(driver.now() < ms(61), "{:?}", driver.now());
+}
+
+#[test]
+fn a_full_backlog_drops_the_third_packet() {
+    let mut driver = world(2, plain());
+    let server = listener(&mut driver, 1);
+    let clients: Vec<SocketId> = (0..18).map(|_| dial(&mut driver, 0, 1)).collect();
+    pass(&mut driver, ms(50));
+    driver.send(clients[17], b"late").unwrap();
+    pass(&mut driver, seconds(5));
+    assert_eq!(std::iter::from_fn(|| driver.accept(server).ok()).count(), 17);
+    let accepted = accept(&mut driver, server);
+    assert_eq!(receive(&mut driver, accepted, 4, seconds(60)).unwrap(), b"late");
+}
+
+#[test]
+fn without_acknowledgements_a_stream_stops_after_one_window_and_then_breaks() {
+    let mut driver = world(2, plain());
     let (client, server) = pair(&mut driver);
-    let mut counts = BTreeMap::new();
-    let count = 3_000;
-    for _ in 0..count {
-        let start = driver.now();
-        driver.send(client, b"x").unwrap();
-        receive(&mut driver, server, 1, Duration::from_secs(1000)).unwrap();
-        *counts.entry((driver.now() - start).as_millis()).or_insert(0) += 1;
-    }
-    for (delay, share) in [(20, 0.8), (260, 0.16), (740, 0.032)] {
-        let measured = f64::from(*counts.get(&delay).unwrap_or(&0)) / f64::from(count);
-        assert!((measured - share).abs() < 0.02, "{delay} ms: {measured} of {share}; {counts:?}");
-    }
-    assert!(counts.keys().all(|delay| [20, 260, 740, 1700, 3620, 7460, 15140].contains(delay)), "{counts:?}");
+    driver.network_mut().begin_fault(Fault::Drop(from_server())).unwrap();
+    let start = driver.now();
+    driver.send(client, &[7; 50_000]).unwrap();
+    let error = receive(&mut driver, client, 1, seconds(1000));
+    assert_eq!((code(error), (driver.now() - start).as_millis()), (libc::ETIMEDOUT, 924_600));
+    // The initial window, and a probe.
+    assert_eq!(driver.recv(server, &mut [0; 50_000]).unwrap(), 11 * 1448);
 }
 
 #[test]
-fn later_segments_trigger_a_fast_retransmission() {
-    // When one of 20 segments is lost and three behind it arrive, the sender detects the loss after one round
-    // trip. All data is there after one and a half round trips, earlier than after a timeout.
-    let mut driver = world(2, ModelConfig { loss: 0.02, ..plain() });
-    let (client, server) = pair(&mut driver);
-    let data: Vec<u8> = (0..29_200).map(|n| n as u8).collect();
-    let mut delays = BTreeMap::new();
-    for _ in 0..200 {
-        let start = driver.now();
-        assert_eq!(driver.send(client, &data).unwrap(), data.len());
-        let got = receive(&mut driver, server, data.len(), Duration::from_secs(1000)).unwrap();
-        assert!(got == data, "in order, whole, once");
-        *delays.entry((driver.now() - start).as_millis()).or_insert(0) += 1;
-    }
-    // 0.98^20 = 0.67 of the transfers lose nothing. Nearly all others are complete after 20 + 40 ms.
-    let share = |delay| f64::from(*delays.get(&delay).unwrap_or(&0)) / 200.0;
-    assert!((share(20) - 0.67).abs() < 0.1, "{delays:?}");
-    assert!(share(60) > 0.17, "{delays:?}");
-}
-
-#[test]
-fn streams_stay_in_order_under_everything() {
-    let model = ModelConfig {
-        jitter: ms(15),
-        loss: 0.1,
-        duplicate: 0.1,
-        reorder: (0.1, ms(50)),
-        bandwidth_bps: Some(2_000_000),
-        ..plain()
-    };
-    let mut driver = world(2, model);
-    let (client, server) = pair(&mut driver);
-    let data: Vec<u8> = (0..1_000_000u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
-    let (mut sent, mut got) = (0, Vec::new());
-    let mut buffer = vec![0; 7_001];
-    let mut closed = false;
-    loop {
-        while sent < data.len() {
-            match driver.send(client, &data[sent..(sent + 30_011).min(data.len())]) {
-                Ok(count) => sent += count,
-                Err(error) => {
-                    assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
-                    break;
-                }
-            }
-        }
-        if sent == data.len() && !std::mem::replace(&mut closed, true) {
-            // Data sent before the close still arrives, followed by the end of the stream.
-            driver.close(client);
-        }
-        match driver.recv(server, &mut buffer) {
-            Ok(0) => break,
-            Ok(count) => got.extend_from_slice(&buffer[..count]),
-            Err(_) => pass(&mut driver, ms(5)),
-        }
-        assert!(driver.now() < Duration::from_secs(3600), "{} of {}", got.len(), data.len());
-    }
-    assert!(got == data);
-}
-
-#[test]
-fn a_partition_delays_what_is_sent_in_it() {
+fn bytes_and_the_end_outlive_their_socket_and_a_partition() {
     let mut driver = world(2, plain());
     let (client, server) = pair(&mut driver);
     let cut = driver.network_mut().begin_fault(Fault::Drop(LinkSet::all())).unwrap();
-    driver.send(client, b"held").unwrap();
-    let start = driver.now();
-    pass(&mut driver, ms(3_000));
-    assert_eq!(code(driver.recv(server, &mut [0; 8])), libc::EAGAIN);
-    driver.network_mut().end_fault(cut);
-    assert_eq!(receive(&mut driver, server, 4, Duration::from_secs(60)).unwrap(), b"held");
-    // Retransmissions are sent after 240, 720, 1680 and 3600 ms. The last one passes.
-    assert_eq!(driver.now() - start, ms(3_620));
-}
-
-#[test]
-fn a_connection_is_given_up_after_the_limit() {
-    let mut driver = world(2, ModelConfig { give_up: Duration::from_secs(30), ..plain() });
-    let (client, server) = pair(&mut driver);
-    driver.network_mut().begin_fault(Fault::Drop(LinkSet::all())).unwrap();
-    driver.send(client, b"never").unwrap();
-    let start = driver.now();
-    let mut buffer = [0; 8];
-    let error = loop {
-        match driver.recv(client, &mut buffer) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => pass(&mut driver, ms(100)),
-            other => break other,
-        }
-    };
-    assert_eq!(code(error), libc::ETIMEDOUT);
-    let taken = driver.now() - start;
-    assert!(taken >= Duration::from_secs(30) && taken <= ms(30_200), "{taken:?}");
-    assert_eq!(code(driver.send(client, b"x")), libc::EPIPE);
-    assert_eq!(code(driver.recv(server, &mut buffer)), libc::EAGAIN, "the other end knows nothing");
-}
-
-#[test]
-fn a_partition_that_is_shorter_than_the_limit_breaks_nothing() {
-    let mut driver = world(2, plain());
-    let (client, server) = pair(&mut driver);
-    let cut = driver.network_mut().begin_fault(Fault::Partition(vec![NodeSet::numbers([1])])).unwrap();
     driver.send(client, b"late").unwrap();
     driver.close(client);
-    pass(&mut driver, Duration::from_secs(600));
+    pass(&mut driver, seconds(60));
     driver.network_mut().end_fault(cut);
-    assert_eq!(
-        receive(&mut driver, server, 5, Duration::from_secs(200)).unwrap(),
-        b"late",
-        "and then the end"
-    );
-    assert_eq!(driver.recv(server, &mut [0; 8]).unwrap(), 0);
+    assert_eq!(receive(&mut driver, server, 5, seconds(120)).unwrap(), b"late");
+    driver.close(server);
+    pass(&mut driver, seconds(1));
+    assert!(driver.is_idle() && driver.network().connection_count() == 0);
 }
 
 #[test]
-fn connecting_across_a_partition_times_out_after_127_seconds() {
-    let mut driver = world(3, plain());
-    listener(&mut driver, 1);
-    driver
-        .network_mut()
-        .begin_fault(Fault::Partition(vec![NodeSet::numbers([1, 3]), NodeSet::numbers([2])]))
-        .unwrap();
-    let client = dial(&mut driver, 0, 1);
-    let (result, taken) = outcome(&mut driver, client);
-    assert_eq!((code(result), taken.as_secs()), (libc::ETIMEDOUT, 127));
-}
-
-#[test]
-fn data_for_a_closed_end_is_reset_if_the_reset_arrives() {
+fn a_probe_replaces_a_lost_opening_of_the_window() {
     let mut driver = world(2, plain());
     let (client, server) = pair(&mut driver);
-    // The reset of the closing end is lost. The reset that answers the data is not.
-    let to_zero = LinkSet::one_way(NodeSet::numbers([2]), NodeSet::numbers([1]));
-    let cut = driver.network_mut().begin_fault(Fault::Drop(to_zero)).unwrap();
-    driver.set_option(server, &splay_runtime::driver::SocketOption::Linger(Some(0))).unwrap();
-    driver.close(server);
-    pass(&mut driver, ms(1_000));
-    assert_eq!(code(driver.recv(client, &mut [0; 8])), libc::EAGAIN);
+    let total = fill(&mut driver, client);
+    assert!(driver.is_idle(), "stuck programs leave nothing to simulate");
+    let cut = driver.network_mut().begin_fault(Fault::Drop(from_server())).unwrap();
+    let first = driver.recv(server, &mut vec![0; total]).unwrap();
     driver.network_mut().end_fault(cut);
-    driver.send(client, b"anyone?").unwrap();
-    pass(&mut driver, ms(50));
-    assert_eq!(code(driver.recv(client, &mut [0; 8])), libc::ECONNRESET);
+    assert_eq!(receive(&mut driver, server, total - first, seconds(200)).unwrap().len(), total - first);
+}
+
+#[test]
+fn the_machine_of_a_paused_program_goes_on() {
+    let mut driver = world(2, plain());
+    let (client, server) = pair(&mut driver);
+    let pause = driver.network_mut().begin_fault(Fault::Pause(NodeSet::numbers([2]))).unwrap();
+    driver.send(client, b"in").unwrap();
+    driver.send(server, b"out").unwrap();
+    pass(&mut driver, seconds(1000));
+    assert_eq!(
+        code(driver.recv(client, &mut [0; 8])),
+        libc::EAGAIN,
+        "neither a timeout nor the program's bytes"
+    );
+    driver.network_mut().end_fault(pause);
+    assert_eq!(driver.recv(server, &mut [0; 8]).unwrap(), 2);
+    assert_eq!(receive(&mut driver, client, 3, ms(21)).unwrap(), b"out");
+}
+
+#[test]
+fn bytes_leave_after_pauses_that_follow_each_other() {
+    let mut driver = world(2, plain());
+    let (client, server) = pair(&mut driver);
+    pass(&mut driver, seconds(1));
+    for is_first in [true, false] {
+        let pause = driver.network_mut().begin_fault(Fault::Pause(NodeSet::numbers([2]))).unwrap();
+        if is_first {
+            driver.send(server, b"out").unwrap();
+        }
+        pass(&mut driver, seconds(1));
+        driver.network_mut().end_fault(pause);
+    }
+    assert_eq!(receive(&mut driver, client, 3, ms(21)).unwrap(), b"out");
+}
+
+#[test]
+fn a_fault_narrows_a_connection_while_it_lasts() {
+    let mut driver = world(2, plain());
+    let (client, server) = pair(&mut driver);
+    let narrow = driver.network_mut().begin_fault(Fault::Bandwidth(LinkSet::all(), 120_000)).unwrap();
+    driver.send(client, &[1; 50_000]).unwrap();
+    pass(&mut driver, ms(1_050));
+    assert_eq!(driver.recv(server, &mut [0; 50_000]).unwrap(), 10 * 1448);
+    driver.network_mut().end_fault(narrow);
+    receive(&mut driver, server, 50_000 - 10 * 1448, ms(500)).unwrap();
+}
+
+/// Closes a connection, at this end first, and its listener. Returns the network.
+fn closed(first: usize, reuses_address: bool) -> VirtualDriver {
+    let mut driver = world(2, plain());
+    let server = driver.open(Owner(1), Transport::Tcp, Family::V4).unwrap();
+    driver.set_option(server, &SocketOption::ReuseAddr(reuses_address)).unwrap();
+    driver.bind(server, at(1)).unwrap();
+    driver.listen(server, 1).unwrap();
+    let ends = [dial(&mut driver, 0, 1), accept(&mut driver, server)];
+    for socket in [server, ends[first], ends[1 - first]] {
+        driver.close(socket);
+        pass(&mut driver, ms(100));
+    }
+    driver
+}
+
+fn can_bind(driver: &mut VirtualDriver, reuses_address: bool) -> bool {
+    let socket = driver.open(Owner(1), Transport::Tcp, Family::V4).unwrap();
+    driver.set_option(socket, &SocketOption::ReuseAddr(reuses_address)).unwrap();
+    let is_bound = driver.bind(socket, at(1)).is_ok();
+    driver.close(socket);
+    is_bound
+}
+
+#[test]
+fn time_wait_lasts_a_minute_or_until_the_power_fails() {
+    let mut driver = closed(1, false);
+    pass(&mut driver, seconds(59));
+    assert!(!can_bind(&mut driver, false));
+    pass(&mut driver, seconds(1));
+    assert!(can_bind(&mut driver, false));
+    for (mode, is_free) in [(CrashMode::Killed, false), (CrashMode::Silently, true)] {
+        let mut driver = closed(1, false);
+        let crash = Fault::Crash { nodes: NodeSet::numbers([2]), mode, keeps_files: true };
+        driver.network_mut().begin_fault(crash).unwrap();
+        assert_eq!(can_bind(&mut driver, false), is_free);
+    }
+    assert!(can_bind(&mut closed(0, false), false) && can_bind(&mut closed(1, true), true));
+}
+
+#[test]
+fn a_closed_socket_waits_a_minute_for_the_end_of_its_peer() {
+    let mut driver = world(2, plain());
+    let (client, server) = pair(&mut driver);
+    driver.close(server);
+    pass(&mut driver, seconds(61));
+    assert!(can_bind(&mut driver, false));
+    driver.watch(client, WatchMode::Edge).unwrap();
+    driver.shutdown(client, Shutdown::Write).unwrap();
+    driver.close(client);
+    pass(&mut driver, seconds(1));
+    assert_eq!(driver.network().connection_count(), 0);
 }

@@ -115,16 +115,3 @@ pub fn repeat(program: &Path, instances: u32, times: usize) -> String {
 pub fn apps() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").canonicalize().expect("apps")
 }
-
-/// Number of runs of each application: `SPLAY_REPEATS`, or 100 with `SPLAY_LONG_TESTS=1`, or 3.
-#[allow(clippy::disallowed_methods, dead_code)]
-pub fn times() -> usize {
-    let asked = std::env::var("SPLAY_REPEATS").ok().and_then(|text| text.parse().ok());
-    asked.unwrap_or(if long() { 100 } else { 3 })
-}
-
-/// Whether `SPLAY_LONG_TESTS=1` is set.
-#[allow(clippy::disallowed_methods, dead_code)]
-pub fn long() -> bool {
-    std::env::var("SPLAY_LONG_TESTS").is_ok_and(|value| value == "1")
-}

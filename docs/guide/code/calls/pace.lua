@@ -16,7 +16,10 @@ events.run(function()
   events.sleep(0.2)
   if job.position == 2 then
     local server, started = job.nodes[1], misc.time()
-    for i = 1, p.calls do assert(rpc.call(server, { "add", i, 1 }) == i + 1) end
+    for i = 1, p.calls do
+      local sum, reason = rpc.call(server, { "add", i, 1 })
+      if sum ~= i + 1 then return print(p.over, "failed", reason) end
+    end
     print(p.over, "one after the other", microseconds(started, p.calls))
 
     started = misc.time()

@@ -1,12 +1,21 @@
 require "splay.base"
 local etcd, patterns = require "splay.etcd", require "splay.etcd.patterns"
 
+-- Repeats a request until it succeeds: a connection can break, and a pause can end a candidacy.
+local function insist(request, ...)
+  local result = request(...)
+  if result then return result end
+  events.sleep(0.5)
+  return insist(request, ...)
+end
+
 events.run(function()
   local client = etcd.new()
-  assert(patterns.barrier(client, "/start", #job.nodes, 30))
+  insist(patterns.barrier, client, "/start", #job.nodes)
   local election = patterns.election(client, "/leader", { value = job.position, ttl = 2 })
-  local term = assert(election:campaign(30))
-  local count = patterns.counter(client, "/terms"):add()
+  insist(election.campaign, election)
+  local terms = patterns.counter(client, "/terms")
+  local count = insist(terms.add, terms)
   print(("leader number %d"):format(count))
   events.sleep(0.3)
   print("still leading: " .. tostring(election:leads()))
@@ -14,7 +23,7 @@ events.run(function()
   if job.position > 1 and count % 2 == 0 then os.exit(0) end -- without notice
   election:resign()
   if job.position == 1 then
-    while patterns.counter(client, "/terms"):get() < #job.nodes do events.sleep(0.5) end
+    while insist(terms.get, terms) < #job.nodes do events.sleep(0.5) end
     events.sleep(1)
   end
   os.exit(0)

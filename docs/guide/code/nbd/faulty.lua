@@ -15,7 +15,8 @@ end
 
 events.run(function()
   local server = assert(nbd.serve(0, disk))
-  local client = assert(nbd.connect("127.0.0.1", server.port))
+  local client, reason = nbd.connect("127.0.0.1", server.port)
+  if not client then return print(reason) end
   print(client:pwrite("hello", 4096))
   print(client:pread(5, 4096))
   print(client:pread(5, 524288))

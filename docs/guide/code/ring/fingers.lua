@@ -29,7 +29,7 @@ function find_successor(id)
 end
 
 local function join(known)
-  successor = rpc.call(known, { "find_successor", n.id })
+  successor = rpc.call(known, { "find_successor", n.id }) or n
 end
 
 local function stabilize()

@@ -14,7 +14,7 @@ function find_successor(id)
 end
 
 local function join(known)
-  successor = rpc.call(known, { "find_successor", n.id })
+  successor = rpc.call(known, { "find_successor", n.id }) or n
 end
 
 view = { id = n.id, size = 2 ^ m, links = function() return { successor } end }

@@ -8,7 +8,7 @@ local p = cli.parameters {
   crash = 0, -- the share of nodes that crash
   successors = 4, -- the length of the list
   period = 0.1, -- seconds between two rounds of maintenance
-  timeout = 0.5, -- seconds without an answer after which a node has failed
+  timeout = 1, -- seconds without an answer after which a node has failed
   time = 4, -- crashes happen in the second half of these seconds
   patience = 10, -- seconds after that in which the ring may be broken
 }
@@ -17,6 +17,7 @@ local n = { ip = job.me.ip, port = job.me.port, id = dht.id(job.me, m) }
 successors = { n } -- the next ones on the ring, nearest first
 predecessor = nil
 local finger, next_finger = {}, 1
+local found -- a possible successor from `merge`
 rpc.settings.default_timeout = p.timeout
 events.l_o.level = 4 -- no warning about skipped rounds: a node has not answered
 
@@ -56,6 +57,8 @@ local function stabilize()
   end
   local x = results[1]
   if x and dht.between(x.id, n.id, successor.id) then successor = x end
+  if found and dht.between(found.id, n.id, successor.id) then successor = found end
+  found = nil
   ok, results = rpc.acall(successor, { "notify", n })
   if not ok then return end
   successors = misc.merge({ successor }, results[1])
@@ -73,6 +76,9 @@ local function fix_fingers()
   next_finger = next_finger % m + 1
   finger[next_finger] = find_successor((n.id + 2 ^ (next_finger - 1)) % 2 ^ m)
 end
+
+-- A partition leaves two rings. A lookup through a node of the other ring finds a successor there.
+local function merge(known) found = rpc.call(known, { "find_successor", n.id }, 4 * p.timeout) end
 
 local function check_predecessor()
   if predecessor and not rpc.ping(predecessor) then predecessor = nil end
@@ -113,5 +119,6 @@ events.run(function()
   events.sleep(0.3)
   if job.position > 1 then join(job.nodes[1]) end
   events.periodic(p.period, { stabilize, fix_fingers, check_predecessor })
+  events.periodic(80 * p.period, function() merge(job.nodes[1]) end)
   proof.judge { what = "ring", rpc = rpc, property = property, limit = p.time + p.patience }
 end)

@@ -15,7 +15,7 @@ function find_successor(id)
 end
 
 local function join(known)
-  successor = rpc.call(known, { "find_successor", n.id })
+  successor = rpc.call(known, { "find_successor", n.id }) or n
 end
 
 -- Looks for a node between this one and its successor.
@@ -37,7 +37,7 @@ local function walk()
   local count, at = 0, n
   repeat
     local after = rpc.call(at, "successor")
-    local back = rpc.call(after, "predecessor")
+    local back = after and rpc.call(after, "predecessor")
     if not back or back.id ~= at.id then return count, "not yet closed" end
     count, at = count + 1, after
   until at.id == n.id or count > #job.nodes

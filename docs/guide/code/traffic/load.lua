@@ -9,7 +9,8 @@ local function calls(what)
   local delays, data = stats.running(), ("x"):rep(50000)
   for _ = 1, 10 do
     local started = misc.time()
-    assert(rpc.call(job.nodes[2], { "store", data }, 30))
+    local stored, reason = rpc.call(job.nodes[2], { "store", data }, 30)
+    if not stored then return print(what .. ": " .. reason) end
     delays:add(misc.time() - started)
     events.sleep(0.1)
   end

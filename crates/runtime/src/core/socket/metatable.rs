@@ -10,9 +10,9 @@ native! {
     /// `__tostring`
     fn display(cx, stack) {
         let name = match sock_at(stack, 1) {
-            Some(sock) if sock.layer().is_some() => "SSL connection",
-            Some(sock) => sock.class.get().name(),
-            None => "closed",
+            Some(sock) if sock.layer().is_some() => "SSL connection".to_owned(),
+            Some(sock) => sock.class.get().name(sock),
+            None => "closed".to_owned(),
         };
         stack.push_str(&format!("{name}: {:p}", stack.userdata(1)));
         Ok(Return::Values(1))

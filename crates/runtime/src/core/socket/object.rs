@@ -25,13 +25,16 @@ pub(super) enum SocketClass {
 }
 
 impl SocketClass {
-    pub(super) fn name(self) -> &'static str {
+    /// Name of the class for a socket.
+    pub(super) fn name(self, sock: &Sock) -> String {
+        let (stream, datagram) =
+            if sock.is_unix.get() { ("unixstream", "unixdgram") } else { ("tcp", "udp") };
         match self {
-            SocketClass::Master => "tcp{master}",
-            SocketClass::Client => "tcp{client}",
-            SocketClass::Server => "tcp{server}",
-            SocketClass::Unconnected => "udp{unconnected}",
-            SocketClass::Connected => "udp{connected}",
+            SocketClass::Master => format!("{stream}{{master}}"),
+            SocketClass::Client => format!("{stream}{{client}}"),
+            SocketClass::Server => format!("{stream}{{server}}"),
+            SocketClass::Unconnected => format!("{datagram}{{unconnected}}"),
+            SocketClass::Connected => format!("{datagram}{{connected}}"),
         }
     }
 }
@@ -53,6 +56,8 @@ pub struct Sock {
     family: Option<Family>,
     /// Family of the driver's socket.
     opened: Cell<Option<Family>>,
+    /// It is a socket of the file system.
+    pub(super) is_unix: Cell<bool>,
     pub(super) closed: Cell<bool>,
     pub(super) bound: Cell<bool>,
     pub(super) attempt: Cell<ConnectAttempt>,
@@ -102,6 +107,7 @@ impl Sock {
             id: Cell::new(id),
             family,
             opened: Cell::new(family.filter(|_| id.is_some())),
+            is_unix: Cell::new(false),
             closed: Cell::new(false),
             bound: Cell::new(false),
             attempt: Cell::new(ConnectAttempt::None),
@@ -424,8 +430,14 @@ pub(super) fn this_socket<'a>(stack: Stack, classes: &[SocketClass]) -> Result<&
     if classes.is_empty() || classes.contains(&class) {
         return Ok(sock);
     }
-    let wanted = classes.first().map_or("socket", |class| class.name());
-    Err(NativeError::Argument(1, format!("{wanted} expected, got {}", class.name())))
+    Err(wrong_class(sock, classes[0]))
+}
+
+#[cold]
+fn wrong_class(sock: &Sock, wanted: SocketClass) -> NativeError {
+    let got =
+        if sock.is_unix.get() { String::new() } else { format!(", got {}", sock.class.get().name(sock)) };
+    NativeError::Argument(1, format!("{} expected{got}", wanted.name(sock)))
 }
 
 /// `__gc`: closes the socket of an object that the program has dropped.

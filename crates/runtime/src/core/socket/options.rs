@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use super::local;
 use super::object::{Sock, fail, one, text, this_socket};
 use crate::driver::{OptionName, SocketOption};
 use crate::native;
@@ -157,6 +158,9 @@ native! {
     pub(super) fn setoption(cx, stack) {
         let sock = this_socket(stack, &[])?;
         let name = stack.check_bytes(2)?;
+        if sock.is_unix.get() && !local::has_option(sock, name) {
+            return Err(unsupported(name));
+        }
         let option = option(stack, name)?;
         if sock.closed.get() {
             return Ok(fail(stack, "setsockopt failed"));

@@ -12,7 +12,7 @@ use super::names::{
     with_addresses,
 };
 use super::object::{ConnectAttempt, Sock, SocketClass, create, fail, one, refuse, text, this_socket};
-use super::receive;
+use super::{local, receive};
 use crate::driver::{Query, Transport};
 use crate::native;
 use crate::real::UNKNOWN_HOST;
@@ -290,7 +290,11 @@ fn try_accept(cx: &Ctx, stack: Stack, sock: &Sock) -> Option<i32> {
                 refuse(stack, refused);
                 return Some(2);
             }
-            create(cx, stack, SocketClass::Client, Some(family_of(peer)), Some(id));
+            if sock.is_unix.get() {
+                local::create_unix(cx, stack, SocketClass::Client, id);
+            } else {
+                create(cx, stack, SocketClass::Client, Some(family_of(peer)), Some(id));
+            }
             Some(1)
         }
         Err(error) if error.kind() == ErrorKind::WouldBlock => None,
@@ -340,8 +344,15 @@ fn try_send(cx: &Ctx, sock: &Sock, data: &[u8], done: &mut usize) -> Option<Resu
     }
 }
 
-fn push_sent(stack: Stack, result: Result<(), &str>, last: usize) -> i32 {
+fn push_sent(stack: Stack, sock: &Sock, result: Result<(), &str>, last: usize) -> i32 {
     match result {
+        // LuaSocket always returns three values.
+        Ok(()) if sock.is_unix.get() => {
+            stack.push_int(last as i64);
+            stack.push_nil();
+            stack.push_nil();
+            3
+        }
         Ok(()) => {
             stack.push_int(last as i64);
             1
@@ -357,11 +368,16 @@ fn push_sent(stack: Stack, result: Result<(), &str>, last: usize) -> i32 {
 impl Request for StreamSend {
     fn poll(&mut self, cx: &Ctx, stack: Stack) -> Option<i32> {
         let result = try_send(cx, &self.sock, &self.data, &mut self.done)?;
-        Some(push_sent(stack, result.as_ref().map(|_| ()).map_err(String::as_str), self.offset + self.done))
+        Some(push_sent(
+            stack,
+            &self.sock,
+            result.as_ref().map(|_| ()).map_err(String::as_str),
+            self.offset + self.done,
+        ))
     }
 
     fn expired(&mut self, _: &Ctx, stack: Stack) -> DeadlineResult {
-        DeadlineResult::Over(push_sent(stack, Err("timeout"), self.offset + self.done))
+        DeadlineResult::Over(push_sent(stack, &self.sock, Err("timeout"), self.offset + self.done))
     }
 
     fn release(&mut self, cx: &Ctx, thread: ThreadId) {
@@ -423,6 +439,7 @@ native! {
                 sock.class.set(SocketClass::Server);
                 one(stack)
             }
+            Err(error) if sock.is_unix.get() => fail(stack, &local::setup_text(&error)),
             Err(error) => fail(stack, &text(&error)),
         })
     }
@@ -448,7 +465,7 @@ native! {
         let (offset, end) = range(stack, data.len());
         let data = data.get(offset..end).unwrap_or_default();
         if guard::may_send(cx, data.len()).is_err() {
-            return Ok(Return::Values(push_sent(stack, Err(RESTRICTED), 0)));
+            return Ok(Return::Values(push_sent(stack, &sock, Err(RESTRICTED), 0)));
         }
         let mut done = 0;
         if sock.attempt.get() == ConnectAttempt::Going && sock.open_id().is_ok() {
@@ -459,14 +476,14 @@ native! {
             }
         }
         match try_send(cx, &sock, data, &mut done) {
-            Some(Ok(())) => return Ok(Return::Values(push_sent(stack, Ok(()), offset + done))),
+            Some(Ok(())) => return Ok(Return::Values(push_sent(stack, &sock, Ok(()), offset + done))),
             Some(Err(text)) => {
-                return return_later(cx, stack, move |stack| push_sent(stack, Err(&text), offset + done));
+                return return_later(cx, stack, move |stack| push_sent(stack, &sock, Err(&text), offset + done));
             }
             None => {}
         }
         if sock.is_impatient() {
-            return Ok(Return::Values(push_sent(stack, Err("timeout"), offset + done)));
+            return Ok(Return::Values(push_sent(stack, &sock, Err("timeout"), offset + done)));
         }
         let deadline = sock.deadline(cx);
         let rest = data[done..].to_vec();

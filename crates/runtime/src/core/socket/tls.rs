@@ -3,6 +3,7 @@
 //! but not its connection.
 
 mod context;
+mod fixed_length;
 pub(super) mod layer;
 
 use std::ffi::{c_int, c_void};
@@ -226,7 +227,7 @@ native! {
             certificate: text_field(stack, c"certificate")?,
             key: text_field(stack, c"key")?,
         };
-        match settings.build() {
+        match settings.build(cx) {
             Ok(context) => push_context(cx, stack, context),
             Err(error) => return Ok(fail(stack, &error.to_string())),
         }

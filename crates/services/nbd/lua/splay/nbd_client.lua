@@ -381,9 +381,11 @@ function M.connect(host, port, name)
     name = port
     sock, reason = socket_core.unix_connect((host:gsub("^unix:", "")))
   end
-  if not sock and not reason then sock, reason = socket.connect(host, port) end
+  if not sock and not reason then
+    sock, reason = socket.connect(host, port)
+    if sock then sock:setoption("tcp-nodelay", true) end
+  end
   if not sock then return nil, reason end
-  sock:setoption("tcp-nodelay", true)
   local export, why = handshake(sock, name or "")
   if not export then
     sock:close()

@@ -94,7 +94,7 @@ function shl(a, n)
 end
 
 -- First line of a script with such operators.
-local PREFIX = "local __idiv,__band,__bor,__bxor,__bnot,__shl,__shr=...;"
+local PREFIX = "local __op_idiv,__op_band,__op_bor,__op_bxor,__op_bnot,__op_shl,__op_shr=...;"
 
 -- Libraries for scripts --------------------------------------------------------------------------
 

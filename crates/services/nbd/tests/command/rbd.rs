@@ -36,11 +36,18 @@ fn simulate(source: &str, faults: &str, seeds: &str) -> Outcome {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods)]
 fn acknowledged_writes_are_read_despite_faults() {
-    let long = std::env::var_os("SPLAY_LONG_TESTS").is_some();
-    let (seeds, count) = if long { ("1-50", 50) } else { ("1-3", 3) };
-    let outcome = simulate(&source(), FAULTS, seeds).ended(0);
+    prove_with_seeds(3);
+}
+
+#[test]
+#[ignore = "long"]
+fn acknowledged_writes_are_read_with_fifty_seeds() {
+    prove_with_seeds(50);
+}
+
+fn prove_with_seeds(count: usize) {
+    let outcome = simulate(&source(), FAULTS, &format!("1-{count}")).ended(0);
     assert_eq!(outcome.out.matches("disk correct: 7 nodes, 8 extents").count(), count, "{outcome:#?}");
 }
 

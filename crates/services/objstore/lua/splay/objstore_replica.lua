@@ -29,24 +29,28 @@ function Replica:promise(oid, term)
   local before = self.promised[oid] or 0
   if term <= before then return false, before end
   self.promised[oid] = term
-  return true, self.made[oid] or 0, self.store:version(oid)
+  return true, self.made[oid] or 0, self.emptied[oid] and 0 or self.store:version(oid)
 end
 
 -- Applies data from a primary: changes to the copy that it sent before, or the whole object.
 -- Numbers grow within a term, so that a delayed message cannot restore an old state.
-local function accept(self, oid, term, number, changes, whole)
+local function accept(self, oid, term, number, changes, whole, version)
   local store = self.store
   if term < (self.promised[oid] or 0) then return "no" end
   if term == self.made[oid] and number <= (self.heard[oid] or 0) then return "late" end
   self.promised[oid] = term
   if whole and not changes then
     store:remove(oid) -- the object does not exist
-  elseif not whole and self.made[oid] ~= term then
+  elseif not whole and (self.made[oid] ~= term or self.emptied[oid]) then
+    return "gap"
+  elseif not changes and version and version ~= store:version(oid) then
     return "gap"
   elseif changes and store:apply(changes, whole) ~= "done" then
     return whole and "no" or "gap"
   end
   self.made[oid], self.heard[oid] = term, number
+  -- The primary never had the object, so it does not know the version of this removal.
+  self.emptied[oid] = whole and not changes and store:version(oid) > 0 or nil
   return "yes"
 end
 
@@ -88,25 +92,31 @@ end
 --- whether the copies still follow this term
 ---@return table<integer, true>? have true for the index of each peer whose copy equals the one
 --- here; nil if this node knows a higher term
+---@return true? refused if a peer has refused, for example because it knows a higher term
 function Replica:ship(peers, oid, term, changes)
   if self.promised[oid] ~= term then return nil end
   local whole = changes == nil or self.made[oid] ~= term
-  self.made[oid] = term
+  self.made[oid], self.emptied[oid] = term, nil
   local function send(peer, all)
     -- Another primary may have replaced the copy here in the meantime.
     if self.promised[oid] ~= term then return nil end
     self.sent = self.sent + 1
     local what = changes
     if all then what = self.store:whole(oid) end
-    local answer = self:ask(peer, "accept", oid, term, self.sent, what or false, all)
+    local answer = self:ask(peer, "accept", oid, term, self.sent, what or false, all,
+      self.store:version(oid))
     return answer and answer[1]
   end
+  local refused = false
   local have = parallel.each(peers, function(peer)
     local answer = send(peer, whole)
     if answer == "gap" then answer = send(peer, true) end
+    refused = refused or answer == "no"
     return answer == "yes" or nil
   end)
-  return self.promised[oid] == term and have or nil
+  if self.promised[oid] ~= term then return nil end
+  if refused then return have, true end
+  return have
 end
 
 --- See `objstore.replica`.
@@ -118,6 +128,7 @@ function M.new(store, settings)
   local self = setmetatable({
     store = store, rpc = settings.rpc or require "splay.rpc", timeout = settings.timeout or 2,
     name = settings.name or "object_copies", promised = {}, made = {}, heard = {}, sent = 0,
+    emptied = {},
   }, Replica)
   _G[self.name] = {
     promise = function(...) return self:promise(...) end,

@@ -224,6 +224,15 @@ fn hooks_in_all_places() {
 }
 
 #[test]
+fn a_test_does_not_bypass_an_emulated_network() {
+    let workspace = Workspace::with(
+        "require 'splay.base' events.run(function() print(require('splay.traffic').serve {}) end)",
+    );
+    let outcome = workspace.run(1, &["--topology", "star:n=2,latency=10ms"]).ended(0);
+    assert!(outcome.out.contains("a test would bypass the topology"), "{outcome:?}");
+}
+
+#[test]
 fn mistakes_are_told_in_a_line() {
     let workspace = Workspace::new();
     let words = |more: &[&str]| {

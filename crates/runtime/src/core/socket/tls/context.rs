@@ -12,10 +12,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::time_provider::TimeProvider;
 use rustls::{
-    ClientConfig, ClientConnection, Connection, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
-    ServerConnection, SignatureScheme, SupportedProtocolVersion,
+    ClientConfig, ClientConnection, Connection, DigitallySignedStruct, Error, ServerConfig, ServerConnection,
+    SignatureScheme, SupportedProtocolVersion,
 };
+use splay_trust::{Authorities, Clock, Verifier};
 
+use super::fixed_length::FixedLengthKeys;
 use crate::vm::Ctx;
 
 /// Reason why a context or a session cannot be made.
@@ -36,14 +38,11 @@ pub(super) enum ContextError {
     #[error("invalid server name: {0}")]
     Name(String),
     /// The certificate and the key do not match, or have another fault.
-    #[error("{0}")]
+    #[error("{}", splay_trust::explain_settings(.0))]
     Rejected(#[from] Error),
     /// There is no certificate to check clients with.
     #[error("a server that verifies its clients needs a cafile")]
     NoAuthority,
-    /// The trusted certificates cannot be used.
-    #[error("{0}")]
-    Authorities(#[from] splay_trust::NamedError),
 }
 
 /// Settings of a context, as the program gives them.
@@ -137,9 +136,14 @@ impl ContextSettings<'_> {
         Ok(Some((certificates(certificate, "certificate")?, splay_trust::private_key(key)?)))
     }
 
-    /// Certificates that the program trusts; `None`: it names none.
-    fn trusted(&self) -> Result<Option<Vec<CertificateDer<'static>>>, ContextError> {
-        self.authorities.map(|pem| certificates(pem, "certificate of an authority")).transpose()
+    fn verifier(&self, clock: Clock) -> Result<Verifier, ContextError> {
+        let authorities = match self.authorities {
+            Some(pem) => Authorities::named(certificates(pem, "certificate of an authority")?)?,
+            None if self.server => return Err(ContextError::NoAuthority),
+            None => Authorities::of_anchors(webpki_roots::TLS_SERVER_ROOTS),
+        };
+        let verifier = Verifier::new(authorities, clock);
+        Ok(if self.required { verifier } else { verifier.with_optional_clients() })
     }
 
     fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
@@ -151,20 +155,22 @@ impl ContextSettings<'_> {
             .collect()
     }
 
-    pub(super) fn build(&self) -> Result<Context, ContextError> {
+    pub(super) fn build(&self, cx: &Ctx) -> Result<Context, ContextError> {
         if self.alpn.len() > 16 || self.alpn.iter().any(|name| name.is_empty() || name.len() > 255) {
             return Err(ContextError::Protocols);
         }
-        let provider = Arc::new(ring::default_provider());
-        let (clock, versions) = (Arc::new(DriverClock), self.versions());
+        let (clock, provider) = if cx.driver().is_virtual() {
+            (Clock::Virtual, CryptoProvider { key_provider: &FixedLengthKeys, ..ring::default_provider() })
+        } else {
+            (Clock::Real, ring::default_provider())
+        };
+        let (provider, time, versions) = (Arc::new(provider), Arc::new(DriverClock), self.versions());
         if self.server {
             let (chain, key) = self.identity()?.ok_or(ContextError::NoIdentity)?;
-            let builder = ServerConfig::builder_with_details(provider.clone(), clock)
-                .with_protocol_versions(&versions)?;
+            let builder =
+                ServerConfig::builder_with_details(provider, time).with_protocol_versions(&versions)?;
             let builder = if self.verify {
-                let trusted = self.trusted()?.ok_or(ContextError::NoAuthority)?;
-                let verifier = splay_trust::client_verifier(trusted, self.required, provider)?;
-                builder.with_client_cert_verifier(verifier)
+                builder.with_client_cert_verifier(Arc::new(self.verifier(clock)?))
             } else {
                 builder.with_no_client_auth()
             };
@@ -176,20 +182,10 @@ impl ContextSettings<'_> {
             return Ok(Context::Server(Arc::new(config)));
         }
         let builder =
-            ClientConfig::builder_with_details(provider.clone(), clock).with_protocol_versions(&versions)?;
-        let builder = match if self.verify { self.trusted()? } else { None } {
-            None if !self.verify => {
-                builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
-            }
-            Some(trusted) => {
-                let verifier = splay_trust::server_verifier(trusted, provider)?;
-                builder.dangerous().with_custom_certificate_verifier(verifier)
-            }
-            None => {
-                let roots = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect::<RootCertStore>();
-                builder.with_root_certificates(roots)
-            }
-        };
+            ClientConfig::builder_with_details(provider.clone(), time).with_protocol_versions(&versions)?;
+        let verifier: Arc<dyn ServerCertVerifier> =
+            if self.verify { Arc::new(self.verifier(clock)?) } else { Arc::new(AnyCertificate(provider)) };
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match self.identity()? {
             Some((chain, key)) => builder.with_client_auth_cert(chain, key)?,
             None => builder.with_no_client_auth(),

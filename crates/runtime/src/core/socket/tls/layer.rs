@@ -60,6 +60,14 @@ impl Write for WireSocket<'_> {
         self.sock.send_raw(self.cx, data)
     }
 
+    /// Sends the records of a flight together. Otherwise Nagle's algorithm holds the later ones back for a round trip.
+    fn write_vectored(&mut self, records: &[io::IoSlice<'_>]) -> io::Result<usize> {
+        match records {
+            [record] => self.write(record),
+            _ => self.write(&records.iter().map(|record| &**record).collect::<Vec<_>>().concat()),
+        }
+    }
+
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
@@ -68,19 +76,8 @@ impl Write for WireSocket<'_> {
 /// Text of a TLS error, with LuaSec's words for certificates.
 fn explain(error: &rustls::Error) -> String {
     match error {
-        rustls::Error::InvalidCertificate(reason) => {
-            let reason = match reason {
-                rustls::CertificateError::UnknownIssuer => "unknown issuer".to_owned(),
-                rustls::CertificateError::NotValidForName
-                | rustls::CertificateError::NotValidForNameContext { .. } => {
-                    "not valid for this name".to_owned()
-                }
-                rustls::CertificateError::Expired | rustls::CertificateError::ExpiredContext { .. } => {
-                    "expired".to_owned()
-                }
-                other => other.to_string(),
-            };
-            format!("certificate verify failed ({reason})")
+        rustls::Error::InvalidCertificate(why) => {
+            format!("certificate verify failed ({})", splay_trust::reason(why))
         }
         other => format!("tls: {other}"),
     }

@@ -1,32 +1,39 @@
-//! Sending with a model: queues for limited links, losses, and retransmissions.
+//! The sender of an ideal stream on a network with a model: queues for limited links, losses, and retransmissions.
 //!
-//! A lost segment of a stream holds back all later ones until a retransmission arrives. The rule is simple:
-//! three later segments that arrive cause a retransmission after a round trip; otherwise it happens after a
-//! timeout that doubles each time. There is no congestion window. A stream is limited by its buffers, and on
-//! limited links by its fair share.
+//! A lost segment holds back all later ones until a retransmission arrives. Three later segments that arrive cause
+//! a retransmission after a round trip; otherwise it happens after a timeout that doubles each time.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 
-use splay_protocol::topology::tcp::{self, CHUNK_BYTES, FAST_RETRANSMIT_SEGMENTS, SEGMENT_BYTES};
-use splay_runtime::driver::{Mark, Owner, SocketId, Transport};
+use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
+use splay_runtime::driver::{Owner, Transport};
 
-use super::endpoints::Endpoints;
-use super::socket::{SocketRef, SocketState, Stream};
-use super::{Event, Fate, HostId, NO_OWNER, Network};
-use crate::model::Delivery;
+use super::IdealEnd;
 use crate::model::flow_queue::Completion;
+use crate::model::{Delivery, is_modelled};
+use crate::network::datagrams::Datagram;
+use crate::network::socket::{Carrier, SocketRef, SocketState, Stream};
+use crate::network::{Event, Fate, Network};
 use crate::time::Time;
 
+/// Payload of a segment: Ethernet's 1500 bytes less the IPv4 and TCP headers.
+const SEGMENT_BYTES: usize = 1460;
+
+/// Bytes that wait for a limited link together, so that the first ones arrive before all are sent.
+const CHUNK_BYTES: usize = 8 * SEGMENT_BYTES;
+
 /// Least retransmission timeout above a round trip.
-const MIN_RETRANSMISSION_TIMEOUT: Time = tcp::MIN_RETRANSMISSION_TIMEOUT.as_nanos() as Time;
+const MIN_RETRANSMISSION_TIMEOUT: Time = 200_000_000;
 
 /// Greatest time between two retransmissions.
-const MAX_RETRANSMISSION_TIMEOUT: Time = tcp::MAX_RETRANSMISSION_TIMEOUT.as_nanos() as Time;
+const MAX_RETRANSMISSION_TIMEOUT: Time = 120_000_000_000;
+
+/// Later segments that must arrive for a fast retransmission, before the timeout.
+const FAST_RETRANSMIT_SEGMENTS: u32 = 3;
 
 /// Something on its way through the model.
 #[derive(Debug)]
-pub(super) enum Transmission {
+pub(in crate::network) enum Transmission {
     /// Bytes of a stream.
     Bytes(Box<[u8]>),
     /// The end of a stream.
@@ -35,20 +42,9 @@ pub(super) enum Transmission {
     Datagram(Box<Datagram>),
 }
 
-/// A sent datagram.
-#[derive(Debug, Clone)]
-pub(super) struct Datagram {
-    pub(super) sender: SocketRef,
-    pub(super) owner: Owner,
-    pub(super) ends: Endpoints,
-    pub(super) at: Option<HostId>,
-    pub(super) mark: Option<Mark>,
-    pub(super) bytes: Box<[u8]>,
-}
-
 /// A unit that gets one fair share of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Flow {
+pub(in crate::network) enum Flow {
     /// One direction of a connection.
     Stream(SocketRef),
     /// All datagrams from one host to another.
@@ -57,7 +53,7 @@ pub(super) enum Flow {
 
 /// The sending end of one direction of a connection. It outlives its socket until all bytes have arrived.
 #[derive(Debug)]
-pub(super) struct StreamSender {
+pub(in crate::network) struct StreamSender {
     to: SocketRef,
     here: Owner,
     there: Owner,
@@ -77,47 +73,21 @@ pub(super) struct StreamSender {
 }
 
 impl Network {
-    /// Returns the fate of a packet that is sent between two hosts at this time; `None`: it is lost. The
-    /// model decides only about packets between different hosts of instances.
-    pub(super) fn delivery(&mut self, from: HostId, to: Option<HostId>) -> Option<Delivery> {
-        let (here, there) = (self.hosts.owner_on(from), to.map_or(NO_OWNER, |to| self.hosts.owner_on(to)));
-        self.delivery_between(here, there)
-    }
-
-    fn delivery_between(&mut self, here: Owner, there: Owner) -> Option<Delivery> {
-        match &mut self.model {
-            Some(model) if is_modelled(here, there) => model.pass(here, there),
-            _ => Some(Delivery { delay: self.latency, copy: None, faulted: false }),
-        }
-    }
-
     /// Returns the time until the peer of a socket learns that bytes were read.
-    pub(super) fn acknowledgement(&mut self, reader: SocketId, unmodelled: Time) -> Time {
-        if self.model.is_none() {
-            return unmodelled;
-        }
-        let Ok(socket) = self.get(reader) else { return unmodelled };
-        let SocketState::Stream(stream) = &socket.state else { return unmodelled };
-        let (here, there) = self.ends(socket.owner, stream.peer_address);
+    pub(in crate::network) fn acknowledgement(&mut self, here: Owner, there: Owner) -> Time {
         match &mut self.model {
             Some(model) if is_modelled(here, there) => model.round_trip(here, there) / 2,
-            _ => unmodelled,
+            _ => self.plain_delay(here, there),
         }
     }
 
-    /// Returns the owners that identify the two hosts of a stream in the model.
-    pub(super) fn ends(&self, owner: Owner, peer: SocketAddr) -> (Owner, Owner) {
-        let there = self.hosts.host_at(owner, peer.ip()).map_or(NO_OWNER, |host| self.hosts.owner_on(host));
-        (self.hosts.owner_on(self.hosts.host_of(owner)), there)
-    }
-
-    fn make_sender(&self, owner: Owner, stream: &Stream) -> StreamSender {
+    fn make_sender(&self, owner: Owner, stream: &Stream, end: &IdealEnd) -> StreamSender {
         let (here, there) = self.ends(owner, stream.peer_address);
         StreamSender {
-            to: stream.peer,
+            to: end.peer,
             here,
             there,
-            last_arrival: stream.last_arrival,
+            last_arrival: end.last_arrival,
             held: VecDeque::new(),
             timer: 0,
             retries: 0,
@@ -128,11 +98,12 @@ impl Network {
     }
 
     /// Sends something on a stream.
-    pub(super) fn send_on_stream(&mut self, from: SocketRef, transmission: Transmission) {
+    pub(in crate::network) fn send_on_stream(&mut self, from: SocketRef, transmission: Transmission) {
         if !self.senders.contains_key(&from) {
             let Ok(socket) = self.get(from.id) else { return };
             let SocketState::Stream(stream) = &socket.state else { return };
-            let sender = self.make_sender(socket.owner, stream);
+            let Some(end) = stream.ideal() else { return };
+            let sender = self.make_sender(socket.owner, stream, end);
             self.senders.insert(from, sender);
         }
         self.queue_for_links(from, transmission);
@@ -148,7 +119,7 @@ impl Network {
         if self.queues.waiting(key) == 0 && !model.is_limited(here, there) {
             return self.leave_host(from, transmission);
         }
-        let (links, _) = model.route(here, there);
+        let links = model.route(here, there);
         let mut due = Vec::new();
         match transmission {
             Transmission::Bytes(bytes) => {
@@ -169,7 +140,7 @@ impl Network {
     }
 
     /// Handles a completion: the first transmission of a flow leaves.
-    pub(super) fn complete_transmission(&mut self, completion: Completion<Flow>) {
+    pub(in crate::network) fn complete_transmission(&mut self, completion: Completion<Flow>) {
         let mut due = Vec::new();
         let transmission = self.queues.complete(self.now, completion, &mut due);
         self.schedule_completions(due);
@@ -181,7 +152,7 @@ impl Network {
     }
 
     /// Sends a transmission of a stream from its host.
-    pub(super) fn leave_host(&mut self, from: SocketRef, transmission: Transmission) {
+    pub(in crate::network) fn leave_host(&mut self, from: SocketRef, transmission: Transmission) {
         let Some(sender) = self.senders.get(&from) else { return };
         let (here, there) = (sender.here, sender.there);
         if self.is_paused(here) {
@@ -198,7 +169,7 @@ impl Network {
                 let mut start = 0;
                 while start < bytes.len() {
                     let end = bytes.len().min(start + SEGMENT_BYTES);
-                    match self.delivery_between(here, there) {
+                    match self.delivery(here, there, 0) {
                         Some(delivery) => {
                             together = Some((together.map_or(start, |(first, _)| first), delivery))
                         }
@@ -220,7 +191,7 @@ impl Network {
                 }
             }
             transmission => {
-                let delivery = self.delivery_between(here, there);
+                let delivery = self.delivery(here, there, 0);
                 self.deliver_or_hold(from, transmission, delivery);
             }
         }
@@ -269,6 +240,9 @@ impl Network {
         let at = at.max(sender.last_arrival);
         sender.last_arrival = at;
         let (to, here, there) = (sender.to, sender.here, sender.there);
+        if let Some(Stream { carrier: Carrier::Ideal(end), .. }) = self.stream_mut(to) {
+            end.last_due = at;
+        }
         if let Transmission::Bytes(bytes) = &transmission {
             self.observe((here, there), Fate { arrives: Some(at), faulted }, Transport::Tcp, bytes);
         }
@@ -298,12 +272,12 @@ impl Network {
     }
 
     /// Sends all lost transmissions again.
-    pub(super) fn retransmit(&mut self, from: SocketRef, timer: u32) {
+    pub(in crate::network) fn retransmit(&mut self, from: SocketRef, timer: u32) {
         let Some(sender) = self.senders.get(&from).filter(|sender| sender.timer == timer) else { return };
         let (here, there, since) = (sender.here, sender.there, sender.since);
         let given_up = self.model.as_ref().is_none_or(|model| self.now - since >= model.give_up());
         let lost = sender.held.iter().filter(|(_, arrives)| arrives.is_none()).count();
-        let outcomes: Vec<Option<Delivery>> = (0..lost).map(|_| self.delivery_between(here, there)).collect();
+        let outcomes: Vec<Option<Delivery>> = (0..lost).map(|_| self.delivery(here, there, 0)).collect();
         let now = self.now;
         let Some(sender) = self.senders.get_mut(&from) else { return };
         let again = sender.held.iter_mut().filter(|(_, arrives)| arrives.is_none());
@@ -333,21 +307,10 @@ impl Network {
         if over {
             self.remove_if_done(from);
         } else if given_up && !progress {
-            self.give_up(from);
+            self.remove_sender(from);
+            self.break_stream(from, libc::ETIMEDOUT);
         } else {
             self.start_retransmission_timer(from);
-        }
-    }
-
-    /// Breaks a connection at this end because the peer has not answered for too long.
-    fn give_up(&mut self, from: SocketRef) {
-        self.remove_sender(from);
-        if let Some(socket) = self.get_mut(from)
-            && let SocketState::Stream(stream) = &mut socket.state
-        {
-            stream.reset = true;
-            socket.pending = Some(libc::ETIMEDOUT);
-            self.mark(from.id, from.generation, true, true);
         }
     }
 
@@ -359,7 +322,7 @@ impl Network {
     }
 
     /// Drops everything that a stream has not sent.
-    pub(super) fn remove_sender(&mut self, from: SocketRef) {
+    pub(in crate::network) fn remove_sender(&mut self, from: SocketRef) {
         if self.senders.remove(&from).is_some() {
             let mut due = Vec::new();
             self.queues.drop(self.now, Flow::Stream(from), &mut due);
@@ -368,10 +331,16 @@ impl Network {
     }
 
     /// Handles the close of a stream's socket: its bytes still arrive, and then the end.
-    pub(super) fn finish(&mut self, from: SocketRef, owner: Owner, stream: &Stream) {
+    pub(in crate::network) fn finish(
+        &mut self,
+        from: SocketRef,
+        owner: Owner,
+        stream: &Stream,
+        end: &IdealEnd,
+    ) {
         if !stream.write_closed {
             if !self.senders.contains_key(&from) {
-                let sender = self.make_sender(owner, stream);
+                let sender = self.make_sender(owner, stream, end);
                 self.senders.insert(from, sender);
             }
             self.queue_for_links(from, Transmission::End);
@@ -382,84 +351,26 @@ impl Network {
         }
     }
 
-    /// Handles the close of a stream's socket with a reset.
-    pub(super) fn send_reset_to_peer(&mut self, from: SocketRef, owner: Owner, stream: &Stream) {
-        self.remove_sender(from);
-        let (here, there) = self.ends(owner, stream.peer_address);
-        if let Some(delivery) = self.delivery_between(here, there) {
-            self.events.schedule(self.now.saturating_add(delivery.delay), Event::Reset { to: stream.peer });
-        }
-    }
-
-    /// Sends a reset to `to`, whose peer does not exist.
-    pub(super) fn send_reset(&mut self, to: SocketRef) {
-        let Some(socket) = self.get_mut(to) else { return };
-        let SocketState::Stream(stream) = &socket.state else { return };
-        let (owner, peer) = (socket.owner, stream.peer_address);
-        let (here, there) = self.ends(owner, peer);
-        if let Some(delivery) = self.delivery_between(there, here) {
-            self.events.schedule(self.now.saturating_add(delivery.delay), Event::Reset { to });
-        }
-    }
-
-    /// Returns the owners that identify the two hosts of a datagram in the model.
-    fn datagram_ends(&self, datagram: &Datagram) -> (Owner, Owner) {
-        let there = datagram.at.map_or(NO_OWNER, |host| self.hosts.owner_on(host));
-        (self.hosts.owner_on(self.hosts.host_of(datagram.owner)), there)
-    }
-
-    /// Sends a datagram. It leaves at once, waits for limited links, or is dropped because their queue is
-    /// full.
-    pub(super) fn send_datagram(&mut self, datagram: Datagram) {
-        let (here, there) = self.datagram_ends(&datagram);
-        let Some(model) = self.model.as_mut().filter(|_| is_modelled(here, there)) else {
-            return self.datagram_leaves_host(datagram);
-        };
-        if !model.is_limited(here, there) {
-            return self.datagram_leaves_host(datagram);
-        }
-        let (links, queue) = model.route(here, there);
+    /// Queues a datagram for its limited links, unless their queue is full.
+    pub(in crate::network) fn queue_ideal_datagram(
+        &mut self,
+        (here, there): (Owner, Owner),
+        datagram: Datagram,
+    ) {
+        let Some(model) = &mut self.model else { return };
+        let (links, queue) = (model.route(here, there), model.queue_packets(here, there));
         let key = Flow::Datagrams(here, there);
         // One datagram is being sent, the others wait.
-        if self.queues.waiting(key) > queue as usize {
-            self.observe_loss((here, there), Transport::Udp, &datagram.bytes);
-            self.counters.drops += 1;
-            return;
+        if self.queues.waiting(key) > queue.unwrap_or(DEFAULT_QUEUE_PACKETS) as usize {
+            return self.lose_datagram((here, there), &datagram);
         }
         let (bytes, mut due) = (datagram.bytes.len(), Vec::new());
         self.queues.push(self.now, key, &links, bytes, Transmission::Datagram(Box::new(datagram)), &mut due);
         self.schedule_completions(due);
     }
 
-    /// Sends a datagram from its host.
-    pub(super) fn datagram_leaves_host(&mut self, mut datagram: Datagram) {
-        let (here, there) = self.datagram_ends(&datagram);
-        if self.is_paused(here) {
-            return self.paused.push((here, Event::DepartDatagram(Box::new(datagram))));
-        }
-        let Some(delivery) = self.delivery_between(here, there) else {
-            self.observe_loss((here, there), Transport::Udp, &datagram.bytes);
-            self.counters.drops += 1;
-            return;
-        };
-        let now = self.now;
-        let mut faulted = delivery.faulted;
-        if let Some(model) = self.model.as_mut().filter(|_| is_modelled(here, there)) {
-            let changed = model.corrupt(here, there, &mut datagram.bytes);
-            datagram.mark = datagram.mark.filter(|_| !changed);
-            faulted |= changed;
-        }
-        let arrives = now.saturating_add(delivery.delay);
-        let fate = Fate { arrives: Some(arrives), faulted };
-        self.observe((here, there), fate, Transport::Udp, &datagram.bytes);
-        if let Some(copy) = delivery.copy {
-            self.events.schedule(now.saturating_add(copy), Event::Datagram(datagram.clone()));
-        }
-        self.events.schedule(arrives, Event::Datagram(datagram));
-    }
-
     /// Queues waiting transmissions again after the links between some hosts have changed.
-    pub(super) fn reroute(&mut self, changed: impl Fn(Owner, Owner) -> bool) {
+    pub(in crate::network) fn reroute(&mut self, changed: impl Fn(Owner, Owner) -> bool) {
         for key in self.queues.keys() {
             let ends = match key {
                 Flow::Datagrams(here, there) => Some((here, there)),
@@ -469,7 +380,7 @@ impl Network {
             let mut due = Vec::new();
             let transmissions = self.queues.take(self.now, key, &mut due);
             let Some(model) = &mut self.model else { return };
-            let (links, _) = model.route(here, there);
+            let links = model.route(here, there);
             for (bytes, transmission) in transmissions {
                 self.queues.push(self.now, key, &links, bytes, transmission, &mut due);
             }
@@ -477,13 +388,13 @@ impl Network {
         }
     }
 
+    /// Returns the arrival of the last transmission that a stream has sent.
+    pub(in crate::network) fn last_arrival(&self, from: SocketRef) -> Option<Time> {
+        self.senders.get(&from).map(|sender| sender.last_arrival)
+    }
+
     /// Returns the host of a stream's sending end.
-    pub(super) fn sender_host(&self, from: SocketRef) -> Option<Owner> {
+    pub(in crate::network) fn sender_host(&self, from: SocketRef) -> Option<Owner> {
         self.senders.get(&from).map(|sender| sender.here)
     }
-}
-
-/// Whether the model decides about packets between two hosts: they are different, and both have instances.
-fn is_modelled(here: Owner, there: Owner) -> bool {
-    here != there && here != NO_OWNER && there != NO_OWNER
 }

@@ -1,0 +1,153 @@
+//! Hunts the applications of `apps/` with the default faults. A planted bug in each shows that its verdict can fail.
+
+use std::collections::BTreeSet;
+
+use super::subject::{Bug, Subject, lua_files, patched, program, subjects};
+
+const fn application(file: &'static str, bugs: &'static [Bug]) -> Subject {
+    Subject { is_judged: true, bugs, ..program(file) }
+}
+
+const IN_MEMORY: &[&str] = &["crash", "restart"];
+const ONE_ORIGINAL: &[&str] = &["crash:1", "restart:1"];
+
+const RAFT_BUGS: &[Bug] = &[
+    patched(
+        "half of the votes",
+        "disk.term == term and votes > #config / 2",
+        "disk.term == term and votes >= #config / 2",
+    ),
+    patched(
+        "a repeated command",
+        "if entry.sequence > session.sequence then",
+        "if entry.sequence >= session.sequence then",
+    ),
+];
+
+subjects! {
+    antientropy: application("apps/antientropy.lua", &[
+        patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20"),
+    ]),
+    chord: application("apps/chord.lua", &[
+        patched("a node that stays alone", "(alone or math.random(total) == 1)", "false"),
+        patched("rings do not merge", "(alone or math.random(total) == 1)", "alone"),
+    ]),
+    cyclon: application("apps/cyclon.lua", &[
+        patched("a silent partner never returns", "return suspect(q)", "return"),
+    ]),
+    epidemic: application("apps/epidemic.lua", &[
+        patched("a node pushes only once", "events.periodic(period, push)", "events.thread(push)"),
+    ]),
+    etcd_registry: application("apps/etcd_registry.lua", &[
+        patched("a leader never resigns", "election:resign()", ""),
+    ]),
+    hyparview: application("apps/hyparview.lua", &[
+        patched("a failed node never returns", "  suspect(node)\n", ""),
+    ]),
+    kademlia: application("apps/kademlia.lua", &[
+        patched("stale contacts are dropped", "suspect(table.remove(bucket, at))", "table.remove(bucket, at)"),
+    ]),
+    kvstore: Subject {
+        limits: IN_MEMORY,
+        ..application("apps/kvstore.lua", &[
+            patched(
+                "a write replaces what its client has not seen",
+                "number = clock, past = context or {} } })",
+                "number = clock, past = context_of(fetch(key)) } })",
+            ),
+            patched(
+                "a write is acknowledged by one node less",
+                "quorum(key, p.w, question)",
+                "quorum(key, p.w - 1, question)",
+            ),
+        ])
+    },
+    nbd_replicas: Subject {
+        limits: IN_MEMORY,
+        ..application("apps/nbd_replicas.lua", &[
+            patched("one answer is enough", "while #answers < majority do", "while #answers < 1 do"),
+        ])
+    },
+    objstore: Subject {
+        limits: IN_MEMORY,
+        ..application("apps/objstore.lua", &[
+            patched("a new primary keeps its old copy", "latest, last, version = node, answer[2], answer[3]", ""),
+        ])
+    },
+    pastry: application("apps/pastry.lua", &[
+        patched("rings do not merge", "  suspect(node)\n", ""),
+    ]),
+    peersampling: application("apps/peersampling.lua", &[
+        patched("a silent partner never returns", "rejoin = true", "rejoin = false"),
+    ]),
+    raft: Subject { limits: IN_MEMORY, ..application("apps/raft.lua", &[]) },
+    raft_with_files: Subject {
+        words: &["-n", "5", "--failures", "--sandbox"],
+        arguments: &["files=raft"],
+        ..application("apps/raft.lua", RAFT_BUGS)
+    },
+    rbd: Subject {
+        limits: IN_MEMORY,
+        quick_runs: 2,
+        ..application("apps/rbd.lua", &[
+            patched(
+                "a member that misses a write stays",
+                "(misc.size(have) == #others or settle(extent, lead))",
+                "true",
+            ),
+        ])
+    },
+    // The first node may crash only with the map, and an extent needs one member that lives.
+    rbd_with_one_crash: Subject {
+        words: &["-n", "5", "--failures", "--kinds", "crash", "--spare", "1", "--at-most", "crash:1"],
+        quick_runs: 2,
+        ..application("apps/rbd.lua", &[])
+    },
+    rumor: Subject {
+        limits: &["partition", "crash", "restart"],
+        ..application("apps/rumor.lua", &[
+            patched("a node loses interest at once", "lost = rumor.contacts >= p.k", "lost = true"),
+        ])
+    },
+    scribe: application("apps/scribe.lua", &[
+        patched("a new parent is not sought", "if groups[id] then events.thread(function() renew(id) end) end", ""),
+    ]),
+    splitstream: Subject {
+        limits: ONE_ORIGINAL,
+        ..application("apps/splitstream.lua", &[
+            patched("lost blocks are not repaired", "      repair(open)\n", ""),
+        ])
+    },
+    swarm: Subject {
+        limits: ONE_ORIGINAL,
+        ..application("apps/swarm.lua", &[
+            patched("the tracker is asked once", "ok and answer.interval or 2 * p.period", "1e6"),
+        ])
+    },
+    tman: application("apps/tman.lua", &[
+        patched("a node ranks one side of the ring", "  return turns\n", "  return upwards\n"),
+    ]),
+    traffic_matrix: Subject {
+        quick_runs: 2,
+        ..application("apps/traffic_matrix.lua", &[
+            patched(
+                "a node does not take part",
+                "traffic.start { rpc = rpc }",
+                "if job.position ~= 2 then traffic.start { rpc = rpc } end",
+            ),
+        ])
+    },
+    vivaldi: application("apps/vivaldi.lua", &[
+        patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off"),
+    ]),
+    webcache: application("apps/webcache.lua", &[
+        patched("copies never become stale", "not copy or copy.expires < misc.time()", "not copy"),
+    ]),
+}
+
+#[test]
+fn each_application_is_hunted_and_has_a_bug() {
+    let with_bugs = SUBJECTS.iter().filter(|subject| !subject.bugs.is_empty());
+    let hunted: BTreeSet<String> = with_bugs.map(|subject| subject.file.to_owned()).collect();
+    assert_eq!(hunted, lua_files("apps").into_iter().collect());
+}

@@ -1,0 +1,63 @@
+//! Hunts the programs of the guide with the default faults.
+
+use std::collections::BTreeSet;
+
+use super::subject::{Subject, checkout, lua_files, program, subjects};
+
+subjects! {
+    pace: program("docs/guide/code/calls/pace.lua"),
+    relay: program("docs/guide/code/calls/relay.lua"),
+    silence: program("docs/guide/code/calls/silence.lua"),
+    view: program("docs/guide/code/checking/view.lua"),
+    leader: program("docs/guide/code/etcd/leader.lua"),
+    gossip: program("docs/guide/code/experiment/gossip.lua"),
+    death: program("docs/guide/code/failures/death.lua"),
+    rounds: Subject { is_judged: true, ..program("docs/guide/code/gossip/rounds.lua") },
+    rumor: program("docs/guide/code/gossip/rumor.lua"),
+    hello: program("docs/guide/code/hello/hello.lua"),
+    fence: program("docs/guide/code/hunting/fence.lua"),
+    delays: program("docs/guide/code/measuring/delays.lua"),
+    faulty: program("docs/guide/code/nbd/faulty.lua"),
+    votes: program("docs/guide/code/objstore/votes.lua"),
+    old: program("docs/guide/code/old-splay/old.lua"),
+    fingers: program("docs/guide/code/ring/fingers.lua"),
+    join: program("docs/guide/code/ring/join.lua"),
+    ring: Subject { is_judged: true, ..program("docs/guide/code/ring/ring.lua") },
+    stabilize: program("docs/guide/code/ring/stabilize.lua"),
+    counter: program("docs/guide/code/tests/counter.lua"),
+    periodic: program("docs/guide/code/threads/periodic.lua"),
+    race: program("docs/guide/code/threads/race.lua"),
+    signals: program("docs/guide/code/threads/signals.lua"),
+    ticks: program("docs/guide/code/threads/ticks.lua"),
+    load: program("docs/guide/code/traffic/load.lua"),
+}
+
+/// Programs that the guide shows in order to fail or to hang.
+const WRONG: [&str; 4] = [
+    "calls/calc.lua",       // divides by zero
+    "hunting/lock.lua",     // has two owners after a pause
+    "tests/wrong_test.lua", // a test that fails
+    "threads/stuck.lua",    // never waits
+];
+
+/// Files that are no programs of a job: another command loads them.
+const NO_JOBS: [&str; 7] = [
+    "experiment/figures.lua",    // splay experiment
+    "measuring/slowest.lua",     // splay lua
+    "nbd/memory.lua",            // splay nbd
+    "objstore/counter.lua",      // splay objstore
+    "tests/counter_test.lua",    // splay test
+    "tests/sleep_test.lua",      // splay test
+    "traffic/slow_requests.lua", // splay traffic
+];
+
+#[test]
+fn each_program_is_hunted_or_listed() {
+    const CODE: &str = "docs/guide/code";
+    let others = WRONG.iter().chain(&NO_JOBS).map(|file| format!("{CODE}/{file}"));
+    let listed: BTreeSet<String> =
+        SUBJECTS.iter().map(|subject| subject.file.to_owned()).chain(others).collect();
+    let chapters = std::fs::read_dir(checkout().join(CODE)).unwrap().map(|entry| entry.unwrap().file_name());
+    let files = chapters.flat_map(|chapter| lua_files(&format!("{CODE}/{}", chapter.display())));
+    assert_eq!(listed, files.collect());
+}

@@ -1,0 +1,173 @@
+//! A program under test with its planted bugs, and the hunts that every such program goes through.
+#![expect(clippy::print_stdout, reason = "the long tests print rows of a table")]
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::{Outcome, Workspace};
+
+/// Runs of a correct program in a long test: the default of `splay hunt`.
+pub const LONG_RUNS: u64 = 1000;
+
+/// Greatest number of runs for a bug or a counterexample.
+const MAX_RUNS: u64 = 1500;
+
+/// Applications that others require.
+const MODULES: [&str; 2] = ["pastry.lua", "scribe.lua"];
+
+/// A program with the options for its hunts.
+pub struct Subject {
+    /// Path in the checkout.
+    pub file: &'static str,
+    pub words: &'static [&'static str],
+    pub arguments: &'static [&'static str],
+    /// Whether each run has a verdict of `proof.judge`.
+    pub is_judged: bool,
+    /// The faults that it names in `check.assume_no`.
+    pub limits: &'static [&'static str],
+    pub bugs: &'static [Bug],
+    /// Runs in the ordinary tests. The first has no faults.
+    pub quick_runs: u64,
+}
+
+pub struct Bug {
+    pub name: &'static str,
+    /// Text to replace, and its replacement; `None`: the program has a parameter `bug`.
+    patch: Option<(&'static str, &'static str)>,
+}
+
+pub const fn switched(name: &'static str) -> Bug {
+    Bug { name, patch: None }
+}
+
+pub const fn patched(name: &'static str, from: &'static str, to: &'static str) -> Bug {
+    Bug { name, patch: Some((from, to)) }
+}
+
+/// A program of five instances, none of which may fail.
+pub const fn program(file: &'static str) -> Subject {
+    let words = &["-n", "5", "--failures"];
+    Subject { file, words, arguments: &[], is_judged: false, limits: &[], bugs: &[], quick_runs: 4 }
+}
+
+/// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT`, a quick test and a long one.
+macro_rules! subjects {
+    ($($name:ident: $subject:expr,)*) => {
+        pub const SUBJECTS: &[Subject] = &[$($name::SUBJECT),*];
+
+        $(pub mod $name {
+            use super::*;
+
+            pub const SUBJECT: Subject = $subject;
+
+            #[test]
+            fn quick() {
+                SUBJECT.bugs.iter().for_each(|bug| drop(SUBJECT.workspace(Some(bug))));
+                SUBJECT.passes(SUBJECT.quick_runs);
+            }
+
+            #[test]
+            #[ignore = "long"]
+            fn long() {
+                SUBJECT.bugs.iter().for_each(|bug| SUBJECT.shows_bug(bug));
+                SUBJECT.limits.iter().for_each(|fault| SUBJECT.shows_limit(fault));
+                SUBJECT.passes($crate::hunt::subject::LONG_RUNS);
+            }
+        })*
+    };
+}
+pub(crate) use subjects;
+
+pub fn checkout() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// The Lua files of a folder of the checkout, as paths in it.
+pub fn lua_files(folder: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(checkout().join(folder)).expect(folder);
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    names.filter(|name| name.ends_with(".lua")).map(|name| format!("{folder}/{name}")).collect()
+}
+
+/// Number of fault events of a run.
+pub fn events(size: &Value) -> u64 {
+    let of = |kind: &str| size["events"][kind].as_u64().expect("a number");
+    of("strikes") + of("messages")
+}
+
+/// CPU time of this process's ended children, in seconds.
+fn cpu_seconds() -> f64 {
+    let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
+    let fields: Vec<&str> = stat.rsplit(") ").next().unwrap().split(' ').collect();
+    fields[13..15].iter().map(|ticks| ticks.parse::<f64>().unwrap() / 100.0).sum()
+}
+
+impl Subject {
+    /// Writes the program with the bug into a folder of its own.
+    pub fn workspace(&self, bug: Option<&Bug>) -> Workspace {
+        let read = |file: &str| std::fs::read_to_string(checkout().join(file)).expect(file);
+        let mut source = read(self.file);
+        if let Some(Bug { name, patch: Some((from, to)) }) = bug {
+            let times = source.matches(from).count();
+            assert_eq!(times, 1, "{}: `{name}` no longer applies: {from}", self.file);
+            source = source.replace(from, to);
+        }
+        let workspace = Workspace::with(&source);
+        MODULES.iter().for_each(|module| workspace.write(module, &read(&format!("apps/{module}"))));
+        workspace
+    }
+
+    pub fn hunt(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
+        let workspace = self.workspace(bug);
+        let switch = bug.filter(|bug| bug.patch.is_none()).map(|bug| format!("bug={}", bug.name));
+        let words = [&["hunt", "app.lua", "--json"], self.words, more, &["--"], self.arguments].concat();
+        let mut command = workspace.splay(&words);
+        command.args(switch).timeout(Duration::from_secs(3600));
+        let outcome = Outcome::of(command);
+        let report =
+            serde_json::from_str(&outcome.out).unwrap_or_else(|error| panic!("{error}: {outcome:?}"));
+        (outcome, report)
+    }
+
+    /// Checks that this number of runs finds nothing, that each has a verdict, and that only known limits are left out.
+    pub fn passes(&self, runs: u64) {
+        let begun = cpu_seconds();
+        let (outcome, report) = self.hunt(None, &["--seeds", &runs.to_string()]);
+        let outcome = outcome.ended(0);
+        assert_eq!(report["runs"], runs);
+        assert_eq!(report["verdicts"], if self.is_judged { runs } else { 0 });
+        let notes = outcome.err.lines().filter_map(|line| line.strip_prefix("splay: note: without "));
+        let declared: Vec<&str> = notes.flat_map(|note| note.split(',').next().unwrap().split(' ')).collect();
+        assert_eq!(declared, self.limits);
+        println!("| {} | correct | {runs} | {:.1} s |", self.file, cpu_seconds() - begun);
+    }
+
+    pub fn shows_bug(&self, bug: &Bug) {
+        self.finds(bug.name, Some(bug), &[]);
+    }
+
+    /// Checks that a declared fault alone breaks the program.
+    pub fn shows_limit(&self, fault: &str) {
+        match fault.strip_suffix(":1") {
+            Some(kind) => self.finds(fault, None, &["--kinds", kind, "--spare", "2-5"]),
+            None => self.finds(fault, None, &["--kinds", fault]),
+        }
+    }
+
+    /// Checks that a hunt finds a violation, and prints a row for the table in `docs/performance.md`.
+    fn finds(&self, what: &str, bug: Option<&Bug>, more: &[&str]) {
+        let begun = cpu_seconds();
+        let (outcome, report) = self.hunt(bug, &[more, &["--seeds", &MAX_RUNS.to_string()]].concat());
+        assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
+        let hit = &report["violation"];
+        assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);
+        let (before, after) = (&hit["before"], &hit["after"]);
+        let instances = format!("{} to {}", before["instances"], after["instances"]);
+        let events = format!("{} to {}", events(before), events(after));
+        let (run, seconds) = (&hit["run"], cpu_seconds() - begun);
+        println!("| {} | {what} | {run} | {seconds:.1} s | {instances} | {events} |", self.file);
+        println!("{}: {}\n{}", hit["name"], hit["message"], hit["faults"].as_str().unwrap());
+    }
+}

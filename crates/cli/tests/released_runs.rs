@@ -1,0 +1,35 @@
+//! Repeats simulations that release 0.2.0 has made of `released/0.2.0/transfer.lua`. The present model runs `same` as it
+//! was, with ideal connections. In `changed` the instances send to themselves, which took 20 ms.
+
+use crate::support::{Outcome, Workspace};
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.2.0");
+
+fn replay(name: &str, more: &[&str]) -> Outcome {
+    let workspace = Workspace::new();
+    let mut command = workspace.splay(&[&["replay", &format!("{FOLDER}/{name}.rec")], more].concat());
+    command.write_stdin(include_str!("released/0.2.0/transfer.lua"));
+    Outcome::of(command)
+}
+
+fn verify(name: &str) -> Outcome {
+    Outcome::of(Workspace::new().splay(&["experiment", "verify", &format!("{FOLDER}/{name}.tar.gz")]))
+}
+
+#[test]
+fn connections_keep_their_times() {
+    assert!(replay("same", &[]).ended(0).err.contains("as recorded: "));
+    assert!(verify("same").ended(0).err.contains("every recording is the same"));
+}
+
+#[test]
+fn a_changed_run_names_its_release() {
+    for more in [&[][..], &["--until", "1s"], &["--page=page.html"]] {
+        let outcome = replay("changed", more).ended(9);
+        assert!(outcome.err.contains("release 0.2.0 made this recording; release"), "{outcome:?}");
+    }
+    assert!(replay("changed", &["--list"]).ended(0).out.contains("300000"));
+    let outcome = verify("changed").ended(1);
+    assert!(outcome.err.contains("release 0.2.0 made 2 of the runs above"), "{outcome:?}");
+    assert!(outcome.err.ends_with("2 of 2 runs repeated: the corrected model changes 2\n"), "{outcome:?}");
+}

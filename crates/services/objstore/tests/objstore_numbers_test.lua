@@ -1,0 +1,90 @@
+-- Tests that handlers compute as Lua 5.3 does.
+local test = require "splay.test"
+local describe, it, expect = test.describe, test.it, test.expect
+local objstore = require "splay.objstore"
+local handler = require "objstore_handler"
+local setup, results = require "lua53_setup", require "lua53_results"
+
+local function told(body) return handler.told(handler.new(), body) end
+
+describe("an expression", function()
+  it("has the result of Lua 5.3", function()
+    local wrong = {}
+    for _, case in ipairs(results) do
+      local source, wanted = case[1], case[2]
+      local got = told(setup .. "say(describe(pcall(function() return " .. source .. " end)))")
+      if got ~= wanted then wrong[#wrong + 1] = ("%s is %s, not %s"):format(source, got, wanted) end
+    end
+    expect(table.concat(wrong, "\n")).equal("")
+  end)
+
+  it("prints a whole float without a fraction", function()
+    expect(told "say(10 / 2, 2^40 .. '', table.concat { 1.0, 2.5 }, ('%s'):format(1e3), 1e15)")
+      .equal("5|1099511627776|12.5|1000|1e+15")
+  end)
+
+  it("names its line in an error", function()
+    for source, reason in pairs {
+      ["1 % 0"] = "attempt to perform 'n%0'",
+      ["('%d'):format(0.5)"] = "bad argument #2 to 'format' (number has no integer representation)",
+      ["('x'):rep({})"] = "bad argument #1 to 'rep' (number expected, got table)",
+      ["math.sqrt(nil)"] = "bad argument #1 to 'sqrt' (number expected, got nil)",
+      ["1.0 < nil"] = "attempt to compare number with nil",
+      ["1LL"] = "malformed number near '1LL'",
+    } do
+      local ret, _, log = handler.run(handler.new(), "\n\nlocal _ = " .. source)
+      expect({ ret, log.error:match(":(%d+: .*)") }).same { -5, "3: " .. reason }
+    end
+  end)
+
+  it("is refused if only LuaJIT has its operator", function()
+    expect(handler.ret(handler.new(), "local h = 1 << 52 h *= 3")).equal(-5)
+  end)
+end)
+
+describe("floats and wide integers", function()
+  it("are arguments of the store's functions", function()
+    expect(told [[
+      cls.write(4 / 2, 6 / 2, bl("abc"))
+      cls.map_set_vals { [1 << 60] = "x" }
+      say(cls.read(2.0, 1 << 60), cls.map_get_val(1 << 60), cls.log(1.0, 1 << 60, 2.0))
+    ]]).equal("abc|x|1152921504606846976 2")
+  end)
+
+  it("are arguments of bit", function()
+    expect(told "say(bit.band(2^8 - 1, 1 << 60 | 0x123), bit.tohex(0xcc9e2d51 * 0x1b873593))")
+      .equal("35|aeecca83")
+  end)
+
+  it("are results of handlers", function()
+    expect(handler.ret(handler.new(), "return 6 / 2")).equal(3)
+    expect(handler.ret(handler.new(), "return 1 << 60 | 7")).equal(7)
+  end)
+
+  it("stay keys while the collector runs", function()
+    expect(told [[
+      local t, sum = {}, 0
+      for i = 1, 100 do t[(1 << 60) + i] = i collectgarbage() end
+      for i = 1, 100 do sum = sum + t[(1 << 60) + i] end
+      say(sum)
+    ]]).equal("5050")
+  end)
+end)
+
+describe("the translation", function()
+  it("adds no steps", function()
+    for body, instructions in pairs { ["x = x + i"] = 2, ["t[i] = s:byte() * i"] = 6 } do
+      local script = "local t, s, x = {}, 'a', 0 for i = 1, 10000 do " .. body .. " end"
+      local store = objstore.open { max_steps = instructions * 10000 + 6000 }
+      expect((store:exec("o", script, ""))).equal(0)
+    end
+  end)
+
+  it("makes no loop free", function()
+    local script = "local x = 1 while true do x = - - - - - -x end"
+    local _, _, log = objstore.open { max_steps = 10000 }:exec("o", script, "")
+    expect(log.error).equal("too many steps")
+  end)
+end)
+
+test.run()

@@ -1,0 +1,269 @@
+//! Connections of the Linux model ([`splay_transport::tcp`]) in the simulated network: their table, their events,
+//! and their effects on sockets and ports. A connection outlives its sockets until both ends are done.
+
+mod route;
+
+use std::net::SocketAddr;
+
+use slab::Slab;
+use splay_protocol::faults::NodeSet;
+use splay_runtime::driver::Owner;
+use splay_transport::link_queue::MTU_BYTES;
+use splay_transport::tcp::{self, Connection, Failure, Side, State};
+
+use super::endpoints::Endpoints;
+use super::inspect::PacketView;
+use super::ports::PortUse;
+use super::socket::{Carrier, SocketRef, SocketState};
+use super::{Event, HostId, Network};
+use crate::model::node;
+use crate::time::{Time, nanoseconds};
+use route::{ObservedWrites, Route};
+
+/// Bytes for which a flow reserves limited links at a time. Fewer leave links idle that several paths share; more
+/// delay the other flows.
+pub(super) const TURN_BYTES: usize = 3 * MTU_BYTES;
+
+/// One end of the connection with a number.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ConnectionEnd {
+    number: u32,
+    pub(super) side: Side,
+}
+
+/// The place of one end in the network.
+#[derive(Debug, Default)]
+struct Attachment {
+    /// `None`: no host has the server's address.
+    host: Option<HostId>,
+    /// `None`: the socket is closed, or does not exist yet.
+    socket: Option<SocketRef>,
+    /// The port, if a program has bound it.
+    port: Option<PortUse>,
+    writes: ObservedWrites,
+}
+
+/// The places of both ends.
+#[derive(Debug)]
+struct Attachments {
+    addresses: Endpoints,
+    ends: [Attachment; 2],
+    /// The socket that has taken the request.
+    listener: Option<SocketRef>,
+    /// That socket counts the connection among its local handshakes.
+    is_local_handshake: bool,
+}
+
+#[derive(Debug)]
+struct Entry {
+    connection: Connection,
+    attached: Attachments,
+    /// Time of the earliest event in the network's queue.
+    scheduled_at: Option<Time>,
+}
+
+/// All connections. An entry is `None` while it runs.
+#[derive(Debug, Default)]
+pub(super) struct Connections(Slab<Option<Box<Entry>>>);
+
+impl Connections {
+    fn entry(&mut self, end: ConnectionEnd) -> &mut Entry {
+        self.0[end.number as usize].as_mut().expect("a connection lasts as long as its sockets")
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (u32, &Entry)> {
+        self.0.iter().filter_map(|(number, entry)| Some((number as u32, entry.as_deref()?)))
+    }
+}
+
+impl Network {
+    /// Connections that have a socket, or packets to exchange.
+    pub fn connection_count(&self) -> usize {
+        self.connections.0.len()
+    }
+
+    pub(super) fn open_connection(&mut self, client: SocketRef, addresses: Endpoints, at: Option<HostId>) {
+        let socket = &self.sockets[client.id.0 as usize];
+        let host = self.hosts.host_of(socket.owner);
+        let config = tcp::Config {
+            segment_bytes: if at == Some(host) { tcp::LOOPBACK_SEGMENT_BYTES } else { tcp::SEGMENT_BYTES },
+            timeout: self
+                .model
+                .as_ref()
+                .map_or(nanoseconds(tcp::CONNECTION_TIMEOUT), |model| model.give_up()),
+            turn_bytes: TURN_BYTES,
+        };
+        let connection = Connection::new(self.now, config, socket.options.of_connection());
+        let port = if socket.claimed { self.use_port(client, addresses.from()) } else { None };
+        let ends = [
+            Attachment { host: Some(host), socket: Some(client), port, ..Attachment::default() },
+            Attachment { host: at, ..Attachment::default() },
+        ];
+        let attached = Attachments { addresses, ends, listener: None, is_local_handshake: false };
+        let entry = Entry { connection, attached, scheduled_at: None };
+        let number = self.connections.0.insert(Some(Box::new(entry))) as u32;
+        let opened = ConnectionEnd { number, side: Side::Client };
+        if let SocketState::Connecting { end, .. } = &mut self.sockets[client.id.0 as usize].state {
+            *end = Some(opened);
+        }
+        self.change_connection(opened, |_| {});
+    }
+
+    fn use_port(&mut self, socket: SocketRef, address: SocketAddr) -> Option<PortUse> {
+        let socket = self.live_socket(socket)?;
+        let (reuse_address, reuse_port) = (socket.options.reuse_address, socket.options.reuse_port);
+        let port = PortUse { host: self.hosts.host_of(socket.owner), address, reuse_address, reuse_port };
+        self.ports.begin_use(port);
+        Some(port)
+    }
+
+    /// Applies a call of the program at one end.
+    pub(super) fn change_connection(&mut self, end: ConnectionEnd, change: impl FnOnce(&mut Connection)) {
+        let entry = self.connections.entry(end);
+        change(&mut entry.connection);
+        if let Some(host) = entry.attached.ends[end.side as usize].host.map(|host| self.hosts.owner_on(host))
+            && self.is_paused(host)
+        {
+            self.paused.push((host, Event::ResumeConnection(host, end.number)));
+        }
+        self.run_connection(end.number);
+    }
+
+    pub(super) fn write_connection(&mut self, end: ConnectionEnd, bytes: &[u8]) {
+        if self.is_observed() {
+            let entry = self.connections.entry(end);
+            entry.attached.ends[end.side as usize].writes.add(entry.connection.written(end.side), bytes);
+        }
+        self.change_connection(end, |connection| connection.write(end.side, bytes));
+    }
+
+    /// Fills a buffer with bytes that have arrived.
+    pub(super) fn read_connection(&mut self, end: ConnectionEnd, buffer: &mut [u8]) {
+        let connection = &mut self.connections.entry(end).connection;
+        if connection.read(self.now, end.side, buffer) {
+            self.run_connection(end.number);
+        }
+    }
+
+    pub(super) fn close_connection(&mut self, end: ConnectionEnd, is_broken: bool) {
+        self.connections.entry(end).attached.ends[end.side as usize].socket = None;
+        let now = self.now;
+        self.change_connection(end, |connection| {
+            if is_broken { connection.abort(end.side) } else { connection.close(now, end.side) }
+        });
+    }
+
+    /// Does the work that is due on a connection, and schedules its next event. An event that a call has made
+    /// needless finds no work.
+    pub(super) fn run_connection(&mut self, number: u32) {
+        let Some(mut entry) = self.connections.0.get_mut(number as usize).and_then(Option::take) else {
+            return;
+        };
+        let (now, Entry { connection, attached, scheduled_at }) = (self.now, &mut *entry);
+        connection.advance(now, &mut Route::new(self, number, attached));
+        if attached.is_local_handshake && connection.state(Side::Server) != State::Opening {
+            attached.is_local_handshake = false;
+            if let Some(listener) = attached.listener.and_then(|listener| self.listener(listener)) {
+                listener.local_handshakes = listener.local_handshakes.saturating_sub(1);
+            }
+        }
+        let mut is_over = true;
+        for (side, attachment) in Side::BOTH.into_iter().zip(&mut attached.ends) {
+            self.update_end(ConnectionEnd { number, side }, connection, attachment);
+            is_over &= attachment.socket.is_none() && connection.is_over(side);
+        }
+        scheduled_at.take_if(|at| *at <= now);
+        match connection.next_event_at() {
+            None if is_over => return drop(self.connections.0.remove(number as usize)),
+            Some(at) if scheduled_at.is_none_or(|scheduled| at < scheduled) => {
+                *scheduled_at = Some(at);
+                if at - now == self.latency {
+                    self.events.schedule(at, Event::Connection(number));
+                } else {
+                    self.events.schedule_late(at, Event::Connection(number));
+                }
+            }
+            _ => {}
+        }
+        self.connections.0[number as usize] = Some(entry);
+    }
+
+    /// Shows the state of an end in its socket and its port.
+    fn update_end(&mut self, end: ConnectionEnd, connection: &Connection, attachment: &mut Attachment) {
+        let side = end.side;
+        if let Some(port) = attachment.port.take_if(|_| connection.is_over(side)) {
+            let wait = if connection.is_in_time_wait(side) { tcp::TIME_WAIT } else { 0 };
+            self.ports.end_use(port, self.now + wait);
+        }
+        let Some(socket) = attachment.socket else { return };
+        let broken = match connection.state(side) {
+            State::Listening | State::Opening => return,
+            State::Failed(failure @ (Failure::Refused | Failure::Unanswered)) => {
+                attachment.socket = None;
+                return self.fail_connect(socket, failure.code());
+            }
+            State::Failed(failure) => Some(failure.code()),
+            State::Open => None,
+        };
+        self.complete_connect(socket, Carrier::Linux(end), 0);
+        let Some(stream) = self.stream_mut(socket) else { return };
+        let (unread, ended) = (connection.unread(side), connection.has_ended(side));
+        let readable = unread > stream.unread || ended != stream.ended;
+        let writable = stream.blocked && connection.wakes_writer(side);
+        (stream.unread, stream.ended, stream.room) = (unread, ended, connection.room(side));
+        stream.blocked = (stream.blocked && !writable) || stream.room == 0;
+        if readable || writable {
+            self.mark(socket.id, socket.generation, readable, writable);
+        }
+        if let Some(code) = broken {
+            self.break_stream(socket, code);
+        }
+    }
+
+    /// Makes the chosen ends forget their connections, without a packet.
+    fn forget_ends(&mut self, is_chosen: impl Fn(&Connection, [Owner; 2], Side) -> bool) {
+        let mut chosen = Vec::new();
+        for (number, Entry { connection, attached, .. }) in self.connections.iter() {
+            let hosts = self.owners_of(attached);
+            let sides = Side::BOTH.into_iter().filter(|side| is_chosen(connection, hosts, *side));
+            chosen.extend(sides.map(|side| ConnectionEnd { number, side }));
+        }
+        for &end in &chosen {
+            self.connections.entry(end).connection.forget(end.side);
+        }
+        chosen.into_iter().for_each(|end| self.run_connection(end.number));
+    }
+
+    /// Removes all traces of connections from machines that have lost power.
+    pub(super) fn forget_connections(&mut self, nodes: &NodeSet) {
+        self.forget_ends(|_, hosts, side| nodes.contains(node(hosts[side as usize])));
+        self.ports.forget_closed(|host| nodes.contains(node(self.hosts.owner_on(host))));
+    }
+
+    /// Resets the connections between the covered hosts at both ends.
+    pub(super) fn reset_connections(&mut self, covered: impl Fn(Owner, Owner) -> bool) {
+        self.forget_ends(|connection, [client, server], _| {
+            covered(client, server) && connection.state(Side::Client) != State::Opening
+        });
+    }
+
+    /// The owners that identify the hosts of client and server in the model.
+    fn owners_of(&self, attached: &Attachments) -> [Owner; 2] {
+        attached.ends.each_ref().map(|end| end.host.map_or(super::NO_OWNER, |host| self.hosts.owner_on(host)))
+    }
+
+    pub(super) fn segments_in_flight(&self) -> Vec<PacketView> {
+        let mut views = Vec::new();
+        for (_, Entry { connection, attached, .. }) in self.connections.iter() {
+            let addresses = [attached.addresses.from(), attached.addresses.to()];
+            for side in Side::BOTH {
+                let (from, to) = (Some(addresses[side as usize]), Some(addresses[side.peer() as usize]));
+                let socket = attached.ends[side.peer() as usize].socket;
+                let receiver = socket.and_then(|socket| self.owner_of(socket.id));
+                let view = |(at, what, bytes)| PacketView { at, what, from, to, receiver, bytes };
+                views.extend(connection.in_flight(side).map(view));
+            }
+        }
+        views
+    }
+}

@@ -1,0 +1,281 @@
+//! Both ends of a connection, their bytes, and the order of their events.
+
+use std::ops::Range;
+
+use super::endpoint::Endpoint;
+use super::segment::{Kind, Segment};
+use super::wire::Wire;
+use super::{Admission, Config, Failure, Handshake, Nanos, Options, Path, Side, State};
+use crate::byte_queue::ByteQueue;
+
+/// Linux checks the limit of a send buffer only when it begins a block, and then fills the block.
+const LAST_BLOCK_BYTES: usize = 64 << 10;
+
+/// Something that happens to a connection by itself.
+#[derive(Debug, Clone, Copy)]
+enum Event {
+    Arrival,
+    LinksFree,
+    Timer,
+    WindowProbe,
+}
+
+/// An end with everything that it sends.
+#[derive(Debug)]
+struct Half {
+    end: Endpoint,
+    wire: Wire,
+    /// Bytes that the program of this end has written, and that of the other end has not read.
+    bytes: ByteQueue,
+}
+
+/// A connection. The calls of its programs take effect with the next [`Connection::advance`].
+#[derive(Debug)]
+pub struct Connection {
+    halves: [Half; 2],
+    now: Nanos,
+}
+
+impl Connection {
+    /// Makes a connection whose client, with these options, is about to send its request.
+    pub fn new(now: Nanos, config: Config, options: Options) -> Connection {
+        let half = |side| Half {
+            end: Endpoint::new(side, config, options),
+            wire: Wire::new(side, config.turn_bytes),
+            bytes: ByteQueue::default(),
+        };
+        Connection { halves: Side::BOTH.map(half), now }
+    }
+
+    fn end(&self, side: Side) -> &Endpoint {
+        &self.halves[side as usize].end
+    }
+
+    fn end_mut(&mut self, side: Side) -> &mut Endpoint {
+        &mut self.halves[side as usize].end
+    }
+
+    /// The state of an end.
+    pub fn state(&self, side: Side) -> State {
+        self.end(side).state
+    }
+
+    /// The options of an end.
+    pub fn options(&mut self, side: Side) -> &mut Options {
+        &mut self.end_mut(side).options
+    }
+
+    /// Bytes in the send buffer of an end, and its size.
+    fn send_buffer(&self, side: Side) -> (usize, usize) {
+        let end = self.end(side);
+        (
+            end.written.saturating_sub(end.sender.acknowledged()) as usize,
+            end.sender.buffer_bytes(&end.options),
+        )
+    }
+
+    /// Bytes that an end can write.
+    pub fn room(&self, side: Side) -> usize {
+        let (used, size) = self.send_buffer(side);
+        if used < size { size - used + LAST_BLOCK_BYTES } else { 0 }
+    }
+
+    /// Whether a writer that found no room wakes. Linux waits until a third of the buffer is free.
+    pub fn wakes_writer(&self, side: Side) -> bool {
+        let (used, size) = self.send_buffer(side);
+        3 * used <= 2 * size
+    }
+
+    /// Bytes that an end has written.
+    pub fn written(&self, side: Side) -> u64 {
+        self.end(side).written
+    }
+
+    /// Adds bytes to the stream of an end, whatever its room.
+    pub fn write(&mut self, side: Side, bytes: &[u8]) {
+        let half = &mut self.halves[side as usize];
+        half.end.written += bytes.len() as u64;
+        half.bytes.push(bytes.into());
+    }
+
+    /// Bytes that have arrived at an end and wait to be read.
+    pub fn unread(&self, side: Side) -> usize {
+        self.end(side).receiver.unread()
+    }
+
+    /// Whether the whole stream of its peer has arrived at an end.
+    pub fn has_ended(&self, side: Side) -> bool {
+        self.end(side).receiver.has_ended()
+    }
+
+    /// The first of the unread bytes of an end.
+    pub fn peek(&self, side: Side) -> &[u8] {
+        let first = self.halves[side.peer() as usize].bytes.first();
+        &first[..first.len().min(self.unread(side))]
+    }
+
+    /// Removes bytes of [`Connection::peek`].
+    pub fn consume(&mut self, now: Nanos, side: Side, bytes: usize) {
+        self.halves[side.peer() as usize].bytes.consume(bytes);
+        let end = self.end_mut(side);
+        end.receiver.consume(now, bytes, &end.options, &end.sender.round_trip);
+    }
+
+    /// Fills a buffer, which is not longer than the unread bytes of an end. Returns whether the end has something to
+    /// send because of that.
+    pub fn read(&mut self, now: Nanos, side: Side, buffer: &mut [u8]) -> bool {
+        self.halves[side.peer() as usize].bytes.read(buffer);
+        let end = self.end_mut(side);
+        end.receiver.consume(now, buffer.len(), &end.options, &end.sender.round_trip);
+        end.receiver.due_at == Some(now)
+    }
+
+    /// Ends the stream of an end.
+    pub fn finish(&mut self, side: Side) {
+        let end = self.end_mut(side);
+        end.closes_first |= !end.is_finished && !end.receiver.has_ended();
+        end.is_finished = true;
+    }
+
+    /// Ends the stream of an end, and makes it answer further bytes with a reset.
+    pub fn shut_down(&mut self, side: Side) {
+        self.finish(side);
+        self.end_mut(side).is_deaf = true;
+    }
+
+    /// Closes the socket of an end. Its bytes still arrive, unless it leaves bytes unread: that resets the connection.
+    pub fn close(&mut self, now: Nanos, side: Side) {
+        if self.unread(side) > 0 || self.state(side) != State::Open {
+            return self.abort(side);
+        }
+        self.shut_down(side);
+        self.end_mut(side).orphaned_at = Some(now);
+    }
+
+    /// Resets the connection from an end.
+    pub fn abort(&mut self, side: Side) {
+        self.end_mut(side).abort();
+    }
+
+    /// Makes an end forget the connection, without a word to its peer.
+    pub fn forget(&mut self, side: Side) {
+        self.end_mut(side).fail(Failure::Reset);
+    }
+
+    /// Whether an end has finished an orderly close, or has no connection.
+    pub fn is_over(&self, side: Side) -> bool {
+        let end = self.end(side);
+        end.is_done() || matches!(end.state, State::Listening | State::Failed(_))
+    }
+
+    /// Whether an end has finished an orderly close that it began, which leaves it in the state TIME_WAIT.
+    pub fn is_in_time_wait(&self, side: Side) -> bool {
+        self.end(side).is_done() && self.end(side).closes_first
+    }
+
+    /// The segments in flight from an end: their arrival, a word for their kind, and their unread payload.
+    pub fn in_flight(&self, from: Side) -> impl Iterator<Item = (Nanos, &'static str, Vec<u8>)> {
+        let Half { end, wire, bytes } = &self.halves[from as usize];
+        let read = end.written - bytes.len() as u64;
+        wire.flying.iter().map(move |(arrives, Segment { kind, part, .. })| {
+            let word = match kind {
+                Kind::Request => "connect",
+                Kind::Answer => "answer",
+                Kind::Reset => "reset",
+                Kind::Stream if part.length > 0 => "bytes",
+                Kind::Stream if part.is_last => "end",
+                Kind::Stream | Kind::WindowProbe => "ack",
+            };
+            let Range { start, end } = part.bytes();
+            let index = |offset: u64| offset.saturating_sub(read) as usize;
+            (*arrives, word, bytes.copy(index(start)..index(end)))
+        })
+    }
+
+    /// Time at which [`Connection::advance`] has work; `None`: only a call of a program can cause any.
+    pub fn next_event_at(&self) -> Option<Nanos> {
+        self.next_event().map(|(at, ..)| at)
+    }
+
+    fn next_event(&self) -> Option<(Nanos, Side, Event)> {
+        let mut next: Option<(Nanos, Side, Event)> = None;
+        let mut consider = |at: Option<Nanos>, side, event| {
+            if let Some(at) = at.filter(|at| next.is_none_or(|(earliest, ..)| *at < earliest)) {
+                next = Some((at, side, event));
+            }
+        };
+        // An acknowledgement stops a timer that is due at the same time.
+        for side in Side::BOTH {
+            let wire = &self.halves[side as usize].wire;
+            consider(wire.flying.front().map(|(arrives, _)| *arrives), side, Event::Arrival);
+            consider(wire.links_due_at(), side, Event::LinksFree);
+        }
+        for side in Side::BOTH {
+            let (end, peer) = (self.end(side), self.end(side.peer()));
+            consider(end.deadline(), side, Event::Timer);
+            // A probe that can learn nothing is left out, so that a simulation of stuck programs comes to rest.
+            if peer.state != State::Open || peer.receiver.window_end() > end.sender.window_end() {
+                consider(end.window_probe_after(self.now), side, Event::WindowProbe);
+            }
+        }
+        next
+    }
+
+    /// Handles all events up to `now`, each at its own time, and sends what the programs' calls have caused.
+    pub fn advance(&mut self, now: Nanos, path: &mut impl Path) {
+        self.handle_events(now, path);
+        self.now = self.now.max(now);
+        for side in Side::BOTH {
+            self.transmit(side, path);
+        }
+        self.handle_events(now, path);
+    }
+
+    fn handle_events(&mut self, until: Nanos, path: &mut impl Path) {
+        while let Some((at, side, event)) = self.next_event().filter(|(at, ..)| *at <= until) {
+            self.now = self.now.max(at);
+            let (now, Half { end, wire, .. }) = (self.now, &mut self.halves[side as usize]);
+            match event {
+                Event::Arrival => {
+                    self.arrive(side, path);
+                    self.transmit(side.peer(), path);
+                }
+                Event::LinksFree => wire.pass_links(now, path),
+                Event::Timer => end.expire(now, &mut |segment| wire.send(now, segment, path)),
+                Event::WindowProbe => end.probe_window(),
+            }
+            self.transmit(side, path);
+        }
+    }
+
+    fn transmit(&mut self, side: Side, path: &mut impl Path) {
+        let (now, Half { end, wire, .. }) = (self.now, &mut self.halves[side as usize]);
+        end.transmit(now, path.is_paused(side), &mut |segment| wire.send(now, segment, path));
+        wire.dropped.drain(..).for_each(|number| end.sender.scoreboard.mark_dropped(number));
+    }
+
+    /// Hands the first segment in flight from an end to the other.
+    fn arrive(&mut self, from: Side, path: &mut impl Path) {
+        let [client, server] = &mut self.halves;
+        let (wire, end) = match from {
+            Side::Client => (&mut client.wire, &mut server.end),
+            Side::Server => (&mut server.wire, &mut client.end),
+        };
+        let Some((_, segment)) = wire.flying.pop_front() else { return };
+        let step = match (from, end.state, segment.kind) {
+            (Side::Client, State::Listening, Kind::Request) => Handshake::Request,
+            (Side::Client, State::Opening, Kind::Stream | Kind::WindowProbe) => Handshake::Completion,
+            _ => return end.receive(self.now, &segment),
+        };
+        match path.admit(step) {
+            Admission::Accept(options) if step == Handshake::Request => end.accept_request(&segment, options),
+            Admission::Accept(_) => {
+                end.open(self.now, &segment);
+                end.receive(self.now, &segment);
+            }
+            Admission::Refuse => end.refuse(),
+            Admission::Drop => wire.dropped.push(segment.part.number),
+            Admission::Defer(time) => wire.flying.push_front((self.now + time, segment)),
+        }
+    }
+}

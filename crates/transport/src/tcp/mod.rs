@@ -1,0 +1,184 @@
+//! A model of Linux's TCP, segment by segment, for the simulated and the emulated network. Pure.
+//!
+//! A [`Connection`] has both ends and the segments between them. Its user plays the two programs, and supplies
+//! the [`Path`]. The algorithms are those of the RFCs that each file names, with the constants of Linux.
+//!
+//! The segments of one direction never overtake each other. So an acknowledgement reveals the fate of all
+//! earlier segments, and the model needs no heuristics for reordering.
+
+mod connection;
+mod cubic;
+mod endpoint;
+mod receiver;
+mod round_trip;
+mod scoreboard;
+mod segment;
+mod sender;
+mod slow_start;
+mod wire;
+
+use std::ops::Range;
+use std::time::Duration;
+
+pub use connection::Connection;
+
+use crate::Nanos;
+use crate::link_queue::MTU_BYTES;
+
+const MILLISECOND: Nanos = 1_000_000;
+
+const SECOND: Nanos = 1_000_000_000;
+
+/// Headers of IPv4 and TCP, with the option for timestamps.
+pub const HEADER_BYTES: usize = 52;
+
+/// Greatest payload of a segment on Ethernet.
+pub const SEGMENT_BYTES: usize = MTU_BYTES - HEADER_BYTES;
+
+/// Greatest payload of a segment on the loopback interface.
+pub const LOOPBACK_SEGMENT_BYTES: usize = 65_535 - HEADER_BYTES;
+
+/// Time without an acknowledgement after which an end gives up: Linux's 15 retransmissions.
+pub const CONNECTION_TIMEOUT: Duration = Duration::from_millis(924_600);
+
+/// Duration of the state TIME_WAIT, and the time that a closed socket waits for the end of its peer's stream.
+pub const TIME_WAIT: Nanos = 60 * SECOND;
+
+/// Segments that a limited link queues for one connection, where neither the topology nor an option says how many.
+/// Linux's interfaces queue as many.
+pub const DEFAULT_QUEUE_SEGMENTS: u32 = 1000;
+
+/// Returns the size of a socket's buffer for which a program asks. Linux doubles the request for its own overhead, within
+/// the default of `net.core.rmem_max` and `wmem_max`.
+pub fn buffer_bytes(requested: usize) -> u32 {
+    2 * requested.clamp(1152, 4 << 20) as u32
+}
+
+/// An end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    /// The end that connects.
+    Client,
+    /// The end that accepts.
+    Server,
+}
+
+impl Side {
+    /// Both ends, in the order of their indices.
+    pub const BOTH: [Side; 2] = [Side::Client, Side::Server];
+
+    /// The other end.
+    pub fn peer(self) -> Side {
+        match self {
+            Side::Client => Side::Server,
+            Side::Server => Side::Client,
+        }
+    }
+}
+
+/// Properties of a connection that no program sets.
+#[derive(Debug, Clone, Copy)]
+pub struct Config {
+    /// Greatest payload of a segment.
+    pub segment_bytes: usize,
+    /// See [`CONNECTION_TIMEOUT`].
+    pub timeout: Nanos,
+    /// See [`crate::link_queue::LinkQueue::new`].
+    pub turn_bytes: usize,
+}
+
+/// The options of a socket that change the timing of its connection.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Options {
+    /// `TCP_NODELAY`: Nagle's algorithm is off.
+    pub no_delay: bool,
+    /// `SO_SNDBUF` by [`buffer_bytes`]; `None`: the buffer grows.
+    pub send_buffer_bytes: Option<u32>,
+    /// The same for `SO_RCVBUF`.
+    pub receive_buffer_bytes: Option<u32>,
+}
+
+/// State of one end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// The server has no request.
+    Listening,
+    /// The end has sent its part of the handshake, and waits for the peer's.
+    Opening,
+    /// The handshake is complete. The state lasts through an orderly close.
+    Open,
+    /// The connection has ended in another way.
+    Failed(Failure),
+}
+
+/// Reason why an end has no connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    /// The server answered the request with a reset.
+    Refused,
+    /// No request got an answer.
+    Unanswered,
+    /// One of the ends reset the connection.
+    Reset,
+    /// The peer acknowledged nothing for too long.
+    TimedOut,
+}
+
+impl Failure {
+    /// The error that the program gets.
+    pub fn code(self) -> i32 {
+        match self {
+            Failure::Refused => libc::ECONNREFUSED,
+            Failure::Reset => libc::ECONNRESET,
+            Failure::Unanswered | Failure::TimedOut => libc::ETIMEDOUT,
+        }
+    }
+}
+
+/// The two steps at which a server's machine decides about a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Handshake {
+    /// The first packet arrives.
+    Request,
+    /// The third packet arrives. An accepted connection enters the backlog.
+    Completion,
+}
+
+/// The decision of a server's machine about a packet of the handshake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Admission {
+    /// A socket with these options listens.
+    Accept(Options),
+    /// The machine answers with a reset.
+    Refuse,
+    /// The machine drops the packet.
+    Drop,
+    /// The machine decides after this time.
+    Defer(Nanos),
+}
+
+/// The network and the machines around a connection. `from` is the end that sends.
+pub trait Path {
+    /// Segments that may wait for the limited links of a direction; `None`: it has no such link.
+    fn queue_limit(&mut self, from: Side) -> Option<u32>;
+
+    /// Reserves the limited links for a packet. Returns the time at which it has passed them.
+    fn reserve(&mut self, from: Side, now: Nanos, bytes: usize) -> Nanos;
+
+    /// Draws whether a packet is lost.
+    fn loses(&mut self, from: Side) -> bool;
+
+    /// Draws the delay of a packet.
+    fn delay(&mut self, from: Side) -> Nanos;
+
+    /// Decides about a packet of the handshake at the server.
+    fn admit(&mut self, step: Handshake) -> Admission;
+
+    /// Whether a fault holds back what the program of an end sends.
+    fn is_paused(&self, _side: Side) -> bool {
+        false
+    }
+
+    /// Takes note that bytes of a stream leave, with their time of arrival; `None`: they are lost.
+    fn observe(&mut self, _from: Side, _bytes: Range<u64>, _arrives: Option<Nanos>) {}
+}
