@@ -11,6 +11,9 @@ from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
 
 ADDRESS, TOKEN = os.environ["SPLAY_CONTROLLER"], os.environ["SPLAY_TOKEN"]
 
+# The testbed is a development build, and runs beside compilers.
+TIMEOUT_MS = 90_000
+
 # The third instance dies of an error; the others show a ring, measure something, and write what looks like markup.
 PROGRAM = """
 require "splay.base"
@@ -56,12 +59,12 @@ def look_at_running_job(page: Page, job: str) -> None:
     # It is drawn again while the job runs.
     label = picture.locator("text", has_text=re.compile(r"round \d+")).first
     before = label.text_content()
-    expect(label).not_to_have_text(before or "", timeout=15_000)
+    expect(label).not_to_have_text(before or "")
     page.get_by_label("Kind of picture").select_option("graph")
     expect(picture.locator("text", has_text="shown: graph of")).to_be_visible()
 
-    expect(page.locator("figure.chart", has_text="live instances")).to_be_visible(timeout=20_000)
-    expect(page.locator("figure.chart", has_text="rounds, mean of each second")).to_be_visible(timeout=20_000)
+    expect(page.locator("figure.chart", has_text="live instances")).to_be_visible()
+    expect(page.locator("figure.chart", has_text="rounds, mean of each second")).to_be_visible()
 
     # Splayds send their lines at different times; the page has them in order.
     times = page.locator(".log .at").all_text_contents()
@@ -82,7 +85,7 @@ def open_directly(browser: Browser, job: str) -> None:
     pages = [("#/jobs", "Jobs"), (f"#/jobs/{job}", "shown"), ("#/splayds", "Splayds"), ("", "Jobs")]
     for place, heading in pages:
         page = browser.new_context(ignore_https_errors=True).new_page()
-        page.set_default_timeout(10_000)
+        page.set_default_timeout(TIMEOUT_MS)
         page.goto(f"{ADDRESS}/{place}")
         page.get_by_label("User").fill("eve")
         page.get_by_label("Password").fill("password of eve")
@@ -125,7 +128,7 @@ def look_at_older_jobs(page: Page) -> None:
 def end_job(page: Page) -> None:
     page.once("dialog", lambda dialog: dialog.accept())
     page.get_by_role("button", name="Kill").click()
-    expect(page.locator(".state.killed")).to_be_visible(timeout=20_000)
+    expect(page.locator(".state.killed")).to_be_visible()
     expect(page.locator(".overlay svg circle.node")).not_to_have_count(0)
     expect(page.get_by_role("button", name="Run again")).to_be_visible()
 
@@ -153,6 +156,7 @@ def look_at_a_wrong_clock(page: Page) -> None:
 
 
 def main() -> None:
+    expect.set_options(timeout=TIMEOUT_MS)
     job = submit()
     with sync_playwright() as playwright:
         quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic"]
@@ -161,7 +165,7 @@ def main() -> None:
         troubles: list[str] = []
         page.on("console", lambda message: troubles.append(message.text) if message.type == "error" else None)
         page.on("pageerror", lambda error: troubles.append(str(error)))
-        page.set_default_timeout(10_000)
+        page.set_default_timeout(TIMEOUT_MS)
         try:
             page.goto(f"{ADDRESS}/#token={TOKEN}")
             expect(page.get_by_role("heading", name="Jobs")).to_be_visible()

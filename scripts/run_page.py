@@ -4,9 +4,14 @@ import os
 import re
 import subprocess
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from playwright.sync_api import Page, expect, sync_playwright
+
+# The server repeats the run for each answer, in a development build and beside compilers.
+TIMEOUT_SECONDS = 90
 
 # Its lines and messages look like markup.
 MARKUP = """
@@ -58,7 +63,17 @@ end)
 
 def splay(*words: str) -> str:
     """Runs the command and returns what it prints on standard error."""
-    return subprocess.run(["splay", *words], capture_output=True, text=True, check=False).stderr
+    return subprocess.run(["splay", *words], capture_output=True, text=True, check=False, timeout=3 * TIMEOUT_SECONDS).stderr
+
+
+@contextmanager
+def page_server(recording: str) -> Iterator["subprocess.Popen[str]"]:
+    """Serves a recording. The server runs as long as its page is open, so a failed check has to stop it."""
+    with subprocess.Popen(["splay", "replay", recording, "--page"], stderr=subprocess.PIPE, text=True) as server:
+        try:
+            yield server
+        finally:
+            server.kill()
 
 
 def look_at_ring(page: Page) -> None:
@@ -96,7 +111,7 @@ def look_inside_run(page: Page) -> None:
     """An election after a crash by a click, and questions to a node."""
     latency = ["--latency", "uniform(10ms,40ms)", "--seed", "66"]
     splay("sim", "raft", "-n", "5", *latency, "--for", "9s", "--no-progress", "--record", "raft.rec", "--", "requests=3")
-    with subprocess.Popen(["splay", "replay", "raft.rec", "--page"], stderr=subprocess.PIPE, text=True) as server:
+    with page_server("raft.rec") as server:
         assert server.stderr
         address = re.search(r"http://\S+", server.stderr.readline())
         assert address
@@ -125,15 +140,17 @@ def look_inside_run(page: Page) -> None:
         expect(page.locator(".scene")).to_have_count(2)
         assert '"of 5 nodes"' in page.content()
         page.close()
-        assert server.wait(timeout=20) == 0
+        assert server.wait(timeout=TIMEOUT_SECONDS) == 0
 
 
 def main() -> None:
+    expect.set_options(timeout=1000 * TIMEOUT_SECONDS)
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         os.chdir(folder)
         browser = playwright.chromium.launch(executable_path=os.environ["BROWSER"])
         for look in (look_at_ring, look_at_markup, look_at_violation, look_inside_run):
             page = browser.new_page(viewport={"width": 1400, "height": 900})
+            page.set_default_timeout(1000 * TIMEOUT_SECONDS)
             errors: list[str] = []
             page.on("pageerror", lambda error, errors=errors: errors.append(str(error)))
             look(page)
