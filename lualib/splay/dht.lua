@@ -24,6 +24,8 @@ end)
 
 ---@alias splay.dht.id number|string
 
+local is_node = base.is_node
+
 ---@class splay.dht
 local M = {}
 
@@ -40,7 +42,7 @@ function M.hex_id(what, bits)
   if bits < 4 or bits > 160 or bits % 4 ~= 0 then
     error("an identifier has 4 to 160 bits, a multiple of 4", 2)
   end
-  if type(what) == "table" then what = what.ip .. ":" .. what.port end
+  if is_node(what) then what = what.ip .. ":" .. what.port end
   return core.sha1(what):sub(1, bits / 4)
 end
 local hex_id = M.hex_id

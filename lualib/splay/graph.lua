@@ -11,7 +11,7 @@
 ---
 --- Since: 0.2
 local core, observer = require "splay.graph_core", require "splay.observer"
-local base, nodes = require "splay.base_core", require "splay.nodes"
+local is_node, nodes = require("splay.base_core").is_node, require "splay.nodes"
 
 local M = {}
 
@@ -45,7 +45,7 @@ function M.new(links, list)
   for i = 1, count do
     local known = {}
     for _, link in ipairs(links[i] or {}) do
-      if places and type(link) == "table" then link = places[nodes.name(link)] end
+      if places and is_node(link) then link = places[nodes.name(link)] end
       known[#known + 1] = link
       if indegrees[link] then indegrees[link] = indegrees[link] + 1 end
     end
@@ -70,7 +70,8 @@ function Graph:degrees() return core.degrees(self.packed) end
 function Graph:clustering() return core.clustering(self.packed) end
 
 --- Returns the mean number of links on the shortest path between two nodes, over all pairs with a
---- path.
+--- path. Beyond 100,000 nodes, the paths begin at 1,024 evenly spaced nodes: the mean is then an
+--- estimate, and the diameter a lower bound.
 ---
 --- `graph.new({ { 2 }, { 3 }, {} }):path_length()  --> 4 / 3, 2`
 ---@return number mean not a number if no two nodes are connected
@@ -97,6 +98,26 @@ function Graph:without(positions)
   return setmetatable(rest, Graph)
 end
 
+-- Returns the links of the instances that have answered, as places among these instances.
+local function among_live(found)
+  local value_of, all, places = require("splay.messages_core").node, {}, {}
+  for position = 1, table.maxn(found) do
+    if found[position] then all[#all + 1], places[position] = found[position], #all + 1 end
+  end
+  for i, links in ipairs(all) do
+    local known = {}
+    for _, link in ipairs(links) do
+      if is_node(link) then
+        local has_address, node = pcall(value_of, link)
+        link = has_address and places[node.position] or nil
+      end
+      known[#known + 1] = link
+    end
+    all[i] = known
+  end
+  return all
+end
+
 --- Records the properties of the overlay of all live instances of a simulation as samples of
 --- `splay.measure`: the `indegree` of each node and its standard `deviation`, `clustering`, `path`,
 --- `diameter`, and `outside`: the share of nodes that are not in the largest connected part. For
@@ -106,8 +127,7 @@ end
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`
 ---
---- Errors: `nil, "only in a simulation"` in other engines. `nil, "the node list of the job lacks
---- live nodes"` with `--list-size`.
+--- Errors: `nil, "only in a simulation"` in other engines.
 ---@async
 ---@param links string|any[]|nil call that returns the links of an instance, default "view.links"
 ---@param removed number[]? percent of the nodes
@@ -117,12 +137,7 @@ function M.record(links, removed)
   local measure, misc = require "splay.measure", require "splay.misc"
   local found, reason = observer.look(links or "view.links")
   if not found or reason then return nil, reason end
-  local list, known, count = {}, {}, misc.size(found)
-  for position, node in ipairs(base.globals().job.nodes) do
-    if found[position] then list[#list + 1], known[#known + 1] = node, found[position] end
-  end
-  if #list < count then return nil, "the node list of the job lacks live nodes" end
-  local all, positions = M.new(known, list), {}
+  local all, positions = M.new(among_live(found)), {}
   for i = 1, all.count do
     positions[i] = i
     measure("indegree", all.indegrees[i])

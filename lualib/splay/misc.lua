@@ -243,6 +243,11 @@ end
 local size = M.size
 local function is_array(t) return size(t) == #t end
 
+-- Returns a table for a node value of `splay.messages`, and other values unchanged.
+local function fields_of(t)
+  return type(t) == "userdata" and { ip = t.ip, port = t.port } or t
+end
+
 local function merge_two(a, b)
   local merged = {}
   if is_array(a) and is_array(b) then
@@ -268,10 +273,10 @@ end
 function M.merge(...)
   local joined = lists.join(...)
   if joined then return joined end
-  local merged = merge_two((...) or {}, {})
+  local merged = merge_two(fields_of((...) or {}), {})
   for i = 2, select("#", ...) do
     local t = select(i, ...)
-    if t then merged = merge_two(merged, t) end
+    if t then merged = merge_two(merged, fields_of(t)) end
   end
   return merged
 end

@@ -195,6 +195,8 @@ local function literal(v, path)
     return ("%.17g"):format(v)
   elseif kind == "boolean" or kind == "nil" then
     return tostring(v)
+  elseif kind == "userdata" and require("splay.base_core").is_node(v) then
+    return literal({ ip = v.ip, port = v.port }, path)
   elseif kind ~= "table" then
     error("cannot stringify a " .. kind, 0)
   end

@@ -18,6 +18,8 @@ local log = require "splay.log"
 
 local type, pcall, tostring, tonumber = type, pcall, tostring, tonumber
 
+local is_node = require("splay.base_core").is_node
+
 local M = {}
 
 --- Timeouts in seconds: `timeout` for each operation on a client's socket (default 600), and
@@ -181,7 +183,7 @@ function M.server(port, handler, max, filter, backlog)
   if is_handler(port) then port, handler = handler, port end
   if not is_handler(handler) then error("net.server: no handler", 2) end
   local ip = "*"
-  if type(port) == "table" then ip, port = port.ip or "*", port.port end
+  if is_node(port) then ip, port = port.ip or "*", port.port end
   port = tonumber(port)
   if not port then error("net.server: no port", 2) end
   local keep_open = false
@@ -217,7 +219,7 @@ end
 ---@param kill_clients boolean? true: end its connections too
 function M.stop_server(port, kill_clients)
   local ip
-  if type(port) == "table" then ip, port = port.ip, port.port end
+  if is_node(port) then ip, port = port.ip, port.port end
   port = tonumber(port)
   for i = #servers, 1, -1 do
     local server = servers[i]
@@ -258,7 +260,7 @@ end
 ---@return string? thread nil if the connection fails
 ---@return string? reason
 function M.client(ip, port, handlers, timeout)
-  if type(ip) == "table" then
+  if is_node(ip) then
     ip, port, handlers, timeout = ip.ip, ip.port, port, handlers
   end
   if not is_handler(handlers) then error("net.client: no handlers", 2) end
@@ -307,7 +309,7 @@ end
 ---@return string? reason
 function M.udp_helper(port, handler)
   if type(port) == "function" then port, handler = handler, port end
-  if type(port) == "table" then port = port.port end
+  if is_node(port) then port = port.port end
   port = tonumber(port)
   if not port then error("net.udp_helper: no port", 2) end
   local s, reason = socket.udp()

@@ -6,6 +6,8 @@ local M = {}
 local print = print
 local stdout = type(io) == "table" and io.stdout or nil
 
+local is_node = require("splay.base_core").is_node
+
 --- Returns a function that prints its argument on standard output and flushes it.
 ---
 --- `out.print()("hello")  --> prints hello`
@@ -59,7 +61,7 @@ end
 ---@return (fun(msg: any))? write nil if the connection fails
 ---@return string? reason
 function M.network(ip, port)
-  if type(ip) == "table" then ip, port = ip.ip, ip.port end
+  if is_node(ip) then ip, port = ip.ip, ip.port end
   if not ip or not port then return nil, "no ip and port" end
   local peer, reason = require("splay.socket").connect(ip, port)
   if not peer then return nil, reason end

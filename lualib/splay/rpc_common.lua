@@ -2,6 +2,8 @@
 
 local error, setmetatable = error, setmetatable
 
+local is_node = require("splay.base_core").is_node
+
 ---@class splay.rpc.settings
 ---@field max? integer highest number of calls at the same time, nil for no limit
 ---@field default_timeout number seconds for calls without a timeout of their own, default 60
@@ -172,7 +174,7 @@ return function(mode, settings)
   ---@return table proxy
   function M.proxy(node, port)
     local ip = node
-    if type(node) == "table" then ip, port = node.ip, node.port end
+    if is_node(node) then ip, port = node.ip, node.port end
     local proxy = { ip = ip, port = port, timeout = nil }
     function proxy.ping(self, timeout)
       return ping(self.ip, self.port, timeout or self.timeout)

@@ -8,6 +8,7 @@
 --- socket.connect("127.0.0.1", 20000):receive()  --> "hello"
 --- ```
 local core, base = require "splay.socket_core", require "splay.base_core"
+local is_node = base.is_node
 
 ---@class splay.socket
 local M = {
@@ -213,10 +214,10 @@ end
 ---@return splay.Tcp? s nil after an error
 ---@return string? reason
 function M.connect(ip, port, lip, lport, family)
-  if type(ip) == "table" then
+  if is_node(ip) then
     ip, port, lip, lport, family = ip.ip, ip.port, port, lip, lport
   end
-  if type(lip) == "table" then
+  if is_node(lip) then
     lip, lport, family = lip.ip, lip.port, lport
   end
   local new = family == "inet" and core.tcp4 or family == "inet6" and core.tcp6 or core.tcp
@@ -226,8 +227,8 @@ end
 local connect_any = M.connect
 local function of_family(family)
   return function(ip, port, lip, lport)
-    if type(ip) == "table" then ip, port, lip, lport = ip.ip, ip.port, port, lip end
-    if type(lip) == "table" then lip, lport = lip.ip, lip.port end
+    if is_node(ip) then ip, port, lip, lport = ip.ip, ip.port, port, lip end
+    if is_node(lip) then lip, lport = lip.ip, lip.port end
     return connect_any(ip, port, lip, lport, family)
   end
 end
@@ -274,7 +275,7 @@ M.connect6 = of_family "inet6"
 ---@return splay.Tcp? s nil after an error
 ---@return string? reason
 function M.bind(ip, port, backlog)
-  if type(ip) == "table" then ip, port, backlog = ip.ip or "*", ip.port, port end
+  if is_node(ip) then ip, port, backlog = ip.ip or "*", ip.port, port end
   local s, reason = core.tcp()
   if not s then return nil, reason end
   s:setoption("reuseaddr", true)
@@ -295,7 +296,7 @@ setmetatable(M, {
     if name == "headers" then return require "socket.headers" end
     if name == "infos" or name == "limits" or name == "stats" then
       -- Programs of a job read these, whether the job has limits or not.
-      return rawget(base.globals(), "job") and require("splay.restricted_socket").wrap(t)[name]
+      return base.globals().job and require("splay.restricted_socket").wrap(t)[name]
     end
     local more = require "splay.socket_more"
     if rawget(t, "try") == nil then

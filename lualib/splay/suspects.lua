@@ -49,7 +49,9 @@ function M.watch(rpc, period, recovered)
     probing = false
   end
   return function(node)
-    if type(node) ~= "table" then error("bad argument #1 to 'suspect' (node expected)", 2) end
+    if type(node) ~= "table" and type(node) ~= "userdata" then
+      error("bad argument #1 to 'suspect' (node expected)", 2)
+    end
     nodes.remove(list, node)
     list[#list + 1] = node
     if #list > MAX_SUSPECTS then table.remove(list, 1) end

@@ -177,6 +177,10 @@ pub enum Failure {
     Password(#[source] io::Error),
     #[error("start a worker: {}{}", .0, advice_on_limits(.0))]
     Worker(#[source] io::Error),
+    #[error(
+        "{instances} instances need about {needed} of memory, and {available} are available: simulate fewer"
+    )]
+    Memory { instances: u32, needed: String, available: String },
 }
 
 /// Whether the system has no memory or no process for another thread.
@@ -236,6 +240,7 @@ impl Failure {
             },
             Failure::Testbed(_) => 14,
             Failure::Interrupted => STATUS_INTERRUPTED,
+            Failure::Memory { .. } => STATUS_MACHINE,
             Failure::Worker(error) if is_limited(error) => STATUS_MACHINE,
             Failure::Worker(_) => STATUS_BROKEN,
         }

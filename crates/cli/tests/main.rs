@@ -15,6 +15,7 @@ mod files;
 mod guide;
 mod hunt;
 mod lua;
+mod messages;
 mod network;
 mod new;
 mod plot;

@@ -373,9 +373,12 @@ fn a_history_that_is_not_decided_has_a_status_of_its_own() {
 
 #[test]
 fn too_little_memory_is_told() {
-    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(1) end)");
+    let workspace = Workspace::with(
+        "require 'splay.base' local send, text = require 'splay.messages'.send, ('x'):rep(60000)
+         events.run(function() events.sleep(1) for _ = 1, 100 do send(job.first, 'm', text) end end)",
+    );
     let splay = assert_cmd::cargo::cargo_bin("splay");
-    let line = format!("ulimit -v 700000; '{}' sim app.lua -n 100000 -q", splay.display());
+    let line = format!("ulimit -v 700000; '{}' sim app.lua -n 1000 -q", splay.display());
     let output =
         std::process::Command::new("sh").args(["-c", &line]).current_dir(workspace.path()).output().unwrap();
     let outcome = Outcome::from(output).ended(5);

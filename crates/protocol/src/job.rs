@@ -1,12 +1,13 @@
 //! The job table that an instance receives.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::Node;
+use crate::{Node, NodeList, NodeLists};
 
 /// How the nodes of a node list are chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
@@ -29,37 +30,76 @@ impl ListType {
     }
 }
 
-/// Data about the job that one instance receives: the global `job` in Lua.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Data about the job that one instance receives: the global `job` in Lua. It is computed when it is read.
+#[derive(Debug, Clone)]
 pub struct Job {
-    /// Identifier of the job (`job.ref`).
-    #[serde(rename = "ref")]
-    pub reference: String,
-    /// Address of this instance (`job.me`).
-    pub me: Node,
+    /// The lists of the instance's start.
+    pub lists: NodeLists,
     /// Position of this instance, from 1 (`job.position`).
     pub position: u32,
-    /// Number of instances (`job.total`).
-    pub total: u32,
-    /// How `nodes` were chosen (`job.list_type`).
-    pub list_type: ListType,
-    /// The node list (`job.nodes`, `job.get_live_nodes()`). Instances share a head list: a copy for each
-    /// would take memory with the square of their number.
-    pub nodes: Arc<[Node]>,
-    /// Name of the job, may be empty (`job.name`).
-    #[serde(default, skip_serializing_if = "str::is_empty")]
-    pub name: Arc<str>,
-    /// Variables that the user set (`job.env`).
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub environment: Arc<BTreeMap<String, String>>,
-    /// URL of the key store that the instances share; empty: there is none (`job.etcd`).
-    #[serde(default, skip_serializing_if = "str::is_empty")]
-    pub etcd: Arc<str>,
-    /// Time when the job began, in microseconds since 1970; 0: not known yet (`job.started`).
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub started_us: u64,
 }
 
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+impl Job {
+    /// Identifier of the job (`job.ref`).
+    pub fn reference(&self) -> &str {
+        &self.lists.data().reference
+    }
+
+    /// Address of this instance (`job.me`).
+    pub fn me(&self) -> Cow<'_, Node> {
+        self.lists.node(self.position)
+    }
+
+    /// Number of instances (`job.total`).
+    pub fn total(&self) -> u32 {
+        self.lists.total()
+    }
+
+    /// How the node list is chosen (`job.list_type`).
+    pub fn list_type(&self) -> ListType {
+        self.lists.data().list_type
+    }
+
+    /// The positions in the node list.
+    pub fn list(&self) -> NodeList<'_> {
+        self.lists.list(self.position)
+    }
+
+    /// The node list (`job.nodes`).
+    pub fn nodes(&self) -> Vec<Node> {
+        self.list().iter().map(|position| self.lists.node(position).into_owned()).collect()
+    }
+
+    /// Name of the job, may be empty (`job.name`).
+    pub fn name(&self) -> &str {
+        &self.lists.data().name
+    }
+
+    /// Variables that the user set (`job.env`).
+    pub fn environment(&self) -> &BTreeMap<String, String> {
+        &self.lists.data().environment
+    }
+
+    /// URL of the key store that the instances share; empty: there is none (`job.etcd`).
+    pub fn etcd(&self) -> &str {
+        &self.lists.data().etcd
+    }
+
+    /// Time when the job began, in microseconds since 1970; 0: not known yet (`job.started`).
+    pub fn started_us(&self) -> u64 {
+        self.lists.started_us()
+    }
+}
+
+impl Serialize for Job {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_map(None)?;
+        fields.serialize_entry("ref", self.reference())?;
+        fields.serialize_entry("me", &self.me())?;
+        fields.serialize_entry("position", &self.position)?;
+        fields.serialize_entry("total", &self.total())?;
+        fields.serialize_entry("list_type", &self.list_type())?;
+        fields.serialize_entry("nodes", &self.nodes())?;
+        fields.end()
+    }
 }

@@ -1,11 +1,15 @@
 //! Node lists: the nodes that each instance of a job receives. Pure: one implementation for every engine and
 //! for the controller.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::seed::SplitMix64;
+use crate::churn::LiveSet;
+use crate::seed::{SplitMix64, draw};
 use crate::{Job, ListType, Node};
 
 /// An error that prevents the node lists of a job.
@@ -39,21 +43,57 @@ pub fn loopback_nodes(total: u32, first_port: u16) -> Result<Vec<Node>, ListErro
     Ok((first_port..=last as u16).map(node).collect())
 }
 
-/// The node lists of one job. A list depends only on the job's nodes, type, size and seed and on the
-/// instance's position, so any engine can compute it when it is needed.
+/// The nodes of a job by position.
 #[derive(Debug, Clone)]
-pub struct NodeLists {
-    reference: String,
-    nodes: Arc<[Node]>,
-    head: Arc<[Node]>,
-    list_type: ListType,
+enum Addresses {
+    Listed {
+        nodes: Arc<[Node]>,
+        /// Never iterated.
+        positions: OnceLock<HashMap<SocketAddr, u32>>,
+    },
+    /// Each node has the IP address after that of its predecessor, and the same port.
+    Consecutive { first: SocketAddrV4, total: u32 },
+}
+
+/// The parts of a job that churn does not change.
+#[derive(Debug, Clone)]
+pub(crate) struct JobData {
+    pub reference: String,
+    addresses: Addresses,
+    pub list_type: ListType,
     list_size: u32,
     seed: u64,
-    name: Arc<str>,
-    environment: Arc<BTreeMap<String, String>>,
-    etcd: Arc<str>,
+    pub name: String,
+    pub environment: BTreeMap<String, String>,
+    pub etcd: String,
+}
+
+/// The nodes from which lists are chosen.
+#[derive(Debug, Clone)]
+enum Members {
+    All,
+    Live {
+        live: Arc<LiveSet>,
+        instant: u64,
+    },
+    /// The list of one instance.
+    Chosen(Arc<[u32]>),
+}
+
+/// An instance keeps a list of up to this length instead of the set of all nodes that were live at its start.
+const MAX_CHOSEN_NODES: u32 = 256;
+
+#[derive(Debug, Clone)]
+struct Lists {
+    data: Arc<JobData>,
+    members: Members,
     started_us: u64,
 }
+
+/// The node lists of one job. A list depends only on the job's nodes, type, size and seed and on the
+/// instance's position, so any engine can compute it when it is needed. Clones share their data.
+#[derive(Debug, Clone)]
+pub struct NodeLists(Arc<Lists>);
 
 impl NodeLists {
     /// Makes the lists of a job with these nodes, in the order of their positions. `list_size` is the
@@ -65,162 +105,239 @@ impl NodeLists {
         list_size: Option<u32>,
         seed: u64,
     ) -> Result<NodeLists, ListError> {
-        if nodes.is_empty() {
-            return Err(ListError::Empty);
-        }
-        let nodes: Arc<[Node]> = nodes.into();
-        let list_size = list_size.unwrap_or(u32::MAX);
-        let head = match nodes.get(..list_size as usize) {
-            Some(first) => first.into(),
-            None => nodes.clone(),
-        };
-        Ok(NodeLists {
-            reference: reference.into(),
-            nodes,
-            head,
+        let addresses = Addresses::Listed { nodes: nodes.into(), positions: OnceLock::new() };
+        NodeLists::of(reference.into(), addresses, list_type, list_size, seed)
+    }
+
+    /// As [`NodeLists::new`], for `total` nodes with consecutive IP addresses. They take no memory.
+    pub fn consecutive(
+        reference: String,
+        (first, total): (SocketAddrV4, u32),
+        list_type: ListType,
+        list_size: Option<u32>,
+        seed: u64,
+    ) -> Result<NodeLists, ListError> {
+        NodeLists::of(reference, Addresses::Consecutive { first, total }, list_type, list_size, seed)
+    }
+
+    fn of(
+        reference: String,
+        addresses: Addresses,
+        list_type: ListType,
+        list_size: Option<u32>,
+        seed: u64,
+    ) -> Result<NodeLists, ListError> {
+        let data = Arc::new(JobData {
+            reference,
+            addresses,
             list_type,
-            list_size,
+            list_size: list_size.unwrap_or(u32::MAX),
             seed,
-            name: "".into(),
-            environment: Arc::default(),
-            etcd: "".into(),
-            started_us: 0,
-        })
+            name: String::new(),
+            environment: BTreeMap::new(),
+            etcd: String::new(),
+        });
+        let lists = NodeLists(Arc::new(Lists { data, members: Members::All, started_us: 0 }));
+        if lists.total() == 0 { Err(ListError::Empty) } else { Ok(lists) }
+    }
+
+    pub(crate) fn data(&self) -> &JobData {
+        &self.0.data
+    }
+
+    fn data_mut(&mut self) -> &mut JobData {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.0).data)
     }
 
     /// Adds the job's name and the user's variables.
     pub fn with_name(mut self, name: &str, environment: BTreeMap<String, String>) -> NodeLists {
-        self.name = name.into();
-        self.environment = Arc::new(environment);
+        let data = self.data_mut();
+        (data.name, data.environment) = (name.to_owned(), environment);
         self
     }
 
     /// Adds the URL of the key store that the instances share.
     pub fn with_etcd(mut self, url: &str) -> NodeLists {
-        self.etcd = url.into();
+        self.data_mut().etcd = url.to_owned();
         self
     }
 
     /// Adds the time when the job began, since 1970.
     pub fn with_start(mut self, at: Duration) -> NodeLists {
-        self.started_us = u64::try_from(at.as_micros()).unwrap_or(u64::MAX);
+        Arc::make_mut(&mut self.0).started_us = u64::try_from(at.as_micros()).unwrap_or(u64::MAX);
         self
+    }
+
+    pub(crate) fn started_us(&self) -> u64 {
+        self.0.started_us
     }
 
     /// Number of instances.
     pub fn total(&self) -> u32 {
-        self.nodes.len() as u32
+        match &self.data().addresses {
+            Addresses::Listed { nodes, .. } => nodes.len() as u32,
+            Addresses::Consecutive { total, .. } => *total,
+        }
     }
 
-    /// Returns the job table of the instance at `position`, 1 to [`NodeLists::total`].
+    /// The node at a position, 1 to [`NodeLists::total`].
+    pub fn node(&self, position: u32) -> Cow<'_, Node> {
+        match &self.data().addresses {
+            Addresses::Listed { nodes, .. } => Cow::Borrowed(&nodes[position as usize - 1]),
+            Addresses::Consecutive { first, .. } => {
+                Cow::Owned(Node { ip: nth_ip(*first, position).to_string(), port: first.port() })
+            }
+        }
+    }
+
+    /// The address of the node at a position; `None`: the node has a host name.
+    pub fn address(&self, position: u32) -> Option<SocketAddr> {
+        match &self.data().addresses {
+            Addresses::Listed { nodes, .. } => {
+                let node = &nodes[position as usize - 1];
+                Some(SocketAddr::new(node.ip.parse().ok()?, node.port))
+            }
+            Addresses::Consecutive { first, .. } => Some((nth_ip(*first, position), first.port()).into()),
+        }
+    }
+
+    /// The position of the node with an address.
+    pub fn position(&self, address: SocketAddr) -> Option<u32> {
+        match (&self.data().addresses, address) {
+            (Addresses::Listed { positions, .. }, _) => {
+                let entry = |position| Some((self.address(position)?, position));
+                positions
+                    .get_or_init(|| (1..=self.total()).filter_map(entry).collect())
+                    .get(&address)
+                    .copied()
+            }
+            (Addresses::Consecutive { first, total }, SocketAddr::V4(address)) => {
+                let index = address.ip().to_bits().wrapping_sub(first.ip().to_bits());
+                (index < *total && address.port() == first.port()).then(|| index + 1)
+            }
+            (Addresses::Consecutive { .. }, SocketAddr::V6(_)) => None,
+        }
+    }
+
+    /// Returns the job of the instance at a position.
     pub fn job(&self, position: u32) -> Job {
-        let me = self.nodes[position as usize - 1].clone();
-        let nodes = match self.list_type {
-            ListType::Head => self.head.clone(),
-            ListType::Random => self.random(position - 1),
+        let lists = match self.0.members {
+            Members::Live { .. } if self.data().list_size <= MAX_CHOSEN_NODES => {
+                self.with_members(Members::Chosen(self.list(position).iter().collect()))
+            }
+            _ => self.clone(),
         };
-        Job {
-            reference: self.reference.clone(),
-            me,
-            position,
-            total: self.total(),
-            list_type: self.list_type,
-            nodes,
-            name: self.name.clone(),
-            environment: self.environment.clone(),
-            etcd: self.etcd.clone(),
-            started_us: self.started_us,
+        Job { lists, position }
+    }
+
+    /// Returns the lists while only some nodes are live. A head list has them in their order. `instant` gives
+    /// random lists of different times different seeds; at instant 0 with all nodes live they are those of the start.
+    pub fn among(&self, live: impl Into<LiveSet>, instant: u64) -> NodeLists {
+        self.with_members(Members::Live { live: Arc::new(live.into()), instant })
+    }
+
+    fn with_members(&self, members: Members) -> NodeLists {
+        NodeLists(Arc::new(Lists { data: self.0.data.clone(), members, started_us: self.0.started_us }))
+    }
+
+    /// Whether one is a clone of the other.
+    pub fn is_same(&self, other: &NodeLists) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Returns the node list of the instance at a position.
+    pub fn list(&self, position: u32) -> NodeList<'_> {
+        let JobData { list_type, list_size, seed, .. } = *self.data();
+        let (members, instant) = match &self.0.members {
+            Members::All => (NodeList::First(self.total()), 0),
+            Members::Live { live, instant } => (NodeList::Live(live, live.len()), *instant),
+            Members::Chosen(chosen) => return NodeList::Listed(Cow::Borrowed(chosen)),
+        };
+        if list_type == ListType::Head {
+            return members.shortened(list_size);
         }
-    }
-
-    /// Returns the job tables of all instances in the order of their positions.
-    pub fn jobs(&self) -> impl ExactSizeIterator<Item = Job> + '_ {
-        (0..self.nodes.len()).map(|index| self.job(index as u32 + 1))
-    }
-
-    /// Returns the lists while only the nodes at these positions are live. A head list has them in this
-    /// order. `instant` gives random lists of different times different seeds; at instant 0 with all nodes
-    /// live they are those of [`NodeLists::job`].
-    pub fn among(&self, up: Vec<u32>, instant: u64) -> Arc<LiveNodeLists> {
-        Arc::new(LiveNodeLists { lists: self.clone(), up, head: OnceLock::new(), instant })
-    }
-
-    /// Chooses random other nodes, in random order.
-    fn random(&self, own: u32) -> Arc<[Node]> {
-        let others = self.total() - 1;
-        let chosen = self.draw(self.seed, own, others);
-        // The choice is among the other nodes, so an index at or behind the instance's own moves up by one.
-        let place = |index: u32| if index >= own { index + 1 } else { index };
-        chosen.into_iter().map(|index| self.nodes[place(index) as usize].clone()).collect()
-    }
-
-    fn draw(&self, seed: u64, own: u32, others: u32) -> Vec<u32> {
-        let amount = self.list_size.min(others);
-        let mut numbers = SplitMix64::stream(seed, u64::from(own));
-        if amount < others / 8 {
-            draw_sparse(&mut numbers, others, amount)
-        } else {
-            draw_dense(&mut numbers, others, amount)
-        }
-    }
-}
-
-/// The node lists of a job while some of its nodes are live: see [`NodeLists::among`]. A list is made when it is asked
-/// for: in large jobs with churn, most instances never read most of theirs.
-#[derive(Debug)]
-pub struct LiveNodeLists {
-    lists: NodeLists,
-    up: Vec<u32>,
-    /// The list that all instances share if the type is [`ListType::Head`].
-    head: OnceLock<Arc<[Node]>>,
-    instant: u64,
-}
-
-impl LiveNodeLists {
-    /// Returns the node list of the instance at `position`.
-    pub fn nodes(&self, position: u32) -> Arc<[Node]> {
-        if self.lists.list_type == ListType::Head {
-            let first = || self.up.iter().take(self.lists.list_size as usize);
-            let nodes = || first().map(|&position| self.lists.nodes[position as usize - 1].clone()).collect();
-            return self.head.get_or_init(nodes).clone();
-        }
-        let own = self.up.iter().position(|&up| up == position);
-        let others = self.up.len() as u32 - u32::from(own.is_some());
         // An odd factor gives every instant another seed.
-        let seed = self.lists.seed.wrapping_add(self.instant.wrapping_mul(0xd134_2543_de82_ef95));
-        let place = |index: u32| index as usize + usize::from(own.is_some_and(|own| index as usize >= own));
-        let chosen = self.lists.draw(seed, position - 1, others);
-        chosen.into_iter().map(|index| self.lists.nodes[self.up[place(index)] as usize - 1].clone()).collect()
-    }
-
-    /// Returns the job table of an instance that starts at this time.
-    pub fn job(&self, position: u32) -> Job {
-        Job { nodes: self.nodes(position), ..self.lists.job(position) }
+        let seed = seed.wrapping_add(instant.wrapping_mul(0xd134_2543_de82_ef95));
+        let mut numbers = SplitMix64::stream(seed, u64::from(position - 1));
+        let Ok(chosen) = members.draw_others::<Infallible>(position, list_size, |from, bound| {
+            Ok(from + numbers.below(bound - from))
+        });
+        NodeList::Listed(chosen.into())
     }
 }
 
-/// Returns `amount` different numbers of `0..bound` in random order: the beginning of a shuffle.
-fn draw_dense(numbers: &mut SplitMix64, bound: u32, amount: u32) -> Vec<u32> {
-    let mut all: Vec<u32> = (0..bound).collect();
-    for index in 0..amount {
-        let other = index + numbers.below(bound - index);
-        all.swap(index as usize, other as usize);
-    }
-    all.truncate(amount as usize);
-    all
+fn nth_ip(first: SocketAddrV4, position: u32) -> Ipv4Addr {
+    Ipv4Addr::from_bits(first.ip().to_bits() + position - 1)
 }
 
-/// Returns the same numbers as [`draw_dense`], but stores only the indices that change: ten of 100,000 nodes
-/// take ten steps.
-fn draw_sparse(numbers: &mut SplitMix64, bound: u32, amount: u32) -> Vec<u32> {
-    let mut moved: HashMap<u32, u32> = HashMap::with_capacity(amount as usize);
-    let mut drawn = Vec::with_capacity(amount as usize);
-    for index in 0..amount {
-        let other = index + numbers.below(bound - index);
-        let here = moved.get(&index).copied().unwrap_or(index);
-        drawn.push(moved.insert(other, here).unwrap_or(other));
+/// The positions in the node list of an instance.
+#[derive(Debug, Clone)]
+pub enum NodeList<'a> {
+    /// The positions from 1 to this one.
+    First(u32),
+    /// The first N live nodes.
+    Live(&'a LiveSet, u32),
+    Listed(Cow<'a, [u32]>),
+}
+
+impl NodeList<'_> {
+    pub fn len(&self) -> u32 {
+        match self {
+            NodeList::First(length) | NodeList::Live(_, length) => *length,
+            NodeList::Listed(positions) => positions.len() as u32,
+        }
     }
-    drawn
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    fn shortened(mut self, most: u32) -> Self {
+        match &mut self {
+            NodeList::First(length) | NodeList::Live(_, length) => *length = most.min(*length),
+            NodeList::Listed(positions) => positions.to_mut().truncate(most as usize),
+        }
+        self
+    }
+
+    /// The position at an index below the length.
+    pub fn get(&self, index: u32) -> u32 {
+        match self {
+            NodeList::First(_) => index + 1,
+            NodeList::Live(live, _) => live.get(index),
+            NodeList::Listed(positions) => positions[index as usize],
+        }
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = u32> {
+        (0..self.len()).map(|index| self.get(index))
+    }
+
+    fn index_of(&self, position: u32) -> Option<u32> {
+        let index = match self {
+            NodeList::First(_) => Some(position - 1),
+            NodeList::Live(live, _) => live.index_of(position),
+            NodeList::Listed(positions) => {
+                (0..).zip(&**positions).find(|(_, at)| **at == position).map(|at| at.0)
+            }
+        };
+        index.filter(|index| *index < self.len())
+    }
+
+    /// Draws up to `amount` different positions other than `own`. See [`draw`] for `random`.
+    pub fn draw_others<E>(
+        &self,
+        own: u32,
+        amount: u32,
+        random: impl FnMut(u32, u32) -> Result<u32, E>,
+    ) -> Result<Vec<u32>, E> {
+        let own = self.index_of(own);
+        let mut drawn = draw(self.len() - u32::from(own.is_some()), amount, random)?;
+        for index in &mut drawn {
+            *index = self.get(*index + u32::from(own.is_some_and(|own| *index >= own)));
+        }
+        Ok(drawn)
+    }
 }
 
 #[cfg(test)]
@@ -235,23 +352,37 @@ mod tests {
     }
 
     fn ports(job: &Job) -> Vec<u16> {
-        job.nodes.iter().map(|node| node.port).collect()
+        job.nodes().iter().map(|node| node.port).collect()
+    }
+
+    fn jobs(lists: &NodeLists) -> impl Iterator<Item = Job> {
+        (1..=lists.total()).map(|position| lists.job(position))
     }
 
     #[test]
     fn head_is_the_first_nodes_for_everyone() {
-        for job in lists(5, ListType::Head, Some(3), 1).jobs() {
+        for job in jobs(&lists(5, ListType::Head, Some(3), 1)) {
             assert_eq!(ports(&job), [20000, 20001, 20002]);
-            assert_eq!(job.me, Node { ip: "127.0.0.1".into(), port: 19999 + job.position as u16 });
-            assert_eq!((job.total, job.list_type), (5, ListType::Head));
+            assert_eq!(*job.me(), Node { ip: "127.0.0.1".into(), port: 19999 + job.position as u16 });
+            assert_eq!((job.total(), job.list_type()), (5, ListType::Head));
         }
     }
 
     #[test]
-    fn whole_head_list_is_shared() {
-        let lists = lists(1000, ListType::Head, None, 1);
-        assert!(Arc::ptr_eq(&lists.job(1).nodes, &lists.job(1000).nodes));
-        assert_eq!(lists.job(1).nodes.len(), 1000);
+    fn consecutive_addresses_are_those_of_a_list() {
+        let node = |ip: &str| Node { ip: ip.to_owned(), port: 7 };
+        let nodes = ["10.0.0.254", "10.0.0.255", "10.0.1.0"].map(node).to_vec();
+        let first = "10.0.0.254:7".parse().unwrap();
+        for lists in [
+            NodeLists::new("test", nodes.clone(), ListType::Head, None, 1).unwrap(),
+            NodeLists::consecutive("test".to_owned(), (first, 3), ListType::Head, None, 1).unwrap(),
+        ] {
+            assert_eq!(lists.job(2).nodes(), nodes);
+            assert_eq!(lists.address(3), "10.0.1.0:7".parse().ok());
+            let position = |text: &str| lists.position(text.parse().unwrap());
+            let found = ["10.0.1.0:7", "10.0.1.0:8", "10.0.1.1:7", "10.0.0.253:7"].map(position);
+            assert_eq!(found, [Some(3), None, None, None]);
+        }
     }
 
     #[test]
@@ -267,7 +398,7 @@ mod tests {
     fn random_lists_name_everyone_equally_often() {
         let mut named = [0u32; 50];
         for seed in 0..200 {
-            for job in lists(50, ListType::Random, Some(5), seed).jobs() {
+            for job in jobs(&lists(50, ListType::Random, Some(5), seed)) {
                 ports(&job).iter().for_each(|port| named[usize::from(port - 20000)] += 1);
             }
         }
@@ -277,7 +408,7 @@ mod tests {
 
     #[test]
     fn a_single_instance_has_an_empty_random_list() {
-        assert!(lists(1, ListType::Random, None, 3).job(1).nodes.is_empty());
+        assert!(lists(1, ListType::Random, None, 3).job(1).nodes().is_empty());
     }
 
     #[test]
@@ -308,18 +439,18 @@ mod tests {
         let head = lists(10, ListType::Head, Some(3), 1);
         let job = head.among(vec![7, 2, 9, 4], 5).job(4);
         assert_eq!(ports(&job), [20006, 20001, 20008]);
-        assert_eq!((job.position, job.total, job.me.port), (4, 10, 20003));
+        assert_eq!((job.position, job.total(), job.me().port), (4, 10, 20003));
         let random = lists(10, ListType::Random, None, 1);
         let mut seen = ports(&random.among(vec![7, 2, 9, 4], 5).job(4));
         seen.sort_unstable();
         assert_eq!(seen, [20001, 20006, 20008]);
-        assert!(random.among(vec![4], 0).job(4).nodes.is_empty());
+        assert!(random.among(vec![4], 0).job(4).nodes().is_empty());
     }
 
     #[test]
     fn random_lists_differ_from_instant_to_instant() {
         let random = lists(100, ListType::Random, Some(5), 1);
-        let at = |instant| ports(&random.among((1..=100).collect(), instant).job(7));
+        let at = |instant| ports(&random.among(Vec::from_iter(1..=100), instant).job(7));
         assert_eq!(at(0), ports(&random.job(7)));
         assert!(at(1) != at(0) && at(1) != at(2) && at(1) == at(1));
     }
@@ -333,30 +464,21 @@ mod tests {
             let job = lists(total, ListType::Random, size, seed).job(position);
             let mut seen = ports(&job);
             prop_assert_eq!(seen.len() as u32, size.unwrap_or(total).min(total - 1));
-            prop_assert!(!seen.contains(&job.me.port));
+            prop_assert!(!seen.contains(&job.me().port));
             prop_assert!(seen.iter().all(|&port| (20000..20000 + total as u16).contains(&port)));
             seen.sort_unstable();
             seen.dedup();
-            prop_assert_eq!(seen.len(), job.nodes.len());
-            prop_assert_eq!(&job, &lists(total, ListType::Random, size, seed).job(position));
+            prop_assert_eq!(seen.len(), job.nodes().len());
+            prop_assert_eq!(ports(&job), ports(&lists(total, ListType::Random, size, seed).job(position)));
         }
 
         #[test]
         fn head_lists_are_a_prefix(total in 1u32..300, size in proptest::option::of(0u32..400)) {
             let lists = lists(total, ListType::Head, size, 0);
             let expected = size.unwrap_or(total).min(total);
-            for job in lists.jobs() {
+            for job in jobs(&lists) {
                 prop_assert_eq!(ports(&job), (20000..20000 + expected as u16).collect::<Vec<_>>());
             }
-        }
-
-        #[test]
-        fn both_draws_agree(bound in 1u32..500, part in 0.0f64..=1.0, seed: u64) {
-            let amount = (f64::from(bound) * part) as u32;
-            prop_assert_eq!(
-                draw_sparse(&mut SplitMix64::new(seed), bound, amount),
-                draw_dense(&mut SplitMix64::new(seed), bound, amount)
-            );
         }
     }
 }

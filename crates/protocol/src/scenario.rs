@@ -12,7 +12,7 @@ use std::time::Duration;
 pub use conditions::MachineConditions;
 pub use fault_plan::{FaultEvent, FaultPlan, OccurrenceId, StepFault};
 
-use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
+use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, LiveSet, NodeAction};
 use crate::faults::{CrashMode, Fault};
 
 /// The churn and faults of a run.
@@ -68,7 +68,7 @@ pub enum Due {
         /// The events, stops before starts.
         events: Vec<ChurnEvent>,
         /// The live nodes after the events, in the order of their starts.
-        live: Vec<u32>,
+        live: LiveSet,
         /// Number of the instant, from 0.
         instant: u64,
     },
@@ -180,7 +180,7 @@ impl Scenario {
             if !events.is_empty() {
                 self.starts_left -= events.iter().filter(|event| event.action == NodeAction::Start).count();
                 self.instants += 1;
-                return Some(Due::Churn { events, live: churn.live_nodes(), instant: self.instants - 1 });
+                return Some(Due::Churn { events, live: churn.live().clone(), instant: self.instants - 1 });
             }
         }
         self.faults.as_mut()?.due(now, live).map(Due::Fault)

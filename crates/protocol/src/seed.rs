@@ -1,6 +1,7 @@
 //! Pseudo-random numbers that are the same on every machine and in every version, so that an old seed repeats
 //! its run.
 
+use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
 /// The SplitMix64 generator: one word of state, and every seed is good.
@@ -75,6 +76,29 @@ fn mix(mut word: u64) -> u64 {
     word ^ (word >> 31)
 }
 
+/// Returns up to `amount` different numbers of `0..bound` in random order: the beginning of a shuffle. `random(from, bound)`
+/// returns a number of `from..bound`.
+pub fn draw<E>(
+    bound: u32,
+    amount: u32,
+    mut random: impl FnMut(u32, u32) -> Result<u32, E>,
+) -> Result<Vec<u32>, E> {
+    let amount = amount.min(bound);
+    // Only the numbers that have moved are stored beyond this length: ten of a million take ten steps.
+    let stored = if amount < bound / 64 { amount } else { bound };
+    let (mut numbers, mut moved): (Vec<u32>, _) = ((0..stored).collect(), BTreeMap::new());
+    for index in 0..amount {
+        let other = random(index, bound)?;
+        if other < stored {
+            numbers.swap(index as usize, other as usize);
+        } else {
+            std::mem::swap(&mut numbers[index as usize], moved.entry(other).or_insert(other));
+        }
+    }
+    numbers.truncate(amount as usize);
+    Ok(numbers)
+}
+
 /// Derives the seed of an instance's `math.random` from the job's seed and the instance's position.
 pub fn instance_seed(job_seed: u64, position: u32) -> u64 {
     SplitMix64::stream(job_seed, u64::from(position)).next_u64()
@@ -129,5 +153,19 @@ mod tests {
         seeds.sort_unstable();
         seeds.dedup();
         assert_eq!(seeds.len(), 1000);
+    }
+
+    #[test]
+    fn a_draw_is_the_beginning_of_a_shuffle() {
+        for (seed, bound, amount) in (0..2000).map(|seed| (seed, 1 + seed as u32 % 997, seed as u32 % 23)) {
+            let mut random = SplitMix64::new(seed);
+            let mut all: Vec<u32> = (0..bound).collect();
+            (0..bound)
+                .for_each(|index| all.swap(index as usize, (index + random.below(bound - index)) as usize));
+            all.truncate(amount as usize);
+            let mut random = SplitMix64::new(seed);
+            let drawn = draw::<()>(bound, amount, |from, bound| Ok(from + random.below(bound - from)));
+            assert_eq!(drawn, Ok(all), "seed {seed}");
+        }
     }
 }

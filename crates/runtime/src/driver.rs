@@ -66,6 +66,13 @@ pub struct OwnerLimits {
     pub receive_bytes_per_second: u64,
 }
 
+/// Owners that run next, by the reason.
+#[derive(Debug, Default)]
+pub struct Coming {
+    pub timers: Vec<Owner>,
+    pub receivers: Vec<Owner>,
+}
+
 /// Readiness of a socket at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Readiness {
@@ -238,10 +245,13 @@ pub trait Driver {
         None
     }
 
-    /// The owner that probably receives a datagram after so many others. The driver fetches what it needs for later ones.
-    fn coming_receiver(&self, _after: usize) -> Option<Owner> {
-        None
+    /// As [`Driver::disk`], if the owner has asked for it before.
+    fn used_disk(&self, owner: Owner) -> Option<Rc<SimulatedDisk>> {
+        self.disk(owner)
     }
+
+    /// Adds the receivers of the next datagrams, each once, and prefetches the sockets of all coming owners.
+    fn prefetch(&mut self, _coming: &mut Coming) {}
 
     /// Announces a step that uses no socket. Called only after [`crate::worker::Worker::follow_steps`].
     fn announce(&mut self, _owner: Owner, _step: Step<'_>) {}

@@ -306,6 +306,26 @@ pub struct ResourceUsage {
     pub thread_errors: u64,
 }
 
+/// Counters of one kind of messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct MessageCounts {
+    pub sent: u64,
+    pub received: u64,
+    /// Payload of the sent ones.
+    pub bytes: u64,
+    /// Messages that could not be sent, or that arrived without a handler. Losses in the network do not count.
+    pub dropped: u64,
+}
+
+impl std::ops::AddAssign for MessageCounts {
+    fn add_assign(&mut self, other: MessageCounts) {
+        self.sent += other.sent;
+        self.received += other.received;
+        self.bytes += other.bytes;
+        self.dropped += other.dropped;
+    }
+}
+
 /// Number of an evaluation, chosen by the host: unique among the running ones of an instance.
 pub type EvaluationNumber = u64;
 
@@ -403,7 +423,7 @@ pub enum Report {
     Check { instance: InstanceNumber, at: Duration, check: Box<CheckReport> },
     /// Samples of all instances since the last such report, in the order of their times.
     Measured { samples: Vec<Sample> },
-    /// Step of a remote call, reported only if calls are traced ([`crate::worker::Worker::trace_calls`]).
+    /// Step of a remote call or of a message, reported only if calls are traced ([`crate::worker::Worker::trace_calls`]).
     Call {
         instance: InstanceNumber,
         at: Duration,
@@ -414,6 +434,9 @@ pub enum Report {
     /// Data that the program publishes for plots, read just before the instance ends. Reported only if there
     /// is some.
     Viewed { instance: InstanceNumber, at: Duration, view: Box<View> },
+    /// Messages by kind, of the instances that have ended since the last such report. It precedes the end of a worker's last
+    /// instance.
+    Counted { at: Duration, kinds: Vec<(String, MessageCounts)> },
     /// The instance has ended.
     Ended {
         instance: InstanceNumber,
@@ -429,7 +452,7 @@ impl Report {
     /// The instance that it is about; `None`: several.
     pub fn instance(&self) -> Option<InstanceNumber> {
         match self {
-            Report::Measured { .. } => None,
+            Report::Measured { .. } | Report::Counted { .. } => None,
             Report::Started { instance, .. }
             | Report::Output { instance, .. }
             | Report::Limit { instance, .. }

@@ -59,6 +59,7 @@ impl Part {
 /// Parts of the runtime's libraries, and files that the runtime itself loads.
 const PARTS: &[Part] = &[
     Part::functions("splay.rpc_common", &["splay.rpc", "splay.urpc", "splay.rpcq"]),
+    Part::methods("splay.messages_links", &["splay.messages"]),
     Part::functions("splay.misc_more", &["splay.misc"]),
     Part::functions("splay.locks", &["splay.events"]).offered(),
     Part::functions("splay.log_main", &["splay.log"]).offered(),
@@ -74,6 +75,7 @@ const PARTS: &[Part] = &[
     Part::hidden("splay.prelude"),
     Part::hidden("splay.published"),
     Part::hidden("splay.sandbox"),
+    Part::hidden("splay.shared_loading"),
     Part::hidden("splay.shared_state"),
     Part::hidden("splay.simulated_files"),
     Part::hidden("splay.simulated_io"),

@@ -13,8 +13,7 @@ mod spawn;
 mod watcher;
 
 use std::cell::RefCell;
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -25,9 +24,10 @@ use rustc_hash::FxHashMap;
 use crate::driver::{Driver, Owner, Wake};
 use crate::fork::{self, SingleThread};
 use crate::host::{EndReason, InstanceNumber, Report, ResourceUsage, WorkerConfig};
+use crate::scheduler::calendar::Calendar;
 use crate::scheduler::share::CpuShare;
 pub use crate::vm::{ActivitySnapshot, Halt, WorkerActivity, WorkerLoad};
-use crate::vm::{Instance, SharedState, Watchdog, WorkerTotals};
+use crate::vm::{Instance, Setup, SharedState, Watchdog, WorkerTotals};
 use execution::defer;
 use global_checks::ExposedStates;
 use lookahead::Lookahead;
@@ -45,6 +45,8 @@ const SAMPLE_DELAY: Duration = Duration::from_millis(100);
 
 /// Virtual time that passes when an instance yields and goes on. Otherwise a loop that waits for the clock would not end.
 const YIELD_TIME: Duration = Duration::from_micros(1);
+
+const NO_DEADLINE: u64 = u64::MAX;
 
 /// Result of [`Worker::step`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,20 +67,37 @@ struct InstanceSlot {
     queued: bool,
     /// Its start has not been reported yet.
     start_unreported: bool,
-    /// Valid entry of the deadline heap.
-    deadline: Option<Duration>,
-    /// Its processor is busy until this time, see [`Worker::set_resume_cost`].
-    busy_until: Duration,
+    /// Valid entry of the deadlines, in nanoseconds.
+    deadline: u64,
     /// The host has suspended it.
     suspended: bool,
     /// It had something to run while it was suspended.
     missed_run: bool,
     /// Its machine has conditions that cost virtual time.
     has_costly_conditions: bool,
+    /// `None`: its processor has never been limited, busy or paused.
+    throttle: Option<Box<Throttle>>,
+}
+
+#[derive(Default)]
+struct Throttle {
+    /// The processor is busy until this time, see [`Worker::set_resume_cost`].
+    busy_until: Duration,
     /// CPU share, if it is limited.
-    share: Option<Box<CpuShare>>,
+    share: Option<CpuShare>,
     /// Wakes that arrived during a pause.
     deferred_wakes: Vec<Wake>,
+}
+
+impl InstanceSlot {
+    #[inline]
+    fn share(&self) -> Option<&CpuShare> {
+        self.throttle.as_ref()?.share.as_ref()
+    }
+
+    fn throttle(&mut self) -> &mut Throttle {
+        self.throttle.get_or_insert_default()
+    }
 }
 
 /// Runs instances over one driver, on one OS thread.
@@ -91,7 +110,7 @@ pub struct Worker {
     slots: Vec<InstanceSlot>,
     by_number: FxHashMap<InstanceNumber, u32>,
     runnable: VecDeque<u32>,
-    deadlines: BinaryHeap<Reverse<(Duration, u32)>>,
+    deadlines: Calendar<u32>,
     wakes: Vec<Wake>,
     live: usize,
     /// Running instance, and the start of its run. The clock is read only when another instance runs.
@@ -99,7 +118,7 @@ pub struct Worker {
     since: Duration,
     uncharged: UnchargedRuns,
     exposed: ExposedStates,
-    lookahead: Lookahead,
+    lookahead: Box<Lookahead>,
     watch: Option<Box<Watch>>,
     totals: Rc<WorkerTotals>,
     /// Time at which waiting samples are reported; `None`: none was waiting.
@@ -113,6 +132,8 @@ pub struct Worker {
     garbage_percent: Option<u32>,
     /// State that instances share, from the first of them on.
     shared: Option<Rc<SharedState>>,
+    /// That of the last instance that was opened.
+    setup: Option<Rc<Setup>>,
 }
 
 impl Worker {
@@ -141,7 +162,7 @@ impl Worker {
             slots: Vec::new(),
             by_number: FxHashMap::default(),
             runnable: VecDeque::new(),
-            deadlines: BinaryHeap::new(),
+            deadlines: Calendar::default(),
             wakes: Vec::new(),
             live: 0,
             running: None,
@@ -149,7 +170,7 @@ impl Worker {
             uncharged: UnchargedRuns::default(),
             exposed: ExposedStates::default(),
             watch: None,
-            lookahead: Lookahead::default(),
+            lookahead: Box::default(),
             totals: Rc::new(WorkerTotals { activity: activity.clone(), ..WorkerTotals::default() }),
             samples_due: None,
             resume_cost: None,
@@ -158,6 +179,7 @@ impl Worker {
             shares_state: false,
             garbage_percent: None,
             shared: None,
+            setup: None,
         }
     }
 
@@ -268,8 +290,7 @@ impl Worker {
         if !self.runnable.is_empty() {
             return Some(self.now());
         }
-        self.prune_deadlines();
-        self.deadlines.peek().map(|Reverse((deadline, _))| *deadline)
+        self.next_deadline()
     }
 
     /// The same of each live instance, by number.
@@ -277,10 +298,22 @@ impl Worker {
         let mut next: Vec<_> = self
             .by_number
             .iter()
-            .map(|(&number, &slot)| (number, self.slots[slot as usize].deadline))
+            .map(|(&number, &slot)| {
+                (
+                    number,
+                    Some(self.slots[slot as usize].deadline)
+                        .filter(|at| *at != NO_DEADLINE)
+                        .map(Duration::from_nanos),
+                )
+            })
             .collect();
         next.sort_unstable();
         next
+    }
+
+    /// Number of instances that wait for the first run of their main chunk.
+    pub fn unbegun(&self) -> usize {
+        self.slots.len().saturating_sub(self.totals.begun.get() as usize).min(self.runnable.len())
     }
 
     /// Instances that have not ended.
@@ -334,9 +367,8 @@ impl Worker {
             return self.drain(until());
         }
         let wait_until = if self.runnable.is_empty() {
-            self.prune_deadlines();
-            let next = self.deadlines.peek().map(|Reverse((deadline, _))| *deadline);
-            match (next, until()) {
+            self.look_ahead();
+            match (self.next_deadline(), until()) {
                 (Some(next), Some(until)) => Some(next.min(until)),
                 (next, until) => next.or(until),
             }
@@ -354,13 +386,8 @@ impl Worker {
         self.driver.borrow_mut().poll(wait_until, &mut wakes)?;
         self.since = self.driver.borrow().now();
         let idle = wait_until.is_none() && wakes.is_empty() && !owed;
-        let looks_ahead = self.is_virtual && self.live >= lookahead::MIN_INSTANCES;
         let mut woken = false;
-        let mut reported = wakes.drain(..);
-        while let Some(wake) = reported.next() {
-            if looks_ahead {
-                self.look_ahead(reported.as_slice());
-            }
+        for wake in wakes.drain(..) {
             match &wake {
                 Wake::Socket { owner, .. }
                 | Wake::Resolved { owner, .. }
@@ -379,7 +406,7 @@ impl Worker {
                     }
                     if self.is_paused(slot) {
                         self.mute_sockets(slot);
-                        defer(&mut self.slots[slot as usize].deferred_wakes, wake);
+                        defer(&mut self.slots[slot as usize].throttle().deferred_wakes, wake);
                     } else if self.slots[slot as usize].instance.is_some() {
                         self.account_cpu(Some(slot));
                         if self.watch.is_some() {
@@ -396,7 +423,6 @@ impl Worker {
                 Wake::External => woken = true,
             }
         }
-        drop(reported);
         self.wakes = wakes;
         self.queue_due();
         Ok(match (woken, idle) {

@@ -41,6 +41,7 @@ fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>
             | Report::Viewed { .. }
             | Report::Check { .. }
             | Report::Measured { .. }
+            | Report::Counted { .. }
             | Report::Call { .. } => {
                 return;
             }
@@ -231,6 +232,7 @@ fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
         | Report::Viewed { .. }
         | Report::Check { .. }
         | Report::Measured { .. }
+        | Report::Counted { .. }
         | Report::Call { .. } => {}
     };
     let driver = Box::new(RealDriver::new().expect("driver"));

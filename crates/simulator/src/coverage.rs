@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_runtime::codec::llenc::unframed;
+
 use crate::observer::{Observation, Packet};
 use crate::recording::{EntryKind, hash};
 
@@ -81,8 +83,12 @@ fn digest(bytes: &[u8]) -> u64 {
     hash(bytes) as u64
 }
 
-/// The function that a remote call names: `d4:calll4:echo...`, with or without a length before it.
+/// The function that a remote call names, `d4:calll4:echo...`, or the kind of a message of `splay.messages`. A length may
+/// stand before both.
 pub fn called_function(bytes: &[u8]) -> Option<&[u8]> {
+    if let Some(kind) = splay_protocol::message_kind::of(unframed(bytes)) {
+        return Some(kind.as_bytes());
+    }
     const MARK: &[u8] = b"4:calll";
     let head = &bytes[..bytes.len().min(KIND_PREFIX_BYTES)];
     let at = head.windows(MARK.len()).position(|window| window == MARK)? + MARK.len();

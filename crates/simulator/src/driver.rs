@@ -2,11 +2,12 @@
 
 mod steps;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
 use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::num::NonZeroU32;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,12 +18,13 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::driver::{
-    Cause, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Step,
-    Transport, Wake, WatchMode,
+    Cause, Coming, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption,
+    Step, Transport, Wake, WatchMode,
 };
 
 use crate::network::{Network, NetworkConfig, SharedRecorder};
 use crate::recording::EntryKind;
+use crate::simulation::disks::InstanceDisks;
 use crate::steps::StepTracker;
 use crate::time::{Time, nanoseconds};
 
@@ -60,8 +62,9 @@ pub struct VirtualDriver {
     /// Times at which busy owners get wakes again.
     free: BinaryHeap<Reverse<Time>>,
     recorder: Option<SharedRecorder>,
+    pub(crate) disks: Rc<RefCell<InstanceDisks>>,
     /// By owner.
-    disks: Vec<Option<Rc<SimulatedDisk>>>,
+    disk_positions: Vec<Option<NonZeroU32>>,
     /// An address whose owner starts at the first connection, and whether there was one.
     awaited: Option<(SocketAddr, Rc<Cell<bool>>)>,
     /// `None`: nobody follows the steps of the nodes.
@@ -82,7 +85,8 @@ impl VirtualDriver {
             busy: Vec::new(),
             free: BinaryHeap::new(),
             recorder: None,
-            disks: Vec::new(),
+            disks: Rc::new(RefCell::new(InstanceDisks::new(seed, None))),
+            disk_positions: Vec::new(),
             awaited: None,
             steps: None,
             reached_fault: Rc::default(),
@@ -99,13 +103,22 @@ impl VirtualDriver {
         self.network.set_home(owner, address);
     }
 
-    /// Gives `owner` a disk, which keeps its files from one start of an instance to the next.
-    pub fn set_disk(&mut self, owner: Owner, disk: Rc<SimulatedDisk>) {
+    /// See [`Network::reserve_sockets`].
+    pub(crate) fn reserve_sockets(&mut self, count: usize) {
+        self.network.reserve_sockets(count);
+    }
+
+    /// Gives `owner` the disk of a position, which keeps its files from one start of an instance to the next.
+    pub(crate) fn set_disk(&mut self, owner: Owner, position: u32) {
         let index = owner.0 as usize;
-        if self.disks.len() <= index {
-            self.disks.resize(index + 1, None);
+        if self.disk_positions.len() <= index {
+            self.disk_positions.resize(index + 1, None);
         }
-        self.disks[index] = Some(disk);
+        self.disk_positions[index] = NonZeroU32::new(position);
+    }
+
+    fn disk_position(&self, owner: Owner) -> Option<u32> {
+        Some(self.disk_positions.get(owner.0 as usize).copied()??.get())
     }
 
     /// Sets the returned flag at the first connection to an address. The clock then stands still until
@@ -201,11 +214,15 @@ impl Driver for VirtualDriver {
     }
 
     fn disk(&self, owner: Owner) -> Option<Rc<SimulatedDisk>> {
-        self.disks.get(owner.0 as usize).cloned().flatten()
+        Some(self.disks.borrow_mut().of(self.disk_position(owner)?))
     }
 
-    fn coming_receiver(&self, after: usize) -> Option<Owner> {
-        self.network.coming_receiver(after)
+    fn used_disk(&self, owner: Owner) -> Option<Rc<SimulatedDisk>> {
+        self.disks.borrow().get(self.disk_position(owner)?)
+    }
+
+    fn prefetch(&mut self, coming: &mut Coming) {
+        self.network.prefetch(coming);
     }
 
     fn announce(&mut self, owner: Owner, step: Step<'_>) {

@@ -17,18 +17,20 @@ pub mod inspect;
 mod local;
 mod multicast;
 mod ports;
+mod prefetch;
 mod socket;
 mod tcp;
 mod udp;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
 use slab::Slab;
+use smallvec::SmallVec;
 use splay_runtime::driver::{Family, Owner, SocketId, Transport, Wake, WatchMode};
 
 use connections::Connections;
@@ -140,8 +142,8 @@ enum Event {
 pub struct Network {
     now: Time,
     sockets: Slab<Socket>,
-    /// By owner: the numbers of its sockets.
-    owned: Vec<BTreeSet<u32>>,
+    /// By owner: the numbers of its sockets, in ascending order.
+    owned: Vec<SmallVec<[u32; 4]>>,
     generations: u32,
     ports: Ports,
     events: EventQueue<Event>,
@@ -279,7 +281,7 @@ impl Network {
 
     /// Passes the observer a packet that is sent at this time and lost.
     fn observe_loss(&self, (here, there): (Owner, Owner), carrier: Transport, bytes: &[u8]) {
-        let faulted = self.model.as_ref().is_some_and(|model| model.is_losing(here, there));
+        let faulted = self.model.as_ref().is_some_and(|model| model.is_losing(here, there, bytes));
         self.observe((here, there), Fate { arrives: None, faulted }, carrier, bytes);
     }
 
@@ -340,11 +342,11 @@ impl Network {
         if here == there { self.loopback } else { self.latency }
     }
 
-    /// Returns the fate of a packet that is sent between two hosts at this time; `None`: it is lost. A large
-    /// `datagram_bytes` makes several fragments.
-    fn delivery(&mut self, here: Owner, there: Owner, datagram_bytes: usize) -> Option<Delivery> {
+    /// Returns the fate of a packet that is sent between two hosts at this time; `None`: it is lost. `datagram` is
+    /// empty for other packets.
+    fn delivery(&mut self, here: Owner, there: Owner, datagram: &[u8]) -> Option<Delivery> {
         match &mut self.model {
-            Some(model) if is_modelled(here, there) => model.pass(here, there, datagram_bytes),
+            Some(model) if is_modelled(here, there) => model.pass(here, there, datagram),
             _ => Some(Delivery { delay: self.plain_delay(here, there), copy: None, faulted: false }),
         }
     }
@@ -419,6 +421,11 @@ impl Network {
             }
         }
         self.reports.truncate(left);
+    }
+
+    /// Makes room for sockets. A table that grows would need twice its memory for a while.
+    pub(crate) fn reserve_sockets(&mut self, count: usize) {
+        self.sockets.reserve(count);
     }
 
     /// Counters since the beginning.
@@ -496,16 +503,18 @@ impl Network {
         let id = SocketId(u32::try_from(number).expect("fewer than 2^32 sockets are simulated at once"));
         let index = owner.0 as usize;
         if self.owned.len() <= index {
-            self.owned.resize_with(index + 1, BTreeSet::new);
+            self.owned.resize_with(index + 1, SmallVec::new);
         }
-        self.owned[index].insert(id.0);
+        let owned = &mut self.owned[index];
+        owned.insert(owned.partition_point(|other| *other < id.0), id.0);
         SocketRef { id, generation }
     }
 
     /// Removes a socket from all tables except that of the ports.
     fn take_out(&mut self, id: SocketId) -> Option<Socket> {
         let socket = self.sockets.try_remove(id.0 as usize)?;
-        self.owned[socket.owner.0 as usize].remove(&id.0);
+        let owned = &mut self.owned[socket.owner.0 as usize];
+        owned.remove(owned.partition_point(|other| *other < id.0));
         Some(socket)
     }
 

@@ -2,21 +2,21 @@
 
 pub mod choices;
 mod config;
-mod disks;
+pub(crate) mod disks;
 mod scenario;
 mod variation;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use splay_protocol::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport};
-use splay_protocol::{ListError, LiveNodeLists, NodeLists};
+use splay_protocol::{ListError, NodeLists};
 use splay_runtime::driver::Owner;
 use splay_runtime::host::{
     CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
@@ -82,11 +82,11 @@ pub struct Simulation {
     starts: Vec<u32>,
     scenario: Scenario,
     /// Node lists of the live nodes; `None`: there was no churn yet.
-    live_lists: Option<Arc<LiveNodeLists>>,
+    live_lists: Option<NodeLists>,
     /// Lasting faults that the network has.
     applied: BTreeMap<OccurrenceId, FaultId>,
     scenario_reports: Vec<ScenarioReport>,
-    disks: InstanceDisks,
+    disks: Rc<RefCell<InstanceDisks>>,
     /// A check was violated since the last call of [`Simulation::steps`].
     violated: Rc<Cell<bool>>,
     /// An instance has recorded an operation (`check.history`).
@@ -114,18 +114,22 @@ impl Simulation {
         recorder: Recorder,
         mut sink: impl FnMut(Report) + 'static,
     ) -> Result<Simulation, ListError> {
-        let nodes = nodes(config.instances, config.port);
+        let nodes = (SocketAddrV4::new(address(1), config.port), config.instances);
         let reference = format!("sim-{}", config.seed);
-        let lists = NodeLists::new(reference, nodes, config.list_type, config.list_size, config.seed)?
-            .with_etcd(&format!("http://{ETCD}"))
-            .with_start(EPOCH);
+        let lists =
+            NodeLists::consecutive(reference, nodes, config.list_type, config.list_size, config.seed)?
+                .with_etcd(&format!("http://{ETCD}"))
+                .with_start(EPOCH);
         let recorder = Rc::new(RefCell::new(recorder));
         let mut driver = VirtualDriver::new(config.seed, &config.network);
+        driver.reserve_sockets(config.instances as usize);
         if !config.alone {
             for position in 1..=config.instances {
                 driver.set_home(Owner(position - 1), IpAddr::V4(address(position)));
             }
         }
+        let disks = driver.disks.clone();
+        disks.replace(InstanceDisks::new(config.seed, config.own_folders.take()));
         driver.record(recorder.clone());
         let etcd_requested = driver.pause_on_connect(ETCD);
         let reached_fault = driver.reached_fault.clone();
@@ -156,7 +160,6 @@ impl Simulation {
             worker.share_lua_state(config.garbage_percent);
         }
         let scenario = Scenario::new(std::mem::take(&mut config.scenario));
-        let disks = InstanceDisks::new(config.seed, config.own_folders.take());
         let mut simulation = Simulation {
             worker,
             recorder,
@@ -217,7 +220,7 @@ impl Simulation {
             arguments: Vec::new(),
             job: None,
             mode: InstanceMode::Hosted,
-            jit: false,
+            jit: self.config.jit,
             compact: false,
             seed: Some(0),
             max_memory_bytes: None,
@@ -374,17 +377,23 @@ impl Simulation {
 
     /// Stops all live instances.
     pub fn stop(&mut self) {
+        self.stop_each(|_| ());
+    }
+
+    /// As [`Simulation::stop`], with a call after each instance, so that their reports do not pile up.
+    pub fn stop_each(&mut self, mut stopped: impl FnMut(&mut Simulation)) {
         self.worker.read_states();
         self.worker.stop(ETCD_INSTANCE);
         for position in 1..=self.config.instances {
             self.worker.stop(position);
+            stopped(self);
         }
     }
 
     /// Returns files that one instance wrote to its own folder and none read, each after the name that the program
     /// gave it. See [`SimulationConfig::own_folders`].
     pub fn result_files(&self) -> Vec<(PathBuf, PathBuf)> {
-        self.disks.results()
+        self.disks.borrow().results()
     }
 
     /// Number and hash of the entries so far.
@@ -420,7 +429,11 @@ fn note(recorder: &mut Recorder, report: &Report) {
             recorder.record(since(*at), EntryKind::ThreadDied, *instance, &[error.as_bytes()]);
         }
         // These are no data between the instance and its world. The effects of a limit are recorded.
-        Report::Limit { .. } | Report::Viewed { .. } | Report::Check { .. } | Report::Call { .. } => {}
+        Report::Counted { .. }
+        | Report::Limit { .. }
+        | Report::Viewed { .. }
+        | Report::Check { .. }
+        | Report::Call { .. } => {}
         Report::Measured { samples } => {
             for sample in samples {
                 let (value, name) = (sample.value.to_le_bytes(), sample.name.as_bytes());

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_protocol::ListType;
 use splay_runtime::host::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_simulator::network::Network;
@@ -20,15 +21,18 @@ struct Run {
     ends: Vec<(u32, EndReason)>,
 }
 
-fn simulation(program: Program, instances: u32, shared: bool) -> (Simulation, Rc<RefCell<Run>>) {
-    let run = Rc::new(RefCell::new(Run { fingerprint: (0, 0), lines: Vec::new(), ends: Vec::new() }));
-    let heard = run.clone();
-    let config = SimulationConfig {
+fn config(program: Program, instances: u32, shared: bool) -> SimulationConfig {
+    SimulationConfig {
         instances,
         seed: 7,
         share_state_beyond: if shared { 0 } else { u32::MAX },
         ..SimulationConfig::new(Arc::new(program))
-    };
+    }
+}
+
+fn simulation(config: SimulationConfig) -> (Simulation, Rc<RefCell<Run>>) {
+    let run = Rc::new(RefCell::new(Run { fingerprint: (0, 0), lines: Vec::new(), ends: Vec::new() }));
+    let heard = run.clone();
     let sink = move |report| match report {
         Report::Output { instance, line, .. } => {
             let line = String::from_utf8_lossy(&line);
@@ -42,7 +46,11 @@ fn simulation(program: Program, instances: u32, shared: bool) -> (Simulation, Rc
 }
 
 fn run(program: Program, instances: u32, shared: bool) -> Run {
-    let (mut simulation, run) = simulation(program, instances, shared);
+    run_as(config(program, instances, shared))
+}
+
+fn run_as(config: SimulationConfig) -> Run {
+    let (mut simulation, run) = simulation(config);
     simulation.run(Duration::from_secs(60)).expect("runs");
     simulation.stop();
     run.borrow_mut().fingerprint = simulation.fingerprint();
@@ -289,7 +297,7 @@ fn the_collector_closes_abandoned_sockets() {
           events.sleep(job.position == 2 and 2 or 10)
           kept:close()
         end)"#;
-    let (mut simulation, run) = simulation(program(source), 3, true);
+    let (mut simulation, run) = simulation(config(program(source), 3, true));
     let mut open = |until| {
         while simulation.now() < Duration::from_secs(until) {
             assert_eq!(simulation.step(Duration::from_secs(until)).expect("runs"), Progress::Going);
@@ -332,4 +340,50 @@ fn datagrams_arrive_as_they_were_sent() {
     assert_eq!(shared.lines.len(), 3 * 9, "{:?}", shared.lines);
     assert!(shared.lines.contains(&"2: string\t8192\t012345678".to_owned()), "{:?}", shared.lines);
     assert_eq!(shared, run(program(source), 3, false));
+}
+
+/// Only a shared state lends library tables and has common modules.
+#[test]
+fn gossip_does_the_same() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/bench/lua/gossip");
+    for name in ["avg", "avg_msg", "cyclon", "cyclon_msg", "cyclon_map"] {
+        let load = || Program::load(&folder.join(name).with_extension("lua")).expect("loads");
+        let run = |shared| {
+            run_as(SimulationConfig {
+                list_type: ListType::Random,
+                list_size: Some(20),
+                ..config(load(), 30, shared)
+            })
+        };
+        let shared = run(true);
+        assert!(shared.fingerprint.0 > 30 * 60 && shared.lines.len() == 1, "{name}: {shared:?}");
+        assert_eq!(shared, run(false), "{name}");
+    }
+}
+
+/// Each program only reads `math` by itself. Other code of the second instance, which is the first to borrow, changes it.
+#[test]
+fn lent_libraries_stay_apart() {
+    let changes = [
+        "loadstring 'math.pi = 3' ()",
+        "_G.math.pi = 3",
+        "getfenv(1).math.pi = 3",
+        "require('math').pi = 3",
+        "package.loaded.math.pi = 3",
+        "local m = math m.pi = 3",
+        "rawset(math, 'pi', 3)",
+        "(function() return math end)().pi = 3",
+        "debug.getfenv(function() end).math.pi = 3",
+    ];
+    for change in changes {
+        let source = format!(
+            "require 'splay.base' events.run(function() local before = math.pi \
+             if job.position == 2 then {change} end events.sleep(1) print(before > 3, math.pi > 3) end)"
+        );
+        assert_eq!(
+            run(program(&source), 3, true).lines,
+            ["1: true\ttrue", "2: true\tfalse", "3: true\ttrue"],
+            "{change}"
+        );
+    }
 }

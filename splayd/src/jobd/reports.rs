@@ -212,8 +212,8 @@ impl ReportWriter {
                 }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
-            // Only local runs trace calls.
-            Report::Call { .. } => {}
+            // Only local runs trace calls and add up the counters of messages.
+            Report::Call { .. } | Report::Counted { .. } => {}
             Report::Check { instance, at, check } => {
                 if let CheckReport::Violated { name, message, .. } = *check {
                     self.add_text(micros(at), instance, &format!("violated: {name}: {message}"));

@@ -190,10 +190,11 @@ impl JobWorker {
 
     /// Loads a new instance.
     fn load(&mut self, position: u32, mut job: Job, step: u64) {
-        job.started_us = match self.context.started_us.load(Ordering::Relaxed) {
+        let started_us = match self.context.started_us.load(Ordering::Relaxed) {
             0 => 0,
             started_us => self.context.program_time(started_us),
         };
+        job.lists = job.lists.with_start(Duration::from_micros(started_us));
         let number = NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed);
         let instance =
             Instance { number, released: false, started: false, step, planned_us: 0, stop_reason: None };
@@ -208,7 +209,7 @@ impl JobWorker {
             let text = format!("[splayd] at place {place} of the topology");
             self.reports.borrow_mut().output.add_system_line(local_us(), position, &text);
         }
-        let first = job.me.port;
+        let first = job.me().port;
         let sandbox = SandboxConfig {
             max_disk_bytes: limits.max_disk_bytes,
             max_files: limits.max_files,

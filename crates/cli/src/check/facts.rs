@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::kinds::Kinds;
 use super::names::{Meaning, Module, Names, required};
 use super::tree::{
     Call, Chunk, Expr, ExprKind, Function, Op, Position, Stat, StatKind, Visitor, walk_block, walk_expr,
@@ -41,6 +42,7 @@ pub struct Facts {
     pub returns: bool,
     /// Names of all local variables.
     pub local_names: BTreeSet<String>,
+    pub kinds: Kinds,
     /// Calls of library functions: canonical module name, function, places.
     pub calls: BTreeMap<(String, String), Vec<Position>>,
 }
@@ -51,6 +53,7 @@ impl Facts {
         let facts = Facts {
             returns: matches!(chunk.body.last(), Some(Stat { kind: StatKind::Return(values), .. }) if !values.is_empty()),
             local_names: chunk.locals.iter().map(|local| local.name.clone()).collect(),
+            kinds: Kinds::of(chunk, names),
             ..Facts::default()
         };
         let mut gatherer = Gatherer { names, facts, depth: 0, choices: 0 };

@@ -8,6 +8,7 @@ mod facts;
 mod globals;
 mod holes;
 mod host;
+mod kinds;
 mod lower;
 mod names;
 mod runtime;
@@ -89,6 +90,7 @@ codes! {
     NoEventsRun "no-events-run" Warning "threads or servers in a program without `events.run`";
     WaitOutside "wait-outside" Warning "`events.sleep` and the like in the main chunk, outside of all threads";
     UnknownRemote "unknown-remote" Warning "a remote call of a function that no file defines";
+    UnknownKind "unknown-kind" Warning "a message of a kind that no file has a handler for";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,7 +183,8 @@ impl Source {
         let Some((chunk, names)) = &parsed.tree else { return Vec::new() };
         let view = View { chunk, names, facts: &parsed.facts, program, runtime };
         let mut findings = Vec::new();
-        for check in [globals::check, holes::check, blocking::check, waits::check, calls::check] {
+        for check in [globals::check, holes::check, blocking::check, waits::check, calls::check, kinds::check]
+        {
             check(&view, &mut findings);
         }
         let lines: Vec<&str> = self.text.lines().collect();

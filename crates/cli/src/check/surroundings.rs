@@ -24,6 +24,7 @@ pub struct FactIndex<'a> {
     declared: BTreeMap<&'a str, Files>,
     own_members: BTreeMap<&'a (String, String), Files>,
     libraries: BTreeMap<&'a str, Files>,
+    handled_kinds: BTreeMap<&'a str, Files>,
     dynamic: Files,
     running_threads: Files,
 }
@@ -69,6 +70,9 @@ impl<'a> FactIndex<'a> {
         for (name, _) in facts.requires.iter().filter(|(name, _)| is_library(name)) {
             self.libraries.entry(name).or_default().insert(file);
         }
+        for kind in &facts.kinds.handled {
+            self.handled_kinds.entry(kind).or_default().insert(file);
+        }
         self.dynamic.extend(facts.dynamic.then_some(file));
         self.running_threads.extend(runs_threads(facts).then_some(file));
     }
@@ -102,6 +106,11 @@ impl<'a> Surroundings<'a> {
     /// Required modules that are libraries of the runtime.
     pub fn libraries(&self) -> impl Iterator<Item = &str> {
         self.names(&self.index.libraries)
+    }
+
+    /// Kinds of messages for which a file sets a handler.
+    pub(super) fn handled_kinds(&self) -> impl Iterator<Item = &str> {
+        self.names(&self.index.handled_kinds)
     }
 
     /// Globals that a file assigns.

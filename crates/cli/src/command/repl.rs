@@ -80,8 +80,8 @@ pub fn execute(args: ReplArgs) -> Result<ExitCode, Failure> {
     let banner = format!(
         "Lua 5.1 (LuaJIT), splay {}; this is {}:{}; Tab completes, Ctrl-D leaves",
         env!("CARGO_PKG_VERSION"),
-        job.me.ip,
-        job.me.port
+        job.me().ip,
+        job.me().port
     );
     open(program, args.arguments, Some(job), true, &banner)
 }

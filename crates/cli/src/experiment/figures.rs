@@ -1,6 +1,6 @@
 //! Figures of a run, and their mean over the seeds. Reads what the engine has written; runs nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +8,7 @@ use serde_json::Value;
 use splay_protocol::statistics::{median, percentile};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
+use super::store::RunRecord;
 use super::tables;
 
 /// A row of samples.csv.
@@ -68,6 +69,10 @@ pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
     add("messages", messages.map(|rows| rows.iter().map(|row| row.1).sum::<f64>() / instances));
     add("bytes", summary["usage"]["sent_bytes"].as_f64().map(|all| all / instances));
     add("calls", summary["usage"]["calls_made"].as_f64().map(|all| all / instances));
+    for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
+        add(&format!("messages:{kind}"), counts["sent"].as_f64().map(|all| all / instances));
+        add(&format!("bytes:{kind}"), counts["bytes"].as_f64().map(|all| all / instances));
+    }
     let mut measures: BTreeMap<String, Vec<f64>> = BTreeMap::new();
     for sample in samples(folder) {
         measures.entry(sample.measure).or_default().push(sample.value);
@@ -84,6 +89,18 @@ pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
         figures.insert(if is_taken { format!("{name}.mean") } else { name }, mean);
     }
     figures
+}
+
+/// Gives each run that has succeeded the figures of all kinds of messages, with 0 for kinds that only other runs have sent.
+pub fn complete_kinds(records: &mut [RunRecord]) {
+    let names = records.iter().flat_map(|record| record.figures.keys());
+    let of_kinds: BTreeSet<String> =
+        names.filter(|name| name.starts_with("messages:") || name.starts_with("bytes:")).cloned().collect();
+    for record in records.iter_mut().filter(|record| record.succeeded()) {
+        for name in &of_kinds {
+            record.figures.entry(name.clone()).or_default();
+        }
+    }
 }
 
 /// Mean of some runs, and half the width of its 95 % confidence interval.

@@ -175,6 +175,7 @@ impl Loaded {
     pub fn report(&self) -> Result<Report<'_>, Failure> {
         let mut records = self.records();
         let figures = self.experiment.figures_file();
+        super::figures::complete_kinds(&mut records);
         let undefined = own_figures::add(figures.as_deref(), &self.store, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined })

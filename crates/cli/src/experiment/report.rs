@@ -54,7 +54,12 @@ impl Report<'_> {
                 | PlotKind::Distribution { measure }
                 | PlotKind::Histogram { measure, .. } => (measure, measures.clone()),
             };
-            if !known.contains(&name) && !self.undefined.contains(name) {
+            if !known.contains(&name) && figures.contains(name) {
+                wrong.push((
+                    plot.line,
+                    format!("`{name}` is one figure for each run, and this plot needs samples or a counter"),
+                ));
+            } else if !known.contains(&name) && !self.undefined.contains(name) {
                 let near = most_similar(name, known.iter().copied());
                 let hint = near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default();
                 let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };

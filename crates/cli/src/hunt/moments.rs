@@ -178,6 +178,7 @@ impl Moments {
     fn message(&mut self, from: u32, to: u32, bytes: &[u8]) -> Option<(String, Option<bool>)> {
         Some(match self.calls.read(from, to, bytes) {
             Some(Meaning::Free) => return None,
+            Some(Meaning::Message(message)) => (format!("`{}`", message.kind), None),
             Some(Meaning::Ping) => ("a ping".to_owned(), None),
             Some(Meaning::Call(call, _)) => (format!("`{}`", call.function), None),
             Some(Meaning::Answer(call, results)) => {

@@ -80,7 +80,7 @@ pub struct Columns {
 }
 
 impl Messages {
-    /// Adds a packet. Parts of streams are messages only if they are remote calls; [`super::connections`] has the
+    /// Adds a packet. Parts of streams are messages only if they are remote calls or have a kind; [`super::connections`] has the
     /// others.
     pub fn add(&mut self, packet: &Packet<'_>) {
         let (number, cause) = self.causes.packet(packet);
@@ -120,9 +120,10 @@ impl Messages {
         }
     }
 
-    /// Reads a remote call or its answer; `None`: the payload is neither.
+    /// Reads a message with a kind, a remote call or its answer; `None`: the payload is none of these.
     fn call_content(&mut self, packet: &Packet<'_>) -> Option<Content> {
         let (name, answer, text, call) = match self.calls.read(packet.from, packet.to, packet.bytes)? {
+            Meaning::Message(message) => (message.kind, false, message.arguments(), None),
             Meaning::Free => ("free", false, String::new(), None),
             Meaning::Ping => ("ping", false, String::new(), None),
             Meaning::Call(call, arguments) => ("?", false, listed(arguments), Some(call)),

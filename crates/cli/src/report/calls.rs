@@ -1,9 +1,11 @@
-//! Recognises remote calls of `rpc`, `urpc` and `rpcq` in payloads, and finds the call of each answer.
+//! Recognises messages and remote calls of `rpc`, `urpc` and `rpcq` in payloads, and finds the call of each answer.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use splay_runtime::codec::benc::{Items, Reader, Value};
+
+use super::message::OneWayMessage;
 
 /// Calls whose answers are still recognised, at least.
 const KNOWN_CALLS: usize = 200_000;
@@ -14,6 +16,8 @@ pub enum Meaning<'a> {
     Call(Call, Items<'a>),
     /// A call, if it is known, and its results: a bencoded list, or a dictionary if one of them is nil.
     Answer(Option<Call>, &'a [u8]),
+    /// A message of `splay.messages`.
+    Message(OneWayMessage<'a>),
     /// A ping or its answer.
     Ping,
     /// The acknowledgement of answers.
@@ -39,8 +43,11 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// Reads a payload from one node to another; `None`: it is no part of a remote call.
+    /// Reads a payload from one node to another; `None`: it is neither a message nor a part of a remote call.
     pub fn read<'a>(&mut self, from: u32, to: u32, bytes: &'a [u8]) -> Option<Meaning<'a>> {
+        if let Some(message) = OneWayMessage::read(bytes) {
+            return Some(Meaning::Message(message));
+        }
         // On a stream, the length stands before a message.
         let begin = bytes.iter().position(|byte| !byte.is_ascii_digit())?;
         let is_framed = bytes[begin] == b'\n';

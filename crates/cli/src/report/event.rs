@@ -8,7 +8,8 @@ use splay_protocol::churn::NodeAction;
 use splay_protocol::scenario::{ScenarioChange, ScenarioReport};
 use splay_protocol::view::View;
 use splay_runtime::host::{
-    CallStep, CheckReport, EndReason, InstanceNumber, OutputStream, Report, ResourceUsage, Sample,
+    CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, Report, ResourceUsage,
+    Sample,
 };
 
 use crate::report::source_errors::ProgramSources;
@@ -60,6 +61,9 @@ pub enum EventKind {
     /// Samples of `splay.measure`, with times since the start of the run. Written to samples.csv, not to events.jsonl.
     #[serde(skip)]
     Measured { samples: Vec<Sample> },
+    /// The messages of a worker's instances, by kind. Written to the summary, not to events.jsonl.
+    #[serde(skip)]
+    Counted { kinds: Vec<(String, MessageCounts)> },
     /// A step of a remote call, if calls are traced. Not written to events.jsonl.
     #[serde(skip)]
     Call {
@@ -245,6 +249,7 @@ impl Event {
                 (last, EventKind::Measured { samples: samples.into_iter().map(since).collect() })
             }
             Report::Call { instance, at, number, step } => (at, EventKind::Call { instance, number, step }),
+            Report::Counted { at, kinds } => (at, EventKind::Counted { kinds }),
             Report::Viewed { instance, at, view } => (at, EventKind::Viewed { instance, view }),
             Report::Ended { instance, at, reason, usage, .. } => {
                 let reason = match reason {

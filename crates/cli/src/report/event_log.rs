@@ -37,6 +37,7 @@ impl Reporter for EventLog {
         if let EventKind::Viewed { .. }
         | EventKind::Checked { .. }
         | EventKind::Measured { .. }
+        | EventKind::Counted { .. }
         | EventKind::Call { .. } = event.what
         {
             return Ok(());

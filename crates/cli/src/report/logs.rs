@@ -1,5 +1,6 @@
 //! Writes `instances/<n>.log`: the lines of each instance with seconds since the start of the run.
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use splay_runtime::host::{INSTANCE_CONTINUES, InstanceNumber};
 use super::reporter::{Reporter, ReporterError};
 use crate::failure::Failure;
 use crate::report::event::{Event, EventKind};
+use crate::report::options::MANY_INSTANCES;
 use crate::report::results::Results;
 use crate::report::run_state::RunState;
 
@@ -22,22 +24,21 @@ const FLUSH_EVERY: Duration = Duration::from_millis(500);
 /// descriptors for sockets.
 pub struct InstanceLogs {
     results: Results,
-    pending: Vec<Vec<u8>>,
-    dirty: Vec<InstanceNumber>,
+    pending: BTreeMap<InstanceNumber, Vec<u8>>,
+    /// By instance. Of many instances, one that writes nothing and ends well has no log.
+    has_log: Vec<bool>,
     flush_at: Duration,
 }
 
 impl InstanceLogs {
     pub fn new(instances: u32, results: Results) -> InstanceLogs {
-        let pending = vec![Vec::new(); instances as usize];
-        InstanceLogs { results, pending, dirty: Vec::new(), flush_at: FLUSH_EVERY }
+        let has_log = vec![instances <= MANY_INSTANCES; instances as usize];
+        InstanceLogs { results, pending: BTreeMap::new(), has_log, flush_at: FLUSH_EVERY }
     }
 
     fn line(&mut self, instance: InstanceNumber, at: Duration, mark: &str, text: &[u8]) {
-        let pending = &mut self.pending[instance as usize - 1];
-        if pending.is_empty() {
-            self.dirty.push(instance);
-        }
+        let pending = self.pending.entry(instance).or_default();
+        self.has_log[instance as usize - 1] = true;
         // Writing into memory cannot fail.
         let _ = write!(pending, "{:9.3} {mark}", at.as_secs_f64());
         pending.extend_from_slice(text);
@@ -49,17 +50,18 @@ impl InstanceLogs {
     }
 
     fn write_out(&mut self, instance: InstanceNumber) -> Result<(), ReporterError> {
-        let pending = &mut self.pending[instance as usize - 1];
+        let pending = self.pending.remove(&instance).unwrap_or_default();
         let path = self.results.instance_log(instance);
         let file = OpenOptions::new().create(true).append(true).open(&path);
-        let written = file.and_then(|mut file| file.write_all(pending));
-        pending.clear();
+        let written = file.and_then(|mut file| file.write_all(&pending));
         written.map_err(|source| Failure::Write { path, source }.into())
     }
 
     fn write_out_all(&mut self) -> Result<(), ReporterError> {
-        let dirty = std::mem::take(&mut self.dirty);
-        dirty.into_iter().try_for_each(|instance| self.write_out(instance))
+        while let Some((&instance, _)) = self.pending.first_key_value() {
+            self.write_out(instance)?;
+        }
+        Ok(())
     }
 }
 
@@ -69,8 +71,7 @@ impl Reporter for InstanceLogs {
         match &event.what {
             EventKind::Output { instance, line, .. } => {
                 self.line(*instance, at, "", line);
-                if self.pending[*instance as usize - 1].len() >= FLUSH_BYTES {
-                    self.dirty.retain(|dirty| dirty != instance);
+                if self.pending[instance].len() >= FLUSH_BYTES {
                     self.write_out(*instance)?;
                 }
             }
@@ -85,7 +86,9 @@ impl Reporter for InstanceLogs {
                     self.line(*instance, at, "! ", problem.to_string().as_bytes());
                 }
             }
-            EventKind::Ended { instance, ending, .. } => {
+            EventKind::Ended { instance, ending, .. }
+                if ending.failed() || self.has_log[*instance as usize - 1] =>
+            {
                 self.lines(*instance, at, "= ", &ending.to_string());
             }
             _ => {}

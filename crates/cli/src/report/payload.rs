@@ -2,7 +2,9 @@
 
 use std::fmt::Write;
 
-use splay_runtime::codec::benc::{Items, Reader, Value, skip};
+use splay_runtime::codec::benc::{Items, Reader, Value, read_node, skip};
+
+use super::message::OneWayMessage;
 
 /// Longer payloads are cut.
 const SHOWN_BYTES: usize = 300;
@@ -14,6 +16,9 @@ pub fn payload(bytes: &[u8]) -> String {
 
 /// Formats a payload with all of its bytes.
 pub fn whole_payload(bytes: &[u8]) -> String {
+    if let Some(message) = OneWayMessage::read(bytes) {
+        return message.to_string();
+    }
     let decoded = decoded(bytes).or_else(|| {
         let end = bytes.iter().position(|&byte| byte == b'\n')?;
         let length: usize = std::str::from_utf8(&bytes[..end]).ok()?.parse().ok()?;
@@ -23,8 +28,11 @@ pub fn whole_payload(bytes: &[u8]) -> String {
     decoded.unwrap_or_else(|| format!("\"{}\"", bytes.escape_ascii()))
 }
 
-/// Formats a remote call: `work(7, "x")`; `None`: the payload is no call.
+/// Formats a remote call or a message: `work(7, "x")`; `None`: the payload is neither.
 pub fn call(bytes: &[u8]) -> Option<String> {
+    if let Some(message) = OneWayMessage::read(bytes) {
+        return Some(cut(&message.to_string()));
+    }
     // A length stands before a call on a stream.
     let begin = bytes.iter().position(|byte| !byte.is_ascii_digit())?;
     let block = if bytes[begin] == b'\n' { &bytes[begin + 1..] } else { bytes };
@@ -61,37 +69,28 @@ fn decoded(bytes: &[u8]) -> Option<String> {
 }
 
 fn show_table(bytes: &[u8], text: &mut String) -> bool {
+    if let Some((address, _)) = read_node(bytes) {
+        return write!(text, "{address}").is_ok();
+    }
+    // As a list, a dictionary has keys and values in turn.
+    let (has_keys, list) = (bytes.starts_with(b"d"), [b"l", &bytes[1..]].concat());
+    let Ok(mut items) = Items::new(&list) else { return false };
     text.push('{');
-    let mut first = true;
-    let mut comma = |text: &mut String| {
-        if !std::mem::take(&mut first) {
+    for index in 0.. {
+        let Ok(item) = items.next_item() else { return false };
+        let Some(item) = item else { break };
+        let is_key = has_keys && index % 2 == 0;
+        if index > 0 && (is_key || !has_keys) {
             text.push_str(", ");
         }
-    };
-    if bytes.first() == Some(&b'l') {
-        let Ok(mut items) = Items::new(bytes) else { return false };
-        loop {
-            match items.next_item() {
-                Ok(Some(value)) => {
-                    comma(text);
-                    show_value(value, text);
-                }
-                Ok(None) => break,
-                Err(_) => return false,
+        match item.as_bytes() {
+            Some(name) if is_key => text.push_str(&format!("{} = ", name.escape_ascii())),
+            None if is_key => {
+                text.push('[');
+                show_value(item, text);
+                text.push_str("] = ");
             }
-        }
-    } else {
-        let Ok(mut fields) = Reader::new(bytes) else { return false };
-        loop {
-            match fields.next_entry() {
-                Ok(Some((key, value))) => {
-                    comma(text);
-                    let _ = write!(text, "{} = ", key.escape_ascii());
-                    show_value(value, text);
-                }
-                Ok(None) => break,
-                Err(_) => return false,
-            }
+            _ => show_value(item, text),
         }
     }
     text.push('}');

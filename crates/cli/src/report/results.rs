@@ -1,7 +1,7 @@
 //! The results folder of a run, and the `latest` link to it.
 
 use std::fs::{self, File};
-use std::io::BufWriter;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -79,9 +79,21 @@ impl Results {
 
     /// Writes a value as indented JSON.
     pub fn write_json(&self, name: &str, value: &impl Serialize) -> Result<(), Failure> {
-        let mut text = serde_json::to_vec_pretty(value).expect("plain data always has a JSON form");
-        text.push(b'\n');
-        self.write(name, &text)
+        self.write_with(name, |file| {
+            serde_json::to_writer_pretty(&mut *file, value)?;
+            writeln!(file)
+        })
+    }
+
+    /// Writes a file piece by piece.
+    pub fn write_with(
+        &self,
+        name: &str,
+        write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+    ) -> Result<(), Failure> {
+        let mut file = self.open(name)?;
+        let written = write(&mut file).and_then(|()| file.flush());
+        written.map_err(|source| Failure::Write { path: self.folder.join(name), source })
     }
 }
 

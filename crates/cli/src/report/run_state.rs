@@ -11,26 +11,33 @@ use crate::failure::{
 };
 use crate::report::check_results::{CheckResults, Violation};
 use crate::report::event::{Ending, Event, EventKind, StopCause};
+use crate::report::kinds::MessageKinds;
 use crate::report::options::Options;
 
-/// The state of one instance.
+/// The state of one instance. Most fields of a running one are empty, and boxes keep it small.
 #[derive(Debug, Clone, Default)]
 pub struct InstanceState {
     /// Time of the last start.
     pub started: Option<Duration>,
     /// Time and kind of the end; `None` after a restart.
-    pub ended: Option<(Duration, Ending)>,
+    pub ended: Option<Box<(Duration, Ending)>>,
     pub starts: u32,
     /// The first failure.
-    pub failure: Option<Ending>,
-    /// Sum over all starts, but the memory of the last one.
-    pub usage: ResourceUsage,
+    pub failure: Option<Box<Ending>>,
+    usage: Option<Box<ResourceUsage>>,
     pub lines: u64,
     pub thread_errors: u64,
     /// First line of the first such error.
-    pub first_thread_error: Option<String>,
+    pub first_thread_error: Option<Box<str>>,
     /// It continued without the thread of `events.run`.
     pub lived_on: bool,
+}
+
+impl InstanceState {
+    /// Sum over all starts, but the memory of the last one.
+    pub fn usage(&self) -> ResourceUsage {
+        self.usage.as_deref().copied().unwrap_or_default()
+    }
 }
 
 #[derive(Debug)]
@@ -46,6 +53,7 @@ pub struct RunState {
     latest: Duration,
     delays: Vec<f64>,
     check_results: CheckResults,
+    kinds: MessageKinds,
 }
 
 impl RunState {
@@ -62,6 +70,7 @@ impl RunState {
             latest: Duration::ZERO,
             delays: Vec::new(),
             check_results: CheckResults::default(),
+            kinds: MessageKinds::default(),
         }
     }
 
@@ -94,16 +103,19 @@ impl RunState {
                 let entry = self.entry(*instance);
                 entry.thread_errors += 1;
                 entry.lived_on |= lives_on;
-                entry.first_thread_error.get_or_insert_with(|| reason(error).to_owned());
+                entry.first_thread_error.get_or_insert_with(|| reason(error).into());
             }
             EventKind::Ended { instance, ending, usage } => {
                 let entry = self.entry(*instance);
                 let was_up = entry.started.is_some();
-                entry.usage = ResourceUsage { memory_bytes: usage.memory_bytes, ..sum(&entry.usage, usage) };
-                if entry.ended.replace((event.at, ending.clone())).is_none() {
+                entry.usage = Some(Box::new(ResourceUsage {
+                    memory_bytes: usage.memory_bytes,
+                    ..sum(&entry.usage(), usage)
+                }));
+                if entry.ended.replace(Box::new((event.at, ending.clone()))).is_none() {
                     let failed_before = entry.failure.is_some();
                     if ending.failed() {
-                        entry.failure.get_or_insert_with(|| ending.clone());
+                        entry.failure.get_or_insert_with(|| Box::new(ending.clone()));
                     }
                     let failed = entry.failure.is_some();
                     self.up -= u32::from(was_up);
@@ -122,9 +134,10 @@ impl RunState {
                 self.check_results.apply(event.at, *instance, &check);
             }
             EventKind::Checked { instance, check } => self.check_results.apply(event.at, *instance, check),
+            EventKind::Counted { kinds } => self.kinds.add(kinds),
+            EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
             EventKind::Violated { instance: None, .. }
             | EventKind::Viewed { .. }
-            | EventKind::Fault { .. }
             | EventKind::Measured { .. }
             | EventKind::Call { .. } => {}
         }
@@ -142,6 +155,10 @@ impl RunState {
 
     pub fn check_results(&self) -> &CheckResults {
         &self.check_results
+    }
+
+    pub fn kinds(&self) -> &MessageKinds {
+        &self.kinds
     }
 
     fn entry(&mut self, instance: InstanceNumber) -> &mut InstanceState {
@@ -205,7 +222,7 @@ impl RunState {
     pub fn endings(&self) -> BTreeMap<String, u32> {
         let mut counts = BTreeMap::new();
         for entry in &self.entries {
-            let label = match &entry.ended {
+            let label = match entry.ended.as_deref() {
                 Some((_, ending)) => ending.label(),
                 None => "never started".to_owned(),
             };
@@ -216,7 +233,7 @@ impl RunState {
 
     /// Usage of all instances together.
     pub fn usage(&self) -> ResourceUsage {
-        self.entries.iter().fold(ResourceUsage::default(), |total, entry| sum(&total, &entry.usage))
+        self.entries.iter().fold(ResourceUsage::default(), |total, entry| sum(&total, &entry.usage()))
     }
 
     /// The exit status of the command. An uncaught error in a thread counts: an instance whose server could

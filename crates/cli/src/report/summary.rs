@@ -1,6 +1,7 @@
 //! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
 //! summary.json with all figures.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use splay_protocol::churn::stats::Distribution;
 use splay_protocol::quantity::size_text;
+use splay_runtime::host::{InstanceNumber, MessageCounts};
 
 use super::reporter::{Reporter, ReporterError};
 use super::terminal::instances;
@@ -16,10 +18,13 @@ use crate::input::shipped::describe;
 use crate::report::event::{Ending, Event, StopCause, UsageFields, rounded_seconds};
 use crate::report::options::{Options, shell_line};
 use crate::report::results::Results;
-use crate::report::run_state::{RunState, first_line};
+use crate::report::run_state::{InstanceState, RunState, first_line};
 
 /// Greatest number of failures in the terminal's summary; the files have all.
 const MAX_FAILURES: usize = 10;
+
+/// Beyond this number of instances, the files have rows only for those that failed or lost a thread. A row takes 500 bytes.
+const MAX_ROWS: u32 = 100_000;
 
 /// Printed if no instance did anything, probably because the program only defines functions.
 const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begins with `events.run(main)`, and `main` must be \
@@ -27,7 +32,17 @@ const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begi
 
 fn only_finished(run_state: &RunState) -> bool {
     run_state.status() == 0
-        && run_state.instances().all(|(_, entry)| matches!(entry.ended, Some((_, Ending::Finished))))
+        && run_state
+            .instances()
+            .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, Ending::Finished))))
+}
+
+/// The instances that have a row in the files.
+fn listed(run_state: &RunState) -> impl Iterator<Item = (InstanceNumber, &InstanceState)> {
+    let lists_all = run_state.total() <= MAX_ROWS;
+    run_state
+        .instances()
+        .filter(move |(_, entry)| lists_all || entry.failure.is_some() || entry.thread_errors > 0)
 }
 
 pub struct SummaryFiles {
@@ -70,8 +85,9 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
     if let Some(line) = churn_line(run_state) {
         let _ = writeln!(text, "splay: churn: {line}");
     }
-    let failed =
-        run_state.instances().filter_map(|(number, entry)| Some((number, one_line(entry.failure.as_ref()?))));
+    let failed = run_state
+        .instances()
+        .filter_map(|(number, entry)| Some((number, one_line(entry.failure.as_deref()?))));
     list_messages(&mut text, failed.filter(|_| !failures_shown), "failed");
     let threads = run_state.instances().filter_map(|(number, entry)| {
         let first = entry.first_thread_error.as_ref()?;
@@ -87,6 +103,9 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
     list_messages(&mut text, threads, "lost threads");
     for history in run_state.check_results().undecided() {
         let _ = writeln!(text, "splay: {history}");
+    }
+    for warning in run_state.kinds().warnings() {
+        let _ = writeln!(text, "splay: {warning}");
     }
     let usage = run_state.usage();
     if run_state.lines() + usage.sent_bytes + usage.received_bytes == 0 && only_finished(run_state) {
@@ -156,6 +175,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
     if let Some(line) = churn_line(run_state) {
         field("churn", line);
     }
+    text += &run_state.kinds().table();
     let _ = writeln!(
         text,
         "\n{:>8}  {:<13} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
@@ -171,13 +191,13 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
         "lines",
         "died"
     );
-    for (number, entry) in run_state.instances() {
-        let (at, label) = match &entry.ended {
+    for (number, entry) in listed(run_state) {
+        let (at, label) = match entry.ended.as_deref() {
             Some((at, ending)) => (*at, ending.label()),
             None => (Duration::ZERO, "never started".to_owned()),
         };
         let lived = at.saturating_sub(entry.started.unwrap_or(at)).as_secs_f64();
-        let usage = &entry.usage;
+        let usage = entry.usage();
         let _ = writeln!(
             text,
             "{number:>8}  {label:<13} {lived:>9.3} {:>9.3} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
@@ -193,7 +213,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
     }
     let mut errors = String::new();
     for (number, entry) in run_state.instances() {
-        if let Some(ending @ Ending::Error { .. }) = &entry.failure {
+        if let Some(ending @ Ending::Error { .. }) = entry.failure.as_deref() {
             let _ = writeln!(errors, "\n[{number}] {ending}");
         }
         if let Some(error) = &entry.first_thread_error {
@@ -217,6 +237,8 @@ struct Figures<'a> {
     never_started: u32,
     lines: u64,
     usage: UsageFields,
+    /// By kind.
+    messages: &'a BTreeMap<String, MessageCounts>,
     /// Delays of churn events.
     #[serde(skip_serializing_if = "Option::is_none")]
     churn_late_seconds: Option<Distribution>,
@@ -238,14 +260,14 @@ struct Row<'a> {
 }
 
 fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp) -> Figures<'a> {
-    let row = |(instance, entry): (u32, &'a crate::report::run_state::InstanceState)| Row {
+    let row = |(instance, entry): (u32, &'a InstanceState)| Row {
         instance,
-        ending: entry.ended.as_ref().map(|(_, ending)| ending),
+        ending: entry.ended.as_deref().map(|(_, ending)| ending),
         started_at: entry.started.map(rounded_seconds),
-        ended_at: entry.ended.as_ref().map(|(at, _)| rounded_seconds(*at)),
+        ended_at: entry.ended.as_deref().map(|(at, _)| rounded_seconds(*at)),
         starts: entry.starts,
         lines: entry.lines,
-        usage: (&entry.usage).into(),
+        usage: (&entry.usage()).into(),
         threads_died: entry.thread_errors,
         first_thread_error: entry.first_thread_error.as_deref(),
     };
@@ -261,7 +283,8 @@ fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
         never_started: run_state.never_started(),
         lines: run_state.lines(),
         usage: (&run_state.usage()).into(),
+        messages: &run_state.kinds().counts,
         churn_late_seconds: run_state.lateness(),
-        per_instance: run_state.instances().map(row).collect(),
+        per_instance: listed(run_state).map(row).collect(),
     }
 }

@@ -245,6 +245,7 @@ impl Terminal {
             | EventKind::Churn { .. }
             | EventKind::Checked { .. }
             | EventKind::Measured { .. }
+| EventKind::Counted { .. }
             | EventKind::Call { .. } => {
                 return Ok(false);
             },
@@ -393,6 +394,7 @@ impl Reporter for Terminal {
             EventKind::Fault { .. }
             | EventKind::Checked { .. }
             | EventKind::Measured { .. }
+            | EventKind::Counted { .. }
             | EventKind::Call { .. } => {}
             EventKind::Violated { instance, name, message } => {
                 let by = instance.map_or(String::new(), |instance| format!(" in [{instance}]"));

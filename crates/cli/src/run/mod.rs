@@ -206,7 +206,7 @@ fn configuration(
     Ok(move |job: Job, starts_before: u32| {
         let instance = job.position;
         let mode = match directories.get(instance as usize - 1) {
-            Some(directory) => InstanceMode::Sandboxed(sandbox(directory.clone(), job.me.port)),
+            Some(directory) => InstanceMode::Sandboxed(sandbox(directory.clone(), job.me().port)),
             None => InstanceMode::Hosted,
         };
         InstanceConfig {

@@ -97,6 +97,10 @@ pub struct WorldArgs {
     /// [default: 500%; from 5000 instances on 40%].
     #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]
     pub garbage: Option<u32>,
+
+    /// Compile Lua to machine code. That is faster for programs that compute much, and can change the recording.
+    #[arg(long)]
+    pub jit: bool,
     #[command(flatten)]
     pub instance: InstanceArgs,
     #[command(flatten)]

@@ -10,6 +10,7 @@ pub mod folders;
 pub mod fork;
 pub mod inspect;
 pub mod listing;
+mod memory;
 pub mod notable;
 pub mod options;
 pub mod recording;

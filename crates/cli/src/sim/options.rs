@@ -53,6 +53,9 @@ impl Options {
             );
             return Err(Failure::Usage(text));
         }
+        if world.jit && world.instance.sandbox {
+            return Err(Failure::Usage("--jit is not available with --sandbox".into()));
+        }
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
             version: env!("CARGO_PKG_VERSION"),
@@ -76,7 +79,7 @@ impl Options {
             topology: None,
             topology_places: PlaceOrder::Ordered,
             workers: 1,
-            jit: false,
+            jit: world.jit,
             slice: Some(simulation::SLICE),
             max_memory_bytes: world
                 .instance
@@ -113,7 +116,11 @@ pub fn words(options: &Options) -> Vec<String> {
             own.push(("--cpu-model", format!("resume={}", duration_text(*resume_cost))));
         }
     }
-    options.words("sim", own)
+    let mut words = options.words("sim", own);
+    if options.jit {
+        words.insert(3, "--jit".to_owned());
+    }
+    words
 }
 
 /// Reads the churn and fault files of a run.
@@ -176,6 +183,7 @@ pub fn configuration(
         max_memory_bytes: options.max_memory_bytes.map(|bytes| bytes as usize),
         modes,
         own_folders: files.own_folders(options),
+        jit: options.jit,
         resume_cost: simulated.resume_cost,
         garbage_percent: simulated.garbage_percent,
         judge_after: simulated.judge_after,

@@ -16,6 +16,7 @@ use super::args::SimArgs;
 use super::capture::Capture;
 use super::folders::InstanceFolders;
 use super::listing::{format_entry, notable_entries};
+use super::memory::{self, MemoryForecast};
 use super::run_reporter::{RunReporter, lock, sink};
 use super::trunk::Branch;
 use super::{options, recording};
@@ -45,6 +46,9 @@ pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> {
     let options = Options::simulated(args)?;
     let program = Arc::new(Program::load(&options.app)?);
+    if options.churn.is_none() {
+        memory::check_least(options.instances)?;
+    }
     let network = options::network(&options)?;
     let scenario = options::scenario(&options)?;
     scenario.warn();
@@ -105,7 +109,13 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
     if let Some(cause) = cause.filter(stopped) {
         lock(&reporter).publish(Event { at: simulation.now(), what: EventKind::Stopping { cause } });
     }
-    simulation.stop();
+    let mut stopped = 0;
+    simulation.stop_each(|simulation| {
+        stopped += 1;
+        if stopped % STEPS_PER_CLOCK_READING == 0 {
+            lock(&reporter).handle_reports(simulation);
+        }
+    });
     let mut reporter = lock(&reporter);
     reporter.finish(&mut simulation, |reporter| {
         let first = reporter.run_state().check_results().violations().first();
@@ -176,12 +186,22 @@ fn simulate(
         if interrupt.is_requested() { Some(StopCause::Interrupted) } else { cause }
     };
     let mut cause = None;
+    let mut forecast = MemoryForecast::new(simulation.unstarted());
     while simulation.unstarted() > 0 && cause.is_none() {
         simulation.start_next();
         cause = handle_reports(simulation);
+        forecast.update(simulation.unstarted())?;
     }
-    lock(reporter).set_started();
+    // The instances take most of their memory when their main chunks run.
+    let mut forecast = MemoryForecast::new(simulation.live() as u32);
+    let mut is_starting = true;
     while cause.is_none() {
+        if is_starting {
+            let waiting = simulation.worker().unbegun() as u32;
+            is_starting = waiting > 0;
+            lock(reporter).set_started();
+            forecast.update(waiting)?;
+        }
         let progress = simulation.steps(limit, STEPS_PER_CLOCK_READING).map_err(Failure::Worker)?;
         cause = handle_reports(simulation);
         match progress {

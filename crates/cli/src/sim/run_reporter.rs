@@ -172,18 +172,24 @@ impl RunReporter {
         }
     }
 
-    fn show(&self, simulation: &Simulation, real: Duration) {
+    fn show(&self, simulation: &mut Simulation, real: Duration) {
         let Some(bar) = self.reporters.bar() else { return };
         let (at, up) = (simulation.now(), self.run_state.up());
-        bar.set_message(match simulation.unstarted() {
-            0 => format!(
+        let waiting = simulation.unstarted() + simulation.worker().unbegun() as u32;
+        bar.set_message(match self.run_state.cause() {
+            Some(cause) => format!("stopping ({cause}), {up} up"),
+            None if waiting > 0 && self.options.churn.is_none() => format!(
+                "{} of {} started",
+                self.run_state.total().saturating_sub(waiting),
+                self.run_state.total()
+            ),
+            None => format!(
                 "{:.1} s of virtual time, {:.1} times real time, {:.0} entries/s, {up} up, {} failed",
                 at.as_secs_f64(),
                 speed_up(at, real),
                 self.snapshot.entries as f64 / real.as_secs_f64().max(1e-6),
                 self.run_state.failed(),
             ),
-            _ => format!("{up} of {} started", self.run_state.total()),
         });
         bar.tick();
     }

@@ -48,7 +48,9 @@ for module, names in pairs(wanted) do
       -- What is loaded when it is first asked for is there afterwards.
       local first, second = name:match("^([^.]+)%.(.+)$")
       if first then inner[first] = true else _ = t[name] end
-      if name:sub(1, 1) == "_" and t[name] ~= nil then tell(module, name, t[name]) end
+      -- `pairs` shows neither private names nor the handlers of messages.
+      local is_hidden = name:sub(1, 1) == "_" or name == "on"
+      if is_hidden and t[name] ~= nil then tell(module, name, t[name]) end
       if second and type(t[first]) == "table" then _ = t[first][second] end
     end
     walk(module, "", t, inner)

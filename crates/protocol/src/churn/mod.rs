@@ -8,6 +8,7 @@ pub mod availability;
 mod columns;
 mod expand;
 mod fields;
+mod live_set;
 mod observation;
 mod population;
 mod progress;
@@ -25,6 +26,7 @@ mod properties;
 mod tests;
 
 pub use expand::{ExpandOptions, ExpandedScript, expand};
+pub use live_set::LiveSet;
 pub use progress::{ChurnProgress, SeatAssignment};
 pub use rule_order::{OrderedRules, order_rules};
 pub use schedule::{ChurnEvent, ChurnSchedule, NodeAction};

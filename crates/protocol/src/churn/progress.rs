@@ -1,9 +1,10 @@
 //! Follows a schedule while time passes, and assigns its nodes to hosts. Pure: the caller passes the time.
 //! Deadlines are absolute, so a late event does not delay the next ones.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::LiveSet;
 use super::schedule::{ChurnEvent, ChurnSchedule, NodeAction};
 
 /// The position in a schedule, and the nodes that are live there.
@@ -14,15 +15,14 @@ pub struct ChurnProgress {
     next: usize,
     /// By node: index of the event that started it; `None`: it is not live.
     started_by: Vec<Option<usize>>,
-    /// The live nodes by the index of the event that started them.
-    live: BTreeMap<usize, u32>,
+    live: LiveSet,
 }
 
 impl ChurnProgress {
     /// Starts before the first event.
     pub fn new(schedule: ChurnSchedule) -> ChurnProgress {
         let started_by = vec![None; schedule.nodes() as usize];
-        ChurnProgress { schedule, next: 0, started_by, live: BTreeMap::new() }
+        ChurnProgress { schedule, next: 0, started_by, live: LiveSet::default() }
     }
 
     /// The schedule.
@@ -51,9 +51,11 @@ impl ChurnProgress {
             let event = self.schedule.events()[index];
             let started_by = (event.action == NodeAction::Start).then_some(index);
             let before = std::mem::replace(&mut self.started_by[event.node as usize - 1], started_by);
-            before.and_then(|before| self.live.remove(&before));
+            if let Some(before) = before {
+                self.live.remove(before, event.node);
+            }
             if started_by.is_some() {
-                self.live.insert(index, event.node);
+                self.live.add(index, event.node);
             }
         }
         &self.schedule.events()[first..self.next]
@@ -65,8 +67,13 @@ impl ChurnProgress {
     }
 
     /// The live nodes in the order of their starts, so that the first one of a node list knows others.
+    pub fn live(&self) -> &LiveSet {
+        &self.live
+    }
+
+    /// The same as a list.
     pub fn live_nodes(&self) -> Vec<u32> {
-        self.live.values().copied().collect()
+        self.live.iter().collect()
     }
 }
 

@@ -101,6 +101,8 @@ pub enum Fault<S = NodeSet> {
     SlowDisk(S, Duration),
     /// Nodes run this Lua code in a new thread.
     Call(S, String),
+    /// A fault of packets affects only datagrams of `splay.messages` with this kind.
+    OfKind(Box<Fault<S>>, String),
 }
 
 impl<S> LinkSet<S> {
@@ -162,12 +164,27 @@ impl<S> Fault<S> {
             Fault::WriteErrors(..) => "write errors",
             Fault::SlowDisk(..) => "slow disk",
             Fault::Call(..) => "call",
+            Fault::OfKind(fault, _) => fault.name(),
         }
     }
 
     /// Whether the fault happens at an instant instead of lasting.
     pub fn is_momentary(&self) -> bool {
         matches!(self, Fault::Reset(_) | Fault::Restart { .. } | Fault::Call(..))
+    }
+
+    /// Whether the fault decides about each datagram, so that it can be limited to a kind of messages.
+    pub fn takes_kind(&self) -> bool {
+        matches!(
+            self,
+            Fault::Drop(_)
+                | Fault::Loss(..)
+                | Fault::Delay(..)
+                | Fault::Jitter(..)
+                | Fault::Duplicate(..)
+                | Fault::Reorder(..)
+                | Fault::Corrupt(..)
+        )
     }
 
     /// Whether the fault ends programs without a warning.
@@ -179,6 +196,7 @@ impl<S> Fault<S> {
     pub fn targets(&self) -> Vec<&S> {
         match self {
             Fault::Partition(groups) => groups.iter().collect(),
+            Fault::OfKind(fault, _) => fault.targets(),
             Fault::Drop(between) | Fault::Refuse(between) | Fault::Reset(between) => {
                 vec![&between.from, &between.to]
             }
@@ -210,6 +228,7 @@ impl<S> Fault<S> {
     /// Converts all sets of nodes.
     pub fn try_map<T, E>(&self, mut map: impl FnMut(&S) -> Result<T, E>) -> Result<Fault<T>, E> {
         Ok(match self {
+            Fault::OfKind(fault, kind) => Fault::OfKind(Box::new(fault.try_map(map)?), kind.clone()),
             Fault::Partition(groups) => Fault::Partition(groups.iter().map(map).collect::<Result<_, E>>()?),
             Fault::Drop(between) => Fault::Drop(between.try_map(map)?),
             Fault::Loss(between, share) => Fault::Loss(between.try_map(map)?, *share),
@@ -277,6 +296,7 @@ impl Fault<NodeSet> {
             {
                 Err(FaultError::Share { fault: self.name(), share: *share })
             }
+            Fault::OfKind(fault, _) => fault.check(),
             Fault::Bandwidth(_, 0) => Err(FaultError::NoBandwidth),
             _ => self.in_two_groups().map_or(Ok(()), |node| Err(FaultError::TwoGroups(node))),
         }
@@ -358,6 +378,7 @@ impl<S: fmt::Display + PartialEq> fmt::Display for Fault<S> {
             | Fault::NoSockets(nodes)
             | Fault::FullDisk(nodes) => write!(f, "{name} of {nodes}"),
             Fault::Pause(nodes) => write!(f, "{name} {nodes}"),
+            Fault::OfKind(fault, kind) => write!(f, "{fault} only {kind}"),
             Fault::Call(nodes, code) => write!(f, "{name} `{code}` on {nodes}"),
             Fault::Crash { nodes, mode, keeps_files } | Fault::Restart { nodes, mode, keeps_files } => {
                 let files = if *keeps_files { "" } else { " without files" };

@@ -4,7 +4,19 @@
 use std::time::Duration;
 
 use super::{Fault, LinkSet};
+use crate::message_kind;
 use crate::seed::SplitMix64;
+
+/// Selects the faults that apply to a packet with this datagram. That of other packets is empty.
+pub fn applying<'a>(
+    faults: impl IntoIterator<Item = &'a Fault, IntoIter: Clone>,
+    datagram: &[u8],
+) -> impl Iterator<Item = &'a Fault> + Clone {
+    faults.into_iter().filter_map(move |fault| match fault {
+        Fault::OfKind(fault, kind) => (message_kind::of(datagram) == Some(kind)).then_some(&**fault),
+        _ => Some(fault),
+    })
+}
 
 /// Combines the shares of all faults that cover the packet: the probability that at least one of them
 /// applies.
@@ -41,12 +53,12 @@ pub fn duplicates<'a>(faults: impl IntoIterator<Item = &'a Fault>, way: (u32, u3
 
 /// Changes a byte of a datagram with the probability of its faults. Returns whether it did.
 pub fn corrupt<'a>(
-    faults: impl IntoIterator<Item = &'a Fault>,
+    faults: impl IntoIterator<Item = &'a Fault, IntoIter: Clone>,
     way: (u32, u32),
     random: &mut SplitMix64,
     bytes: &mut [u8],
 ) -> bool {
-    let share = any(faults, way, |fault| match fault {
+    let share = any(applying(faults, bytes), way, |fault| match fault {
         Fault::Corrupt(between, share) => Some((between, *share)),
         _ => None,
     });

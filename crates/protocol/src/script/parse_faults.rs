@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::cursor::{Cursor, Parsed};
 use super::{FaultRule, NodeAmount, NodeGroup, NodeSelector, Repeat, RuleTime, SourceError, SourceSpan};
 use crate::faults::{CrashMode, Fault, LinkSet};
+use crate::message_kind;
 use crate::quantity::rate;
 
 /// First words of faults, for messages.
@@ -53,6 +54,7 @@ impl Cursor<'_> {
                 None => Ok(None),
             };
         };
+        let fault = self.of_kind(fault)?;
         let mut when = when;
         let to = self.at;
         let before_step = self.before_step()?;
@@ -74,6 +76,31 @@ impl Cursor<'_> {
         match before_step.and_then(|_| unfit_for_step(&rule)) {
             Some(needed) => Err(self.error(from, format!("`before step` needs {needed}"))),
             None => Ok(Some(rule)),
+        }
+    }
+
+    /// Parses `only push`, if it is there.
+    fn of_kind(&mut self, fault: Fault<NodeSelector>) -> Parsed<Fault<NodeSelector>> {
+        let begin = self.at;
+        if !self.keyword(&["only"]) {
+            return Ok(fault);
+        }
+        if !fault.takes_kind() {
+            return Err(
+                self.error(begin, "`only` needs drop, loss, delay, jitter, duplicate, reorder or corrupt")
+            );
+        }
+        self.blanks();
+        let begin = self.at;
+        match self.name() {
+            Some(kind) if ["rpc", "urpc", "rpcq"].contains(&kind.as_str()) => {
+                Err(self.error(begin, "`only` takes a kind of splay.messages, not one of remote calls"))
+            }
+            Some(kind) if message_kind::is_valid(kind.as_bytes()) => Ok(Fault::OfKind(Box::new(fault), kind)),
+            Some(_) => {
+                Err(self.error(begin, format!("a kind has at most {} characters", message_kind::MAX_BYTES)))
+            }
+            None => Err(self.unexpected("a kind of messages, such as `push`,")),
         }
     }
 

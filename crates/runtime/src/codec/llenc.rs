@@ -47,6 +47,12 @@ pub fn parse(buffer: &[u8], max: usize) -> Parsed {
     }
 }
 
+/// Returns the bytes behind the length line, or all if they begin with none.
+pub fn unframed(bytes: &[u8]) -> &[u8] {
+    let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    if digits > 0 && bytes.get(digits) == Some(&b'\n') { &bytes[digits + 1..] } else { bytes }
+}
+
 fn is_line_byte(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b' ' | b'\t' | b'\r')
 }

@@ -1,6 +1,7 @@
-//! The byte formats of SPLAY messages: bencode between Lua values and bytes, and length-prefixed
+//! The byte formats of SPLAY messages: bencode and MessagePack between Lua values and bytes, and length-prefixed
 //! frames. Pure functions of their input: no sockets, no scheduling.
 
 pub mod benc;
 pub mod ipv4;
 pub mod llenc;
+pub mod message;

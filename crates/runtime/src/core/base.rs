@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
+use crate::host::{EndReason, InstanceMode, OutputStream};
 use crate::native;
 use crate::vm::{
     Ctx, LuaType, NativeModule, Return, Stack, load_file, load_source, name_of, own_modules, push_package,
@@ -25,6 +25,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"level", level),
                 (c"common", common),
                 (c"own", own),
+                (c"is_node", is_node),
                 (c"globals", globals),
                 (c"package", package),
                 (c"embedded", search_embedded),
@@ -75,10 +76,11 @@ pub(super) fn install(cx: &Ctx, stack: Stack) {
 }
 
 /// Sets the globals `arg` and `job`.
-pub(crate) fn install_own(cx: &Ctx, stack: Stack, config: &InstanceConfig) {
-    push_arguments(stack, config);
-    if let Some(job) = &config.job {
-        super::job::push(cx, stack, job);
+pub(crate) fn install_own(cx: &Ctx, stack: Stack) {
+    push_arguments(cx, stack);
+    stack.set_global(c"arg");
+    if cx.job.is_some() {
+        super::job::push(cx, stack, false);
         stack.set_global(c"job");
     }
 }
@@ -90,27 +92,26 @@ fn push_any_thread(stack: Stack) {
 
 /// Pushes `arg`: the command line, with the program's name at 0. A sandboxed program has `arg` only if it has
 /// arguments, as in the original's jobs, and never its name, which is a path of the host.
-fn push_arguments(stack: Stack, config: &InstanceConfig) {
-    let confined = matches!(config.mode, InstanceMode::Sandboxed(_));
-    if confined && config.arguments.is_empty() {
-        return;
+pub(crate) fn push_arguments(cx: &Ctx, stack: Stack) {
+    let (setup, confined) = (cx.setup(), matches!(cx.mode(), InstanceMode::Sandboxed(_)));
+    if confined && setup.arguments.is_empty() {
+        return stack.push_nil();
     }
-    stack.new_table(config.arguments.len() as i32, 1);
+    stack.new_table(setup.arguments.len() as i32, 1);
     if !confined {
-        stack.push_str(&config.program.name);
+        stack.push_str(&setup.program.name);
         stack.raw_set_index(-2, 0);
     }
-    if matches!(config.mode, InstanceMode::Interpreter) {
+    if matches!(cx.mode(), InstanceMode::Interpreter) {
         // Programs start others with it: `os.execute(arg[-1] .. " other.lua")`.
         let interpreter = std::env::args().next().unwrap_or_else(|| "splay".to_owned());
         stack.push_str(&format!("{interpreter} lua"));
         stack.raw_set_index(-2, -1);
     }
-    for (n, argument) in config.arguments.iter().enumerate() {
+    for (n, argument) in setup.arguments.iter().enumerate() {
         stack.push_str(argument);
         stack.raw_set_index(-2, n as i32 + 1);
     }
-    stack.set_global(c"arg");
 }
 
 fn nil_and_message(stack: Stack, message: &str) -> Return {
@@ -167,6 +168,12 @@ native! {
     /// differ between the instances of a simulation, which can share them.
     fn own(cx, stack) {
         cx.push_own(stack);
+        Ok(Return::Values(1))
+    }
+
+    /// `is_node(value)`: whether it is a table, or a node value of `splay.messages`.
+    fn is_node(_cx, stack) {
+        stack.push_bool(stack.kind(1) == LuaType::Table || stack.node(1).is_some());
         Ok(Return::Values(1))
     }
 

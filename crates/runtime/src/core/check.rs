@@ -56,13 +56,13 @@ impl Instance {
     pub fn exposed_state(&self) -> Option<Vec<u8>> {
         let cx = self.context();
         let _running = cx.enter();
-        let reference = cx.extension::<Installed>().expose.get();
+        let reference = cx.existing_extension::<Installed>()?.expose.get();
         call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).map(<[u8]>::to_vec)).flatten()
     }
 
     /// Whether the program checks the state of all instances (`check.global`).
     pub fn has_global_check(&self) -> bool {
-        self.context().after_pass.get().is_some() && self.context().extension::<Installed>().judge.get() != 0
+        self.context().after_pass().is_some() && self.context().extension::<Installed>().judge.get() != 0
     }
 
     /// Runs the program's global check on the position and the exposed state of each instance.
@@ -139,7 +139,7 @@ fn value(stack: Stack, index: i32) -> Result<Value, NativeError> {
     let mut out = Vec::new();
     match stack.kind(index) {
         LuaType::Nil => {}
-        LuaType::Boolean | LuaType::Number | LuaType::String | LuaType::Table => {
+        LuaType::Boolean | LuaType::Number | LuaType::String | LuaType::Table | LuaType::LightUserdata => {
             // SAFETY: the index is a value on a live stack.
             unsafe { benc::encode(stack.raw(), index, &mut out) }.map_err(|error| error.to_string())?;
         }
@@ -162,8 +162,7 @@ native! {
         installed.evaluate.set(stack.store());
         stack.push_value(2);
         installed.expose.set(stack.store());
-        cx.after_pass.set(Some(evaluate));
-        cx.mark_runnable();
+        cx.run_after_passes(evaluate);
         cx.totals.has_checks.set(true);
         Ok(Return::Values(0))
     }

@@ -168,7 +168,7 @@ native! {
         if let Some(first) = first {
             cx.set_first_thread(first);
         }
-        if cx.begin_run() { Ok(Return::Suspend) } else { Ok(Return::Values(0)) }
+        Ok(cx.begin_run(stack))
     }
 
     /// `running() -> name` of the current thread, or nil.

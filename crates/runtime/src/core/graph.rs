@@ -25,6 +25,12 @@ pub const MODULE: NativeModule = NativeModule {
 /// Searches that run together, one in each bit.
 const SEARCHES: usize = 64;
 
+/// Largest graph whose paths are searched from all nodes. The time for that grows with the square of their number.
+const MAX_EXACT_NODES: usize = 100_000;
+
+/// Nodes from which the paths of a larger graph are searched.
+const SAMPLED_NODES: usize = 1024;
+
 /// Neighbours of all nodes, in order and without repetition. Nodes count from 0.
 #[derive(Debug, PartialEq)]
 struct Graph {
@@ -100,11 +106,18 @@ impl Graph {
     /// Ordered pairs of nodes with a path between them, the sum of their distances, and the longest distance.
     fn paths(&self) -> (u64, u64, u32) {
         let count = self.count();
+        let sources = if count <= MAX_EXACT_NODES { count } else { SAMPLED_NODES };
+        self.paths_from(&(0..sources).map(|index| index * count / sources).collect::<Vec<_>>())
+    }
+
+    /// As [`Graph::paths`], for the pairs whose first node is one of these.
+    fn paths_from(&self, sources: &[usize]) -> (u64, u64, u32) {
+        let count = self.count();
         let (mut pairs, mut sum, mut longest) = (0, 0, 0);
-        for start in (0..count).step_by(SEARCHES) {
+        for group in sources.chunks(SEARCHES) {
             let mut reached = vec![0_u64; count];
-            for bit in 0..SEARCHES.min(count - start) {
-                reached[start + bit] = 1 << bit;
+            for (bit, source) in group.iter().enumerate() {
+                reached[*source] = 1 << bit;
             }
             let (mut edge, mut distance) = (reached.clone(), 0);
             loop {

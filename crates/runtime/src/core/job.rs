@@ -1,14 +1,16 @@
 //! The global `job` of an instance (manual, "Local execution vs. deployment").
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use splay_protocol::{Job, ListType, LiveNodeLists, Node};
+use splay_protocol::{Job, NodeLists};
 
 use crate::host::EndReason;
 use crate::native;
-use crate::vm::{Ctx, Instance, LuaType, NativeModule, Return, Stack, ThreadEnd, ThreadOutcome};
+use crate::vm::{
+    Ctx, Instance, LuaType, NativeModule, Return, Stack, ThreadEnd, ThreadOutcome, push_ipv4, push_text,
+};
 
 use super::{function_table, lists};
 
@@ -20,29 +22,33 @@ pub const MODULE: NativeModule = NativeModule {
 
 /// Longest list of nodes that is made together with the job table. A node takes about 120 bytes, and 5,000
 /// instances with complete lists would take 3 GB. Longer lists are made at their first use.
-const MAX_EAGER_NODES: usize = 64;
+const MAX_EAGER_NODES: u32 = 64;
 
-/// Nodes of the list of the start.
+/// State of the job table.
 #[derive(Default)]
-struct StartNodes {
-    nodes: RefCell<Option<Arc<[Node]>>>,
-    /// Index of the instance itself, or the length of the list.
-    own: Cell<usize>,
-    /// The program has not used the list yet.
-    deferred: Cell<bool>,
+struct JobTable {
+    /// Its registry reference; 0: there is none.
+    table: Cell<i32>,
+    /// The program has not used the list of the start yet.
+    lacks_nodes: Cell<bool>,
+    /// Lists that the host has given to this instance alone.
+    own_lists: RefCell<Option<NodeLists>>,
+    /// The live nodes that the program read last, and the registry reference of their table.
+    shown: RefCell<Option<(NodeLists, i32)>>,
 }
 
-/// State of the job table that changes while the instance runs.
-#[derive(Default)]
-struct LiveNodes {
-    /// Registry reference of the job table; 0: there is none.
-    job: Cell<i32>,
-    /// Lists with the live nodes that the program has not read since they changed.
-    deferred: RefCell<Option<Arc<LiveNodeLists>>>,
-    /// Registry reference of the table of live nodes; 0: they have not changed.
-    nodes: Cell<i32>,
-    /// Changes of the worker's lists that the instance has seen.
-    seen_changes: Cell<u64>,
+/// The lists with the live nodes, if these have changed since the instance started.
+fn changed_lists(cx: &Ctx) -> Option<NodeLists> {
+    let own = cx.existing_extension::<JobTable>().and_then(|job| job.own_lists.borrow().clone());
+    own.or_else(|| {
+        cx.totals.live_lists.borrow().clone().filter(|_| cx.totals.live_changes.get() != cx.live_changes)
+    })
+}
+
+/// The job with the nodes that are live at present.
+pub(super) fn live_job(cx: &Ctx) -> Option<Job> {
+    let Job { lists, position } = cx.job.as_ref()?;
+    Some(Job { lists: changed_lists(cx).unwrap_or_else(|| lists.clone()), position: *position })
 }
 
 /// Whether `job.on_stop` was called.
@@ -81,8 +87,8 @@ impl Instance {
     }
 
     /// Replaces the live nodes that `job.nodes()` and `job.get_live_nodes()` return.
-    pub fn set_live_nodes(&self, lists: Arc<LiveNodeLists>) {
-        self.context().extension::<LiveNodes>().deferred.replace(Some(lists));
+    pub fn set_live_nodes(&self, lists: NodeLists) {
+        self.context().extension::<JobTable>().own_lists.replace(Some(lists));
     }
 }
 
@@ -90,7 +96,7 @@ impl Instance {
     /// Sets `job.started` of an instance that was loaded before the job began.
     pub fn set_job_start(&self, started_us: u64) {
         let cx = self.context();
-        let job = cx.extension::<LiveNodes>().job.get();
+        let job = cx.extension::<JobTable>().table.get();
         if job != 0 {
             let _entered = cx.enter();
             let stack = cx.main_stack();
@@ -109,7 +115,7 @@ fn set_start(stack: Stack, started_us: u64) {
 
 /// Pushes the function `job.on_stop`, if the program has set it.
 fn push_on_stop(cx: &Ctx, stack: Stack) -> bool {
-    let job = cx.extension::<LiveNodes>().job.get();
+    let job = cx.extension::<JobTable>().table.get();
     if job == 0 {
         return false;
     }
@@ -124,82 +130,65 @@ fn push_on_stop(cx: &Ctx, stack: Stack) -> bool {
     found
 }
 
-/// Index of the instance itself in its list of nodes; the length of the list if it is not there.
-fn own_index(job: &Job) -> usize {
-    let is_own = |node: &Node| *node == job.me;
-    let found = match job.list_type {
-        // It has only others.
-        ListType::Random => None,
-        // With all nodes it is at its position, and shortly before that if some have left. So a large job does not
-        // search 100,000 nodes for each instance.
-        ListType::Head => {
-            let before = &job.nodes[..job.nodes.len().min(job.position as usize)];
-            before.iter().rposition(is_own).or_else(|| job.nodes.iter().position(is_own))
-        }
-    };
-    found.unwrap_or(job.nodes.len())
+/// Fields of the job table that are numbers or strings.
+const PLAIN_FIELDS: [&str; 7] = ["position", "total", "ref", "list_type", "name", "etcd", "started"];
+
+/// Pushes one of the [`PLAIN_FIELDS`]. Returns false and pushes nothing if the job has no such field.
+pub(crate) fn push_plain_field(cx: &Ctx, stack: Stack, name: &[u8]) -> bool {
+    let Some(job) = &cx.job else { return false };
+    match name {
+        b"position" => stack.push_int(job.position.into()),
+        b"total" => stack.push_int(job.total().into()),
+        b"ref" => stack.push_str(job.reference()),
+        b"list_type" => stack.push_str(job.list_type().name()),
+        b"name" if !job.name().is_empty() => stack.push_str(job.name()),
+        b"etcd" if !job.etcd().is_empty() => stack.push_str(job.etcd()),
+        b"started" if job.started_us() > 0 => stack.push_number(job.started_us() as f64 / 1e6),
+        _ => return false,
+    }
+    true
 }
 
-/// Pushes the job table.
-pub(super) fn push(cx: &Ctx, stack: Stack, job: &Job) {
+/// Pushes the job table. `is_only_read`: the program cannot see whether it has its nodes before their first use.
+pub(crate) fn push(cx: &Ctx, stack: Stack, is_only_read: bool) {
+    let Some(job) = &cx.job else { return stack.push_nil() };
+    let list = job.list();
     stack.new_table(0, 10);
-    push_node(stack, &job.me);
+    push_node(stack, job, job.position);
     stack.set_field(-2, c"me");
-    if let Some(first) = job.nodes.first() {
-        push_node(stack, first);
+    if !list.is_empty() {
+        push_node(stack, job, list.get(0));
         stack.set_field(-2, c"first");
     }
-    for (name, number) in [(c"position", job.position), (c"total", job.total)] {
-        stack.push_int(i64::from(number));
-        stack.set_field(-2, name);
+    for name in PLAIN_FIELDS.into_iter().filter(|name| push_plain_field(cx, stack, name.as_bytes())) {
+        stack.push_str(name);
+        stack.insert(-2);
+        stack.raw_set(-3);
     }
-    stack.push_str(&job.reference);
-    stack.set_field(-2, c"ref");
-    stack.push_str(match job.list_type {
-        ListType::Head => "head",
-        ListType::Random => "random",
-    });
-    stack.set_field(-2, c"list_type");
-    if !job.name.is_empty() {
-        stack.push_str(&job.name);
-        stack.set_field(-2, c"name");
-    }
-    if !job.etcd.is_empty() {
-        stack.push_str(&job.etcd);
-        stack.set_field(-2, c"etcd");
-    }
-    if job.started_us > 0 {
-        set_start(stack, job.started_us);
-    }
-    stack.new_table(0, job.environment.len() as i32);
-    for (name, value) in job.environment.iter() {
+    stack.new_table(0, job.environment().len() as i32);
+    for (name, value) in job.environment() {
         stack.push_str(name);
         stack.push_str(value);
         stack.raw_set(-3);
     }
     stack.set_field(-2, c"env");
-    let start = cx.extension::<StartNodes>();
-    start.nodes.replace(Some(job.nodes.clone()));
-    start.own.set(own_index(job));
-    if job.nodes.len() <= MAX_EAGER_NODES {
-        set_nodes(stack, &job.nodes);
+    let state = cx.extension::<JobTable>();
+    if list.len() <= MAX_EAGER_NODES && !is_only_read {
+        set_nodes(stack, job);
     } else {
-        start.deferred.set(true);
+        state.lacks_nodes.set(true);
         stack.new_table(0, 1);
-        stack.push_native(nodes_on_demand);
-        stack.set_field(-2, c"__index");
+        stack.add_function(c"__index", nodes_on_demand);
         stack.set_metatable(-2);
     }
     stack.push_value(-1);
-    let live = cx.extension::<LiveNodes>();
-    live.job.set(stack.store());
-    live.seen_changes.set(cx.totals.live_changes.get());
+    state.table.set(stack.store());
 }
 
 /// Sets `nodes` and `get_live_nodes` of the job table on top. `nodes` is an array that can also be
 /// called: both forms are in use.
-fn set_nodes(stack: Stack, nodes: &[Node]) {
-    push_nodes(stack, nodes.iter());
+fn set_nodes(stack: Stack, job: &Job) {
+    push_nodes(stack, job, job.list().iter());
     stack.new_table(0, 1);
     stack.push_value(-2);
     stack.push_closure(live_nodes, 1);
@@ -211,62 +200,54 @@ fn set_nodes(stack: Stack, nodes: &[Node]) {
     stack.set_field(-2, c"get_live_nodes");
 }
 
-fn push_nodes<'a>(stack: Stack, nodes: impl ExactSizeIterator<Item = &'a Node>) {
-    stack.new_table(nodes.len() as i32, 0);
-    // Large simulations make millions of nodes: the keys are found once.
-    let list = stack.top();
-    let (ip, port) = (list + 1, list + 2);
-    stack.push_str("ip");
-    stack.push_str("port");
-    for (n, node) in nodes.enumerate() {
-        stack.new_table(0, 2);
-        stack.push_value(ip);
-        stack.push_str(&node.ip);
-        stack.raw_set(-3);
-        stack.push_value(port);
-        stack.push_int(i64::from(node.port));
-        stack.raw_set(-3);
-        stack.raw_set_index(list, n as i32 + 1);
+fn push_nodes(stack: Stack, job: &Job, positions: impl ExactSizeIterator<Item = u32>) {
+    stack.new_table(positions.len() as i32, 0);
+    for (index, position) in (1..).zip(positions) {
+        push_node(stack, job, position);
+        stack.raw_set_index(-2, index);
     }
-    stack.set_top(list);
 }
 
-fn push_node(stack: Stack, node: &Node) {
+fn push_node(stack: Stack, job: &Job, position: u32) {
     stack.new_table(0, 2);
-    stack.push_str(&node.ip);
-    stack.set_field(-2, c"ip");
-    stack.push_int(i64::from(node.port));
-    stack.set_field(-2, c"port");
+    push_text(stack, b"ip");
+    let port = match job.lists.address(position) {
+        Some(SocketAddr::V4(address)) => {
+            push_ipv4(stack, *address.ip());
+            address.port()
+        }
+        _ => {
+            let node = job.lists.node(position);
+            stack.push_str(&node.ip);
+            node.port
+        }
+    };
+    stack.raw_set(-3);
+    push_text(stack, b"port");
+    stack.push_int(port.into());
+    stack.raw_set(-3);
 }
 
 native! {
     /// `__index` of a job table whose list of nodes does not exist yet.
     fn nodes_on_demand(cx, stack) {
-        if matches!(stack.bytes(2), Some(b"nodes" | b"get_live_nodes")) {
-            let start = cx.extension::<StartNodes>();
-            if let Some(nodes) = &*start.nodes.borrow()
-                && start.deferred.take()
-            {
-                stack.set_top(2);
-                stack.push_value(1);
-                set_nodes(stack, nodes);
-                stack.pop(1);
-            }
-            stack.raw_get(1);
-        } else {
-            stack.push_nil();
+        let is_list = matches!(stack.bytes(2), Some(b"nodes" | b"get_live_nodes"));
+        stack.set_top(2);
+        if let Some(job) = cx.job.as_ref().filter(|_| is_list && cx.extension::<JobTable>().lacks_nodes.take()) {
+            stack.push_value(1);
+            set_nodes(stack, job);
+            stack.pop(1);
         }
+        stack.raw_get(1);
         Ok(Return::Values(1))
     }
 
     /// `at(position) -> node` of the job's list, or nil; false if the job is one of the program's own.
     fn at(cx, stack) {
-        let position = stack.check_number(1)?;
-        match &*cx.extension::<StartNodes>().nodes.borrow() {
+        let index = stack.check_number(1)?;
+        match cx.job.as_ref().map(|job| (job, job.list())) {
             None => stack.push_bool(false),
-            Some(nodes) if position >= 1.0 && position <= nodes.len() as f64 => {
-                push_node(stack, &nodes[position as usize - 1]);
-            }
+            Some((job, list)) if index >= 1.0 && index <= list.len().into() => push_node(stack, job, list.get(index as u32 - 1)),
             Some(_) => stack.push_nil(),
         }
         Ok(Return::Values(1))
@@ -275,60 +256,30 @@ native! {
     /// `random(draw, count) -> array` of nodes of the job's list other than this instance, drawn with `math.random`
     /// or what stands in for it; nil if the job is one of the program's own.
     fn random(cx, stack) {
-        let start = cx.extension::<StartNodes>();
-        let nodes = start.nodes.borrow();
-        let Some(nodes) = &*nodes else {
-            stack.push_nil();
-            return Ok(Return::Values(1));
-        };
-        let (own, wanted) = (start.own.get(), stack.check_number(2)?.max(0.0) as usize);
-        let others = nodes.len() - usize::from(own < nodes.len());
-        let drawn = lists::draw(stack, 1, others, wanted)?;
-        let node = |place: &u32| &nodes[*place as usize + usize::from(*place as usize >= own)];
-        push_nodes(stack, drawn.iter().map(node));
+        let Some(job) = &cx.job else { return Ok(Return::Values(0)) };
+        let drawn = job.list().draw_others(job.position, stack.check_number(2)? as u32, lists::drawing(stack, 1))?;
+        push_nodes(stack, job, drawn.into_iter());
         Ok(Return::Values(1))
     }
 
     /// `job.nodes()` and `job.get_live_nodes()`: the list of the start, or the live nodes if they have
     /// changed.
     fn live_nodes(cx, stack) {
-        let live = cx.extension::<LiveNodes>();
-        let changes = cx.totals.live_changes.get();
-        let of_worker = (live.seen_changes.replace(changes) != changes).then(|| cx.totals.live_lists.borrow().clone());
-        if let Some(lists) = live.deferred.take().or(of_worker.flatten()) {
-            push_nodes(stack, lists.nodes(cx.number()).iter());
-            let before = live.nodes.replace(stack.store());
-            if before != 0 {
-                stack.forget(before);
-            }
+        let Some((job, lists)) = cx.job.as_ref().zip(changed_lists(cx)) else {
+            stack.push_value(mlua::ffi::lua_upvalueindex(1));
+            return Ok(Return::Values(1));
+        };
+        let state = cx.extension::<JobTable>();
+        if let Some((_, table)) = state.shown.borrow().as_ref().filter(|(shown, _)| shown.is_same(&lists)) {
+            stack.stored(*table);
+            return Ok(Return::Values(1));
         }
-        match live.nodes.get() {
-            0 => stack.push_value(mlua::ffi::lua_upvalueindex(1)),
-            nodes => stack.stored(nodes),
+        let live = Job { lists, position: job.position };
+        push_nodes(stack, &live, live.list().iter());
+        stack.push_value(-1);
+        if let Some((_, before)) = state.shown.replace(Some((live.lists, stack.store()))) {
+            stack.forget(before);
         }
         Ok(Return::Values(1))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use splay_protocol::{NodeLists, loopback_nodes};
-
-    use super::*;
-
-    #[test]
-    fn an_instance_finds_itself() {
-        let nodes = || loopback_nodes(9, 20_000).unwrap();
-        let lists = |kind, size| NodeLists::new("test", nodes(), kind, size, 1).unwrap();
-        let all = lists(ListType::Head, None);
-        assert_eq!(
-            (1..=9).map(|position| own_index(&all.job(position))).collect::<Vec<_>>(),
-            [0, 1, 2, 3, 4, 5, 6, 7, 8]
-        );
-        // Some have left, or the nodes are in the order of their starts.
-        assert_eq!(own_index(&all.among(vec![2, 4, 7, 9], 1).job(7)), 2);
-        assert_eq!(own_index(&all.among(vec![9, 4, 1], 1).job(1)), 2);
-        assert_eq!(own_index(&lists(ListType::Head, Some(3)).job(5)), 3);
-        assert_eq!(own_index(&lists(ListType::Random, None).job(5)), 8);
     }
 }

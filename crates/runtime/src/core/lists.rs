@@ -6,6 +6,8 @@
 mod order;
 mod random;
 
+use splay_protocol::seed::draw;
+
 use crate::codec::benc::array::elements;
 use crate::native;
 use crate::vm::layout::{Slot, Table};
@@ -35,7 +37,7 @@ fn array<'a>(stack: Stack, index: i32) -> Option<&'a [Slot]> {
 }
 
 /// Pushes a table with room for so many elements.
-fn push_room(stack: Stack, count: usize) -> Result<(), NativeError> {
+pub(super) fn push_room(stack: Stack, count: usize) -> Result<(), NativeError> {
     stack.new_table(i32::try_from(count).map_err(|_| "too many elements")?, 0);
     Ok(())
 }
@@ -68,18 +70,10 @@ fn push_chosen(stack: Stack, index: i32, places: &[u32]) -> Result<(), NativeErr
     Ok(())
 }
 
-/// Draws `count` different numbers below `total`, or all if there are fewer. `random` is the index of `math.random` or
-/// what stands in for it.
-pub(super) fn draw(stack: Stack, random: i32, total: usize, count: usize) -> Result<Vec<u32>, NativeError> {
+/// Returns a function for [`draw`] that uses `math.random`, or what stands in for it, at an index.
+pub(super) fn drawing(stack: Stack, random: i32) -> impl FnMut(u32, u32) -> Result<u32, NativeError> {
     let source = random::Source::of(stack, random);
-    let mut places: Vec<u32> = (0..u32::try_from(total).map_err(|_| "too many elements")?).collect();
-    let count = count.min(total);
-    for n in 0..count {
-        let other = source.draw(stack, n + 1, total)?;
-        places.swap(n, other - 1);
-    }
-    places.truncate(count);
-    Ok(places)
+    move |from, bound| Ok(source.draw(stack, from as usize + 1, bound as usize)? as u32 - 1)
 }
 
 native! {
@@ -103,8 +97,9 @@ native! {
     fn pick(cx, stack) {
         stack.check_table(2)?;
         let (total, wanted) = (stack.raw_len(2), stack.check_number(3)?);
-        let count = if wanted < total as f64 { wanted.max(0.0) as usize } else { total };
-        let places = draw(stack, 1, total, count)?;
+        let total = u32::try_from(total).map_err(|_| "too many elements")?;
+        let count = if wanted < f64::from(total) { wanted as u32 } else { total };
+        let places = draw(total, count, drawing(stack, 1))?;
         push_chosen(stack, 2, &places)?;
         Ok(Return::Values(1))
     }

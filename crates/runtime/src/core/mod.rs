@@ -16,6 +16,7 @@ pub(crate) mod job;
 mod json;
 mod lists;
 mod measure;
+pub(crate) mod messages;
 mod mime;
 mod misc;
 mod native_library;
@@ -29,7 +30,7 @@ use splay_protocol::seed::SplitMix64;
 
 use crate::host::InstanceConfig;
 use crate::vm::{Ctx, NativeModule, Stack};
-pub(crate) use base::install_own;
+pub(crate) use base::{install_own, push_arguments};
 pub(crate) use lists::{RandomState, drawn_numbers};
 pub use rpc::Burst;
 
@@ -54,6 +55,7 @@ pub(crate) static MODULES: &[NativeModule] = &[
     json::MODULE,
     lists::MODULE,
     measure::MODULE,
+    messages::MODULE,
     rpc::RPC,
     rpc::URPC,
     rpc::RPCQ,
@@ -66,7 +68,7 @@ pub(crate) static MODULES: &[NativeModule] = &[
 
 /// Modules of functions alone, whose tables stay in the libraries that require them. The instances of a shared state
 /// have the same tables.
-pub const COMMON_MODULES: [&str; 14] = [
+pub const COMMON_MODULES: [&str; 15] = [
     "splay.base_core",
     "splay.benc_core",
     "splay.dht_core",
@@ -74,6 +76,7 @@ pub const COMMON_MODULES: [&str; 14] = [
     "splay.events_core",
     "splay.lists_core",
     "splay.measure_core",
+    "splay.messages_core",
     "splay.misc_core",
     "splay.nodes_core",
     "splay.rpc_core",

@@ -3,12 +3,15 @@
 
 use super::function_table;
 use crate::native;
-use crate::vm::{NativeError, NativeModule, Return};
+use crate::vm::{NativeError, NativeModule, Return, preloaded};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.shared_state_core",
     open: |_, stack| {
-        function_table(stack, &[(c"collectgarbage", collectgarbage), (c"ffi", ffi)]);
+        function_table(
+            stack,
+            &[(c"collectgarbage", collectgarbage), (c"ffi", ffi), (c"preloaded", preloaded)],
+        );
     },
 };
 

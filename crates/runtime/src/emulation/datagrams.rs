@@ -15,14 +15,18 @@ use splay_transport::link_queue::{datagram_loss, datagram_size};
 use super::traffic::EmulatedNetwork;
 
 /// Probability that a packet is lost.
-pub(super) fn packet_loss(way: &NetworkPath, faults: &[Fault], ends: (u32, u32)) -> f64 {
+pub(super) fn packet_loss<'a>(
+    way: &NetworkPath,
+    faults: impl IntoIterator<Item = &'a Fault> + Clone,
+    ends: (u32, u32),
+) -> f64 {
     1.0 - (1.0 - way.loss) * (1.0 - packets::loss(faults, ends))
 }
 
 /// Latency of a packet that departs now.
-pub(super) fn packet_latency(
+pub(super) fn packet_latency<'a>(
     latency: Duration,
-    faults: &[Fault],
+    faults: impl IntoIterator<Item = &'a Fault>,
     ends: (u32, u32),
     random: &mut SplitMix64,
 ) -> Duration {
@@ -94,15 +98,17 @@ impl DatagramPath {
             self.waiting.push_back(departs);
         }
         let random = &mut self.random;
-        let loss = datagram_loss(packet_loss(&self.way, faults, self.ends), bytes.len());
+        let applying = || packets::applying(faults, bytes);
+        let loss = datagram_loss(packet_loss(&self.way, applying(), self.ends), bytes.len());
         if loss > 0.0 && random.unit() < loss {
             return None;
         }
-        let arrives =
-            |random: &mut SplitMix64| departs + packet_latency(self.way.latency, faults, self.ends, random);
+        let arrives = |random: &mut SplitMix64| {
+            departs + packet_latency(self.way.latency, applying(), self.ends, random)
+        };
         let mut delivery = Delivery::at(arrives(random), bytes);
         if !faults.is_empty() {
-            let twice = packets::duplicates(faults, self.ends);
+            let twice = packets::duplicates(applying(), self.ends);
             delivery.copy = (twice > 0.0 && random.unit() < twice).then(|| arrives(random));
             packets::corrupt(faults, self.ends, random, delivery.bytes.to_mut());
         }

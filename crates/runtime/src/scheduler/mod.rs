@@ -1,6 +1,7 @@
 //! The pure parts of the scheduler: threads, timers, events, CPU shares. No Lua, no I/O, no clock;
 //! [`crate::vm`] drives them.
 
+pub mod calendar;
 pub mod events;
 pub mod share;
 pub mod threads;

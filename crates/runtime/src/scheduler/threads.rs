@@ -1,5 +1,7 @@
 //! The table of an instance's threads (Lua coroutines). Pure data: knows neither Lua nor clocks.
 
+use smallvec::SmallVec;
+
 use super::timers::TimerId;
 
 /// Bits of an id for the slot: 268 million threads in an instance.
@@ -16,10 +18,8 @@ pub struct ThreadId {
 }
 
 impl ThreadId {
-    /// Slot in the table, which is also the coroutine's index in the anchor table (plus one).
-    pub fn index(self) -> u32 {
-        self.index
-    }
+    /// The first thread of a table.
+    pub const FIRST: ThreadId = ThreadId { index: 0, generation: 0 };
 
     /// The id as one number, which Lua sees as `thread: 0x...`.
     pub fn to_bits(self) -> u64 {
@@ -83,13 +83,13 @@ impl<C, R, E> Thread<C, R, E> {
 #[derive(Debug)]
 pub struct Threads<C, R, E> {
     slots: Vec<Thread<C, R, E>>,
-    free: Vec<u32>,
+    free: SmallVec<[u32; 4]>,
     live: usize,
 }
 
 impl<C, R, E> Default for Threads<C, R, E> {
     fn default() -> Self {
-        Threads { slots: Vec::new(), free: Vec::new(), live: 0 }
+        Threads { slots: Vec::new(), free: SmallVec::new(), live: 0 }
     }
 }
 
@@ -99,18 +99,12 @@ impl<C: Copy, R, E> Threads<C, R, E> {
         &self.slots[..self.slots.len().min(most)]
     }
 
-    /// The slot the next thread will use, and the coroutine left there for reuse, if any.
-    pub fn vacant(&self) -> (u32, Option<C>) {
-        match self.free.last() {
-            Some(&index) => {
-                let slot = &self.slots[index as usize];
-                (index, (!slot.escaped).then_some(slot.coroutine))
-            }
-            None => (self.slots.len() as u32, None),
-        }
+    /// Whether the table has never had a thread but the first.
+    pub fn has_only_first(&self) -> bool {
+        self.slots.len() <= 1
     }
 
-    /// Adds a thread in the slot that [`Threads::vacant`] named.
+    /// Adds a thread.
     pub fn add(&mut self, coroutine: C) -> ThreadId {
         self.live += 1;
         if let Some(index) = self.free.pop() {
@@ -139,15 +133,14 @@ impl<C: Copy, R, E> Threads<C, R, E> {
         ThreadId { index, generation: 0 }
     }
 
-    /// Frees a slot. `reusable`: its coroutine ended by returning and can run again.
-    pub fn remove(&mut self, id: ThreadId, reusable: bool) {
+    /// Frees a slot.
+    pub fn remove(&mut self, id: ThreadId) {
         if let Some(slot) = self.get_mut(id) {
             slot.used = false;
             slot.generation = slot.generation.wrapping_add(1);
             slot.request = None;
             slot.end = None;
             slot.timer = TimerId::NONE;
-            slot.escaped |= !reusable;
             self.live -= 1;
             self.free.push(id.index);
         }
@@ -198,14 +191,11 @@ mod tests {
         let mut threads: Threads<u8, (), ()> = Threads::default();
         let first = threads.add(1);
         assert_eq!(ThreadId::from_bits(first.to_bits()), Some(first));
-        threads.remove(first, true);
-        assert_eq!(threads.vacant(), (0, Some(1)));
+        threads.remove(first);
         let second = threads.add(1);
         assert_ne!(first, second);
         assert_eq!(ThreadId::from_bits(second.to_bits()), Some(second));
         assert!(threads.get(first).is_none());
         assert!(threads.get(second).is_some());
-        threads.remove(second, false);
-        assert_eq!(threads.vacant(), (0, None));
     }
 }

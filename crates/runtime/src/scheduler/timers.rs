@@ -3,12 +3,17 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 /// Children per node: four keys of a node share a cache line pair, so a sift touches fewer lines
 /// than in a binary heap (measured at 100,000 timers: 10.6 against 8 million events a second).
 const ARITY: usize = 4;
 
 /// Below this many cancelled timers the heap is not swept.
 const SWEEP_FLOOR: usize = 64;
+
+/// A heap of this size is swept at once, so that its instance does not wake for a cancelled timer.
+const SMALL_HEAP: usize = 4;
 
 /// Identifies a timer: never repeats within an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,23 +27,28 @@ impl TimerId {
 #[derive(Debug, Clone, Copy)]
 struct TimerEntry<T> {
     /// Deadline in nanoseconds, then the id: equal deadlines fire in order of creation.
-    key: u128,
+    key: (u64, u64),
     target: T,
+}
+
+/// A time in nanoseconds. The highest value stands for all times beyond 584 years.
+#[inline]
+pub fn nanoseconds(time: Duration) -> u64 {
+    time.as_secs().saturating_mul(1_000_000_000).saturating_add(time.subsec_nanos().into())
 }
 
 /// A heap of timers for targets of type `T`.
 #[derive(Debug)]
 pub struct Timers<T> {
-    /// Deadline of the first entry in nanoseconds; `u64::MAX`: there is none. Saves a look into the heap.
-    earliest: u64,
-    heap: Vec<TimerEntry<T>>,
+    /// Many instances of a large simulation have only one timer.
+    heap: SmallVec<[TimerEntry<T>; 1]>,
     next: u64,
     cancelled: usize,
 }
 
 impl<T: Copy> Default for Timers<T> {
     fn default() -> Self {
-        Timers { earliest: u64::MAX, heap: Vec::new(), next: 1, cancelled: 0 }
+        Timers { heap: SmallVec::new(), next: 1, cancelled: 0 }
     }
 }
 
@@ -47,10 +57,9 @@ impl<T: Copy> Timers<T> {
     pub fn add(&mut self, deadline: Duration, target: T) -> TimerId {
         let id = self.next;
         self.next += 1;
-        let nanoseconds = deadline.as_nanos().min(u128::from(u64::MAX - 1));
-        self.heap.push(TimerEntry { key: (nanoseconds << 64) | u128::from(id), target });
+
+        self.heap.push(TimerEntry { key: (nanoseconds(deadline), id), target });
         self.sift_up(self.heap.len() - 1);
-        self.note_earliest();
         TimerId(id)
     }
 
@@ -58,27 +67,35 @@ impl<T: Copy> Timers<T> {
     /// recognises timers that are not cancelled.
     pub fn cancel_one(&mut self, valid: impl Fn(TimerId, T) -> bool) {
         self.cancelled += 1;
-        if self.cancelled > SWEEP_FLOOR && self.cancelled * 2 > self.heap.len() {
-            self.heap.retain(|entry| valid(TimerId(entry.key as u64), entry.target));
+        if self.heap.len() <= SMALL_HEAP
+            || (self.cancelled > SWEEP_FLOOR && self.cancelled * 2 > self.heap.len())
+        {
+            self.heap.retain(|entry| valid(TimerId(entry.key.1), entry.target));
             self.cancelled = 0;
             self.rebuild();
-            self.note_earliest();
         }
     }
 
     /// Earliest deadline, cancelled timers included.
     pub fn next_deadline(&self) -> Option<Duration> {
-        (self.earliest < u64::MAX).then(|| Duration::from_nanos(self.earliest))
+        self.heap.first().map(|entry| Duration::from_nanos(entry.key.0))
     }
 
-    fn note_earliest(&mut self) {
-        self.earliest = self.heap.first().map_or(u64::MAX, |entry| (entry.key >> 64) as u64);
+    /// Target of the earliest timer.
+    pub fn next_target(&self) -> Option<T> {
+        self.heap.first().map(|entry| entry.target)
+    }
+
+    /// Removes a timer at once. That takes as long as there are timers.
+    pub fn remove(&mut self, is_meant: impl Fn(T) -> bool) {
+        self.heap.retain(|entry| !is_meant(entry.target));
+        self.rebuild();
     }
 
     /// Takes the earliest timer if its deadline is not after `now`.
     pub fn pop_due(&mut self, now: Duration) -> Option<(TimerId, T)> {
         let first = self.heap.first()?;
-        if (first.key >> 64) > now.as_nanos() {
+        if first.key.0 > nanoseconds(now) {
             return None;
         }
         let entry = *first;
@@ -87,14 +104,13 @@ impl<T: Copy> Timers<T> {
             self.heap[0] = last;
             self.sift_down(0);
         }
-        self.note_earliest();
-        Some((TimerId(entry.key as u64), entry.target))
+        Some((TimerId(entry.key.1), entry.target))
     }
 
     /// As [`Timers::pop_due`], but stops at a timer made at or after `boundary`
     /// (see [`Timers::next_id`]).
     pub fn pop_due_before(&mut self, now: Duration, boundary: TimerId) -> Option<(TimerId, T)> {
-        if self.heap.first().is_some_and(|entry| entry.key as u64 >= boundary.0) {
+        if self.heap.first().is_some_and(|entry| entry.key.1 >= boundary.0) {
             return None;
         }
         self.pop_due(now)
@@ -117,9 +133,7 @@ impl<T: Copy> Timers<T> {
 
     /// All timers in no order, cancelled ones included: id, deadline and target.
     pub fn iter(&self) -> impl Iterator<Item = (TimerId, Duration, T)> {
-        self.heap.iter().map(|entry| {
-            (TimerId(entry.key as u64), Duration::from_nanos((entry.key >> 64) as u64), entry.target)
-        })
+        self.heap.iter().map(|entry| (TimerId(entry.key.1), Duration::from_nanos(entry.key.0), entry.target))
     }
 
     fn rebuild(&mut self) {
@@ -129,7 +143,7 @@ impl<T: Copy> Timers<T> {
             }
         }
         if self.heap.capacity() > 4 * (self.heap.len() + SWEEP_FLOOR) {
-            self.heap.shrink_to(2 * self.heap.len());
+            self.heap.shrink_to_fit();
         }
     }
 

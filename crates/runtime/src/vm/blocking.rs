@@ -4,7 +4,8 @@
 
 use std::ffi::c_int;
 
-use super::ctx::Ctx;
+use super::ctx::{Ctx, MainChunk};
+use super::parts::MAIN_THREAD;
 use super::requests::DeadlineResult;
 use super::stack::{Stack, State};
 use crate::driver::Wake;
@@ -19,7 +20,8 @@ unsafe extern "C" {
 impl Ctx {
     /// Whether the scheduler can suspend the running code, whose innermost coroutine is `state`.
     pub(super) fn can_suspend(&self, state: State) -> bool {
-        let thread = self.current.get().and_then(|id| self.threads.borrow().get(id).map(|t| t.coroutine));
+        let thread =
+            self.current_thread().and_then(|id| self.threads().borrow().get(id).map(|t| t.coroutine.state));
         // SAFETY: both coroutines run, so they are alive.
         unsafe { lua_isyieldable(state) != 0 && thread.is_none_or(|thread| lua_isyieldable(thread) != 0) }
     }
@@ -27,11 +29,11 @@ impl Ctx {
     /// Ends the wait that the running thread has just begun and that cannot suspend it: by blocking until it is
     /// over, whose results are then on `stack`, or by giving it up, with `None`.
     pub(super) fn block(&self, stack: Stack) -> Option<i32> {
-        let id = self.current.get()?;
-        let interpreter = matches!(self.mode, InstanceMode::Interpreter) && !self.driver().is_virtual();
+        let id = self.current_thread()?;
+        let interpreter = matches!(self.mode(), InstanceMode::Interpreter) && !self.driver().is_virtual();
         let waits =
-            self.threads.borrow().get(id).is_some_and(|thread| thread.status == ThreadStatus::Request);
-        let alone = self.threads.borrow().live() <= 1;
+            self.threads().borrow().get(id).is_some_and(|thread| thread.status == ThreadStatus::Request);
+        let alone = self.threads().borrow().live() <= 1;
         let results = if interpreter && waits && (alone || self.hooked.get()) {
             self.wait_blocking(id, stack)
         } else {
@@ -42,7 +44,7 @@ impl Ctx {
     }
 
     fn wait_blocking(&self, id: ThreadId, stack: Stack) -> Option<i32> {
-        let timer = self.threads.borrow().get(id)?.timer;
+        let timer = self.threads().borrow().get(id)?.timer;
         let mut deadline =
             self.timers.borrow().iter().find(|(other, ..)| *other == timer).map(|(_, deadline, _)| deadline);
         // The thread does not have its request meanwhile, so that no wake resumes it.
@@ -88,14 +90,14 @@ impl Ctx {
             self.end_activity();
         }
         self.clear_timer(id);
-        let Some(status) = self.threads.borrow().get(id).map(|thread| thread.status) else { return };
+        let Some(status) = self.threads().borrow().get(id).map(|thread| thread.status) else { return };
         if let ThreadStatus::Event(slot) = status {
-            self.events.borrow_mut().remove_waiter(slot, id);
+            self.rare().events.borrow_mut().remove_waiter(slot, id);
         }
-        if self.main_thread.get() == Some(id) {
-            self.in_run.set(false);
+        if id == MAIN_THREAD {
+            self.main_chunk.set(MainChunk::Started);
         }
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.status = ThreadStatus::Running;
         }
     }

@@ -79,6 +79,8 @@ impl CommonFunctions {
     /// Notes the value on top, which the state keeps and all instances get, and the tables in it.
     pub fn add(&self, stack: Stack) {
         let new = stack.slot(-1).is_some_and(|slot| self.values.borrow_mut().insert(slot.address()));
+        // SAFETY: the value is on the stack.
+        stack.slot(-1).into_iter().for_each(|slot| unsafe { slot.make_permanent() });
         if new && stack.kind(-1) == LuaType::Table {
             stack.push_nil();
             while stack.next(-2) {

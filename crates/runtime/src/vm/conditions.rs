@@ -30,7 +30,7 @@ pub(super) struct MachineState {
 
 impl MachineState {
     /// Makes a machine without faults.
-    pub(super) fn new(seed: u64) -> MachineState {
+    fn new(seed: u64) -> MachineState {
         MachineState {
             conditions: Cell::new(MachineConditions::default()),
             since: Cell::default(),
@@ -42,25 +42,36 @@ impl MachineState {
 
 impl Ctx {
     pub(super) fn set_conditions(&self, conditions: MachineConditions) {
-        if conditions.clock_drift != self.machine.conditions.get().clock_drift {
-            self.machine.since.set(self.now());
+        if conditions == self.conditions() {
+            return;
         }
-        self.machine.conditions.set(conditions);
+        let machine = self.rare().machine.get_or_init(|| MachineState::new(self.seed));
+        if conditions.clock_drift != machine.conditions.get().clock_drift {
+            machine.since.set(self.now());
+        }
+        machine.conditions.set(conditions);
     }
 
+    #[inline]
+    fn machine(&self) -> Option<&MachineState> {
+        self.rare.get()?.machine.get()
+    }
+
+    #[inline]
     pub(super) fn conditions(&self) -> MachineConditions {
-        self.machine.conditions.get()
+        self.machine().map(|machine| machine.conditions.get()).unwrap_or_default()
     }
 
     /// Time since 1970-01-01T00:00:00Z by the clock that programs see. Reports to the host have the driver's time.
     pub fn wall(&self) -> Duration {
         let wall = self.driver.borrow().wall();
         let corrected_us = self.totals.clock_offset_us.get();
-        let MachineConditions { clock_ahead, clock_drift, .. } = self.machine.conditions.get();
+        let MachineConditions { clock_ahead, clock_drift, .. } = self.conditions();
         if clock_ahead == 0 && clock_drift == 0.0 && corrected_us == 0 {
             return wall;
         }
-        let drifted = self.now().saturating_sub(self.machine.since.get()).as_nanos() as f64 * clock_drift;
+        let since = self.machine().map_or(Duration::ZERO, |machine| machine.since.get());
+        let drifted = self.now().saturating_sub(since).as_nanos() as f64 * clock_drift;
         let off =
             clock_ahead.saturating_add(drifted as i64).saturating_add(corrected_us.saturating_mul(1000));
         let by = Duration::from_nanos(off.unsigned_abs());
@@ -69,18 +80,19 @@ impl Ctx {
 
     /// The operating system's error that a fault gives to an access.
     pub fn disk_fault(&self, access: FileAccess) -> Option<std::io::Error> {
-        let conditions = self.machine.conditions.get();
-        self.machine.disk_time.set(self.machine.disk_time.get() + conditions.disk_delay);
+        let machine = self.machine()?;
+        let conditions = machine.conditions.get();
+        machine.disk_time.set(machine.disk_time.get() + conditions.disk_delay);
         if access == FileAccess::Grow && conditions.disk_full {
             return Some(std::io::Error::from_raw_os_error(libc::ENOSPC));
         }
         let share = if access == FileAccess::Read { conditions.read_errors } else { conditions.write_errors };
-        let fails = share > 0.0 && self.machine.random.borrow_mut().unit() < share;
+        let fails = share > 0.0 && machine.random.borrow_mut().unit() < share;
         fails.then(|| std::io::Error::from_raw_os_error(libc::EIO))
     }
 
     /// Time of the disk since the last call.
     pub(super) fn take_disk_time(&self) -> Duration {
-        self.machine.disk_time.take()
+        self.machine().map_or(Duration::ZERO, |machine| machine.disk_time.take())
     }
 }

@@ -4,14 +4,15 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::LiveNodeLists;
+use splay_protocol::NodeLists;
 
 use super::WorkerActivity;
+use super::node_value::HostTable;
+use crate::core::messages::KindTable;
 use crate::core::rpc::observe::Observation;
 use crate::host::{Report, Sample};
 
 #[derive(Debug, Default)]
-#[repr(C)]
 pub struct InstanceCounters {
     /// Coroutines resumed since the worker last asked.
     pub resumes: Cell<u64>,
@@ -23,15 +24,8 @@ pub struct InstanceCounters {
     pub tcp_sockets: Cell<u32>,
     /// Open UDP sockets.
     pub udp_sockets: Cell<u32>,
-    /// Remote calls made.
-    pub calls_made: Cell<u64>,
-    /// Remote calls served.
-    pub calls_served: Cell<u64>,
-    /// Threads that died of an error.
-    pub thread_errors: Cell<u64>,
-    /// Threads ended and killed.
+    /// Threads that have returned.
     pub ended: Cell<u64>,
-    pub killed: Cell<u64>,
     /// Passes of the scheduler.
     pub passes: Cell<u64>,
 }
@@ -51,21 +45,35 @@ pub struct WorkerTotals {
     pub follows_steps: Cell<bool>,
     /// Traffic and calls, which other OS threads read.
     pub activity: Arc<WorkerActivity>,
+    /// Main chunks that have begun.
+    pub begun: Cell<u64>,
     /// Samples of `splay.measure` that have not been reported.
     pub samples: RefCell<Vec<Sample>>,
     /// Ends of calls that were traced; `None`: calls are not traced.
     pub traced_calls: Cell<Option<u64>>,
     /// Lists with the nodes of the job that are live; `None`: those of the start.
-    pub live_lists: RefCell<Option<Arc<LiveNodeLists>>>,
+    pub live_lists: RefCell<Option<NodeLists>>,
     /// Calls of observers (`splay.observer`) that the worker has not made.
     pub observations: RefCell<Vec<Observation>>,
     /// Number of changes of `live_lists`.
-    pub live_changes: Cell<u64>,
+    pub live_changes: Cell<u32>,
+    /// The kinds of messages, with the counts of the instances that have ended.
+    pub(crate) kinds: RefCell<KindTable>,
+    /// The hosts of node values.
+    pub(crate) hosts: RefCell<HostTable>,
     /// Microseconds to add to the machine's clock for programs.
     pub clock_offset_us: Cell<i64>,
 }
 
 impl WorkerTotals {
+    /// Reports the messages of the instances that have ended since the last call.
+    pub(super) fn report_counts(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
+        let kinds = self.kinds.borrow_mut().take_counts();
+        if !kinds.is_empty() {
+            sink(Report::Counted { at, kinds });
+        }
+    }
+
     pub fn report_samples(&self, sink: &mut dyn FnMut(Report)) {
         let samples = self.samples.take();
         if !samples.is_empty() {

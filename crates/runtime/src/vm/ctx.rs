@@ -1,146 +1,128 @@
 //! Context of one instance, besides its Lua heap: threads, timers, events, watched sockets and counters.
 //! Native functions work through it.
 
-use std::any::{Any, TypeId};
-use std::cell::{Cell, RefCell, RefMut};
-use std::collections::VecDeque;
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use rustc_hash::FxHashMap;
+use splay_protocol::Job;
 
+use super::coroutines::Coroutine;
 use super::counters::{InstanceCounters, WorkerTotals, add};
-use super::lua_state::{InstanceCell, LuaState};
+use super::handlers::Periodic;
+use super::lua_state::LuaState;
 use super::memory::Heap;
 use super::native::{NativeResult, Return};
-use super::requests::{DeferredAction, Interest, Request, SocketHandler, ThreadEnd};
+use super::parts::{MAIN_THREAD, Rare, Tasks};
+use super::requests::{DeferredAction, Interest, Request, SocketHandler};
+use super::setup::Setup;
 use super::shared::SharedInstance;
 use super::stack::{Stack, State};
 use super::steps::Effect;
 use super::watchdog::SliceWatch;
-use super::watchers::{WatchedSockets, Watchers};
 use crate::core::RandomState;
+use crate::core::messages::{KindCounters, Mailbox};
 use crate::disk::SimulatedDisk;
 use crate::driver::{Driver, Owner, Query, Resolved, SocketId, WatchMode};
-use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
-use crate::scheduler::events::Events;
-use crate::scheduler::threads::{ThreadId, ThreadStatus, Threads};
+use crate::host::{InstanceConfig, InstanceMode, InstanceNumber, ResourceUsage};
+use crate::scheduler::threads::{ThreadId, ThreadStatus};
 use crate::scheduler::timers::{TimerId, Timers};
 
 /// Text of Lua's error when a function that waits is called outside a thread (manual, events).
 pub const OUTSIDE_THREAD: &str = "attempt to yield across metamethod/C-call boundary";
-
-type ResolveCallback = Box<dyn FnOnce(&Ctx, Result<Resolved, String>)>;
 
 /// Thread or action of a timer.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum TimerTarget {
     Thread(ThreadId),
     Native(u32),
+    Periodic(Periodic),
 }
 
-/// Registry references of the scheduler's Lua values.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Anchors {
-    /// Coroutines by slot + 1.
-    pub threads: i32,
-    /// Event names by slot + 1.
-    pub events: i32,
-    /// Two tables of event arguments: being fired, being delivered.
-    pub arguments: [i32; 2],
-    /// Function of `splay.events` to call when a lock holder ends; 0: none.
-    pub ended: i32,
-    /// The `require` of the libraries.
-    pub require: i32,
-    /// Modules that are loaded.
-    pub modules: i32,
-    /// Table in which library functions keep values.
-    pub own: i32,
+/// The Lua code that runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Running {
+    Nothing,
+    Thread(ThreadId),
+    /// A handler that has not needed to become a thread: see [`Ctx::run_handler`].
+    Handler(Coroutine),
+}
+
+/// Progress of the main chunk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MainChunk {
+    /// It takes no Lua memory until it runs.
+    Unloaded,
+    Loaded,
+    Started,
+    /// It waits in `events.run`.
+    InRun,
+    /// The same without a coroutine, because no code follows that call.
+    Detached,
+    Ended,
 }
 
 /// One instance's context. Native functions get it as their first argument.
 ///
-/// The order in memory matters: a simulation changes the instance at every packet. The fields that a packet
-/// needs are in few cache lines and end with `received_bytes` of the counters. Those that a pass of the
-/// scheduler needs end before `anchors`.
-#[repr(C)]
+/// A simulation changes the instance at every packet, and has up to millions. So this part has only what a message or a
+/// periodic function needs; `parts.rs` has the rest.
+#[repr(align(64))]
 pub struct Ctx {
     pub(super) main: State,
     /// Its part of a shared Lua state.
     pub(super) member: Option<SharedInstance>,
-    pub(super) driver: Rc<RefCell<Box<dyn Driver>>>,
-    pub(super) watch: Option<std::sync::Arc<SliceWatch>>,
     /// Its own heap. The instance's drop closes it before the rest of the context.
-    pub(super) heap: Option<Heap>,
+    pub(super) heap: Option<Box<Heap>>,
+    pub(super) driver: Rc<RefCell<Box<dyn Driver>>>,
+    pub(super) watch: Option<Arc<SliceWatch>>,
+    pub(super) setup: Rc<Setup>,
+    pub totals: Rc<WorkerTotals>,
     pub(super) owner: Owner,
-    pub(super) current: Cell<Option<ThreadId>>,
-    pub(super) main_thread: Cell<Option<ThreadId>>,
+    pub(super) number: InstanceNumber,
+    pub(crate) job: Option<Job>,
+    /// The worker's [`WorkerTotals::live_changes`] at its start.
+    pub(crate) live_changes: u32,
+    pub(super) seed: u64,
+    pub(super) running: Cell<Running>,
+    pub(super) main_chunk: Cell<MainChunk>,
     /// The host keeps it alive when nothing is left to run.
     pub(super) kept_alive: Cell<bool>,
     /// A pass of the scheduler may have work: see [`Ctx::mark_runnable`].
     pub(super) maybe_runnable: Cell<bool>,
+    /// It ends after the running code.
+    pub(super) exiting: Cell<bool>,
     /// Its sockets have limits: see [`crate::core::socket::guard`].
     pub limited: Cell<bool>,
     /// It announces its steps to the driver.
     pub(crate) follows_steps: Cell<bool>,
+    /// See [`Ctx::kill_at_step`].
+    pub(crate) killed: Cell<bool>,
+    pub(super) startup_collected: Cell<bool>,
+    /// The program has set a hook, as debuggers do.
+    pub(crate) hooked: Cell<bool>,
+    /// Level of the `splay.log` message that is being written; 0: none.
+    pub level: Cell<u8>,
     /// The driver's time when the instance last began to run.
     pub(super) clock: Cell<Duration>,
     /// Requests, servers and timers that keep the program alive.
-    pub(super) activities: Cell<usize>,
+    pub(super) activities: Cell<u32>,
     /// Native timers that do not keep the program alive.
-    pub(super) idle_natives: Cell<usize>,
-    pub(super) threads: RefCell<Threads<State, Box<dyn Request>, Box<dyn ThreadEnd>>>,
+    pub(super) idle_natives: Cell<u32>,
+    /// Registry references of its loaded modules, and of the table in which library functions keep values; 0: not made yet.
+    pub(super) modules: Cell<i32>,
+    pub(super) own: Cell<i32>,
     pub(super) timers: RefCell<Timers<TimerTarget>>,
-    pub(super) watched: RefCell<WatchedSockets>,
     pub counters: InstanceCounters,
-    /// Runs after each pass of the scheduler.
-    pub(crate) after_pass: Cell<Option<fn(&Ctx)>>,
-    pub(super) exit: RefCell<Option<EndReason>>,
-    pub(super) fresh: RefCell<VecDeque<ThreadId>>,
-    pub(super) yielded: RefCell<Vec<ThreadId>>,
-    pub(super) deferred: RefCell<VecDeque<DeferredAction>>,
-    pub(super) events: RefCell<Events>,
-    pub(super) cpu: Cell<Duration>,
-    pub(super) anchors: Cell<Anchors>,
-    pub(super) number: InstanceNumber,
-    pub(super) mode: InstanceMode,
-    pub(super) sink: Rc<RefCell<dyn FnMut(Report)>>,
-    pub(super) native_timers: RefCell<slab::Slab<(DeferredAction, bool)>>,
-    pub(super) fire_cursor: Cell<u32>,
-    pub(super) answers: RefCell<FxHashMap<u64, ResolveCallback>>,
-    pub(super) works: RefCell<FxHashMap<u64, DeferredAction>>,
-    next_query: Cell<u64>,
-    /// The first thread that the main chunk created.
-    pub(super) first_created: Cell<Option<ThreadId>>,
-    /// The thread that `events.run` was given: the program's main work.
-    pub(super) first_thread: Cell<Option<ThreadId>>,
-    pub(super) in_run: Cell<bool>,
-    /// See [`Ctx::kill_at_step`].
-    pub(crate) killed: Cell<bool>,
-    pub(super) evaluations: RefCell<Vec<super::evaluate::Evaluation>>,
-    /// Cell by which finalisers find the context.
-    pub(super) instance_cell: Rc<InstanceCell>,
-    /// Keeps garbage low, and collects it when the instance first idles.
-    pub(super) compact: bool,
-    pub(super) startup_collected: Cell<bool>,
-    pub totals: Rc<WorkerTotals>,
-    pub(super) partial_lines: RefCell<[Vec<u8>; 2]>,
-    /// Level of the `splay.log` message that is being written; 0: none.
-    pub level: Cell<u8>,
-    /// Limits that have been reported.
-    pub(super) reported_limits: RefCell<Vec<&'static str>>,
-    pub(super) machine: super::conditions::MachineState,
-    /// The program has set a hook, as debuggers do.
-    pub(crate) hooked: Cell<bool>,
-    /// State of `math.random`, unless the compiler is on.
+    pub(crate) kinds: KindCounters,
+    pub(crate) mailbox: Mailbox,
+    /// State of `math.random`, unless that is LuaJIT's function.
     pub(crate) generator: Cell<RandomState>,
-    /// Digest of the random numbers before the last seed.
-    pub(crate) drawn: Cell<u64>,
-    /// Registry reference of LuaJIT's `math.randomseed`, which makes such states; 0: the program has it.
-    pub(crate) seeder: Cell<i32>,
-    /// State of native modules, by type.
-    extensions: RefCell<Vec<(TypeId, Rc<dyn Any>)>>,
+    pub(super) tasks: OnceCell<Box<Tasks>>,
+    pub(super) rare: OnceCell<Box<Rare>>,
 }
+
+const _: () = assert!(size_of::<Ctx>() <= 512);
 
 thread_local! {
     static CURRENT: Cell<*const Ctx> = const { Cell::new(std::ptr::null()) };
@@ -161,77 +143,53 @@ impl Drop for RunGuard {
 }
 
 impl Ctx {
-    #[allow(clippy::too_many_arguments)] // one argument for each part of an instance
     pub(super) fn new(
         lua_state: LuaState,
-        number: InstanceNumber,
-        owner: Owner,
+        (number, owner): (InstanceNumber, Owner),
         config: &InstanceConfig,
-        driver: Rc<RefCell<Box<dyn Driver>>>,
-        sink: Rc<RefCell<dyn FnMut(Report)>>,
-        watch: Option<std::sync::Arc<SliceWatch>>,
-        totals: Rc<WorkerTotals>,
+        setup: Rc<Setup>,
+        watch: Option<Arc<SliceWatch>>,
     ) -> Ctx {
         let (main, heap, member) = match lua_state {
-            LuaState::Own(heap) => (heap.state(), Some(heap), None),
-            LuaState::Shared(member) => (member.main, None, Some(member)),
+            LuaState::Own(heap) => (heap.state(), Some(Box::new(heap)), None),
+            LuaState::Shared(member) => (member.main(), None, Some(member)),
         };
-        let (mode, compact) = (config.mode.clone(), config.compact);
-        let sandboxed = matches!(mode, InstanceMode::Sandboxed(_));
         Ctx {
             main,
-            number,
-            owner,
-            mode,
-            driver,
-            sink,
-            threads: RefCell::default(),
-            timers: RefCell::default(),
-            native_timers: RefCell::default(),
-            idle_natives: Cell::new(0),
-            events: RefCell::default(),
-            fire_cursor: Cell::new(0),
-            fresh: RefCell::default(),
-            yielded: RefCell::default(),
-            deferred: RefCell::default(),
-            watched: RefCell::default(),
-            answers: RefCell::default(),
-            works: RefCell::default(),
-            next_query: Cell::new(1),
-            current: Cell::new(None),
-            main_thread: Cell::new(None),
-            first_created: Cell::new(None),
-            first_thread: Cell::new(None),
-            in_run: Cell::new(false),
-            activities: Cell::new(0),
-            exit: RefCell::new(None),
-            kept_alive: Cell::new(false),
-            evaluations: RefCell::default(),
-            anchors: Cell::default(),
-            watch,
-            heap,
             member,
-            instance_cell: Rc::new(InstanceCell(Cell::new(std::ptr::null()))),
-            compact,
-            startup_collected: Cell::new(false),
-            counters: InstanceCounters::default(),
-            follows_steps: totals.follows_steps.clone(),
+            heap,
+            driver: setup.driver.clone(),
+            watch,
+            totals: setup.totals.clone(),
+            owner,
+            number,
+            job: config.job.clone(),
+            live_changes: setup.totals.live_changes.get(),
+            seed: config.seed.unwrap_or_default(),
+            running: Cell::new(Running::Nothing),
+            main_chunk: Cell::new(MainChunk::Unloaded),
+            kept_alive: Cell::new(false),
+            maybe_runnable: Cell::new(true),
+            exiting: Cell::new(false),
+            limited: Cell::new(matches!(setup.mode, InstanceMode::Sandboxed(_))),
+            follows_steps: setup.totals.follows_steps.clone(),
             killed: Cell::new(false),
-            totals,
-            limited: Cell::new(sandboxed),
-            cpu: Cell::default(),
-            clock: Cell::default(),
-            partial_lines: RefCell::default(),
-            level: Cell::new(0),
-            reported_limits: RefCell::default(),
+            startup_collected: Cell::new(false),
             hooked: Cell::new(false),
+            level: Cell::new(0),
+            clock: Cell::default(),
+            activities: Cell::new(0),
+            idle_natives: Cell::new(0),
+            modules: Cell::new(0),
+            own: Cell::new(0),
+            timers: RefCell::default(),
+            counters: InstanceCounters::default(),
+            kinds: KindCounters::default(),
+            mailbox: Mailbox::default(),
             generator: Cell::default(),
-            drawn: Cell::default(),
-            seeder: Cell::new(0),
-            machine: super::conditions::MachineState::new(config.seed.unwrap_or_default()),
-            after_pass: Cell::new(None),
-            maybe_runnable: Cell::new(false),
-            extensions: RefCell::default(),
+            tasks: OnceCell::new(),
+            rare: OnceCell::new(),
+            setup,
         }
     }
 
@@ -282,7 +240,11 @@ impl Ctx {
     }
 
     pub fn mode(&self) -> &InstanceMode {
-        &self.mode
+        &self.setup.mode
+    }
+
+    pub(crate) fn setup(&self) -> &Setup {
+        &self.setup
     }
 
     /// Owner for opening sockets.
@@ -314,25 +276,12 @@ impl Ctx {
         self.clock.get()
     }
 
-    /// Per-instance state of a native module, made at the first use.
-    pub fn extension<T: Default + 'static>(&self) -> Rc<T> {
-        let id = TypeId::of::<T>();
-        let known =
-            self.extensions.borrow().iter().find(|(known, _)| *known == id).map(|(_, any)| any.clone());
-        if let Some(found) = known.and_then(|any| any.downcast::<T>().ok()) {
-            return found;
-        }
-        let made = Rc::new(T::default());
-        self.extensions.borrow_mut().push((id, made.clone()));
-        made
-    }
-
     // ---- waiting ------------------------------------------------------------------------
 
     /// The running thread. If there is none, the error that Lua programs know.
     pub fn thread(&self) -> Result<ThreadId, super::native::NativeError> {
-        match self.current.get() {
-            Some(id) if self.main_thread.get() != Some(id) => Ok(id),
+        match self.current_thread() {
+            Some(id) if id != MAIN_THREAD => Ok(id),
             _ => Err(OUTSIDE_THREAD.into()),
         }
     }
@@ -340,7 +289,7 @@ impl Ctx {
     /// The running thread, or the main chunk, which may wait for the network as well, so that plain LuaSocket
     /// scripts work.
     pub fn waiter(&self) -> Result<ThreadId, super::native::NativeError> {
-        self.current.get().ok_or_else(|| OUTSIDE_THREAD.into())
+        self.current_thread().ok_or_else(|| OUTSIDE_THREAD.into())
     }
 
     /// Suspends the running thread until `request` has ended.
@@ -348,7 +297,7 @@ impl Ctx {
         let id = self.waiter()?;
         self.keep_cause(Effect::Thread(id));
         let mut timed = deadline.is_some();
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.status = ThreadStatus::Request;
             thread.request = Some(request);
             timed |= thread.timer != TimerId::NONE;
@@ -365,7 +314,7 @@ impl Ctx {
         self.clear_timer(id);
         if let Some(deadline) = deadline {
             let timer = self.timers.borrow_mut().add(deadline, TimerTarget::Thread(id));
-            if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+            if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
                 thread.timer = timer;
             }
         }
@@ -373,13 +322,24 @@ impl Ctx {
 
     /// Runs `action` at `deadline`. `keeps_alive`: the program does not end before that.
     pub fn run_at(&self, deadline: Duration, keeps_alive: bool, action: DeferredAction) {
-        let slot = self.native_timers.borrow_mut().insert((action, keeps_alive)) as u32;
+        let slot = self.tasks().native_timers.borrow_mut().insert((action, keeps_alive)) as u32;
         if keeps_alive {
             self.begin_activity();
         } else {
             self.idle_natives.set(self.idle_natives.get() + 1);
         }
         self.timers.borrow_mut().add(deadline, TimerTarget::Native(slot));
+    }
+
+    /// Runs `action` after each pass of the scheduler.
+    pub(crate) fn run_after_passes(&self, action: fn(&Ctx)) {
+        self.rare().after_pass.set(Some(action));
+        self.mark_runnable();
+    }
+
+    #[inline]
+    pub(crate) fn after_pass(&self) -> Option<fn(&Ctx)> {
+        self.rare.get()?.after_pass.get()
     }
 
     /// Notes that the next pass of the scheduler has work: a thread that can run, a fired event, a deferred
@@ -392,7 +352,7 @@ impl Ctx {
     /// Runs `action` soon, outside any running Lua function.
     pub fn defer(&self, action: DeferredAction) {
         self.mark_runnable();
-        self.deferred.borrow_mut().push_back(action);
+        self.tasks().deferred.borrow_mut().push_back(action);
     }
 
     /// Keeps the program alive, for example for a listening server or a call in progress.
@@ -408,13 +368,13 @@ impl Ctx {
     /// Polls the thread's request when the socket becomes ready.
     pub fn watch_thread(&self, socket: SocketId, interest: Interest, id: ThreadId) -> std::io::Result<()> {
         self.driver().watch(socket, WatchMode::Edge)?;
-        self.watched.borrow_mut().entry(socket).add(id, interest);
+        self.tasks().watched.borrow_mut().entry(socket).add(id, interest);
         Ok(())
     }
 
     /// Ends all of a thread's [`Ctx::watch_thread`] on a socket.
     pub fn unwatch_thread(&self, socket: SocketId, id: ThreadId) {
-        if let Some(watchers) = self.watched.borrow_mut().of_mut(socket) {
+        if let Some(watchers) = self.tasks().watched.borrow_mut().of_mut(socket) {
             watchers.remove(id);
         }
     }
@@ -427,35 +387,29 @@ impl Ctx {
         service: Rc<dyn SocketHandler>,
     ) -> std::io::Result<()> {
         self.driver().watch(socket, mode)?;
-        self.watched.borrow_mut().entry(socket).service = Some(service);
+        self.tasks().watched.borrow_mut().entry(socket).service = Some(service);
         Ok(())
     }
 
     /// Closes a socket and forgets its watchers. Threads that still wait on it are woken, and find it closed.
     pub fn close_socket(&self, socket: SocketId) {
         self.driver().close(socket);
-        if let Some(watchers) = self.watched.borrow_mut().remove(socket) {
+        if let Some(watchers) = self.tasks.get().and_then(|tasks| tasks.watched.borrow_mut().remove(socket)) {
             for (id, _) in watchers.threads() {
                 self.defer(Box::new(move |cx| cx.poll_request(id)));
             }
         }
     }
 
-    /// The thread that watches a socket, if it is the only watcher.
-    pub(super) fn only_watcher_of(&self, socket: SocketId) -> Option<(ThreadId, Interest)> {
-        self.watched.borrow().of(socket).and_then(Watchers::only)
-    }
-
-    /// Watchers of a socket.
-    pub(super) fn watchers_of(&self, socket: SocketId) -> Watchers {
-        self.watched.borrow().of(socket).cloned().unwrap_or_default()
+    fn next_query(&self) -> u64 {
+        add(&self.rare().last_query, 1);
+        self.rare().last_query.get()
     }
 
     /// Asks the name service, and calls `answer` with the result.
     pub fn resolve(&self, question: Query, answer: impl FnOnce(&Ctx, Result<Resolved, String>) + 'static) {
-        let query = self.next_query.get();
-        self.next_query.set(query + 1);
-        self.answers.borrow_mut().insert(query, Box::new(answer));
+        let query = self.next_query();
+        self.rare().answers.borrow_mut().insert(query, Box::new(answer));
         self.begin_activity();
         self.driver().resolve(self.owner, query, question);
     }
@@ -466,10 +420,9 @@ impl Ctx {
         work: impl FnOnce() + Send + 'static,
         done: impl FnOnce(&Ctx) + 'static,
     ) -> std::io::Result<()> {
-        let query = self.next_query.get();
-        self.next_query.set(query + 1);
+        let query = self.next_query();
         self.driver().work(self.owner, query, Box::new(work))?;
-        self.works.borrow_mut().insert(query, Box::new(done));
+        self.rare().works.borrow_mut().insert(query, Box::new(done));
         self.begin_activity();
         Ok(())
     }
@@ -487,14 +440,16 @@ impl Ctx {
 
     /// Resources that the instance has used so far.
     pub fn usage(&self) -> ResourceUsage {
+        let of_tasks =
+            |counter: fn(&Tasks) -> &Cell<u64>| self.tasks.get().map_or(0, |tasks| counter(tasks).get());
         ResourceUsage {
-            cpu: self.cpu.get(),
+            cpu: self.rare.get().map_or(Duration::ZERO, |rare| rare.cpu.get()),
             memory_bytes: self.memory_bytes() as u64,
             sent_bytes: self.counters.sent_bytes.get(),
             received_bytes: self.counters.received_bytes.get(),
-            calls_made: self.counters.calls_made.get(),
-            calls_served: self.counters.calls_served.get(),
-            thread_errors: self.counters.thread_errors.get(),
+            calls_made: of_tasks(|tasks| &tasks.calls_made),
+            calls_served: of_tasks(|tasks| &tasks.calls_served),
+            thread_errors: of_tasks(|tasks| &tasks.thread_errors),
         }
     }
 }

@@ -99,23 +99,23 @@ impl Ctx {
         }
         let id = self.spawn(stack);
         stack.set_top(before);
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.end = Some(Box::new(EvaluationEnd(id)));
         }
         let evaluation = Evaluation { number, thread: id, sink, partial: Default::default() };
-        self.evaluations.borrow_mut().push(evaluation);
+        self.rare().evaluations.borrow_mut().push(evaluation);
     }
 
     fn take_evaluation(&self, id: ThreadId) -> Option<Evaluation> {
-        let mut evaluations = self.evaluations.borrow_mut();
+        let mut evaluations = self.rare().evaluations.borrow_mut();
         let index = evaluations.iter().position(|evaluation| evaluation.thread == id)?;
         Some(evaluations.swap_remove(index))
     }
 
     /// Writes output of the running thread. Returns false if the thread is not that of an evaluation.
     pub(super) fn evaluation_writes(&self, stream: OutputStream, bytes: &[u8]) -> bool {
-        let Some(id) = self.current.get() else { return false };
-        let mut evaluations = self.evaluations.borrow_mut();
+        let Some(id) = self.listed_thread() else { return false };
+        let mut evaluations = self.rare().evaluations.borrow_mut();
         match evaluations.iter_mut().find(|evaluation| evaluation.thread == id) {
             Some(evaluation) => evaluation.write(stream, bytes),
             None => return false,
@@ -125,8 +125,8 @@ impl Ctx {
 
     /// Whether the running thread is that of an evaluation.
     pub(super) fn evaluates(&self, number: EvaluationNumber) -> bool {
-        let current = self.current.get();
-        let evaluations = self.evaluations.borrow();
+        let current = self.listed_thread();
+        let evaluations = self.rare().evaluations.borrow();
         evaluations.iter().any(|one| one.number == number && Some(one.thread) == current)
     }
 
@@ -141,7 +141,7 @@ impl Ctx {
 
     /// Ends all evaluations, because the instance ends.
     pub(super) fn end_evaluations(&self) {
-        for evaluation in self.evaluations.take() {
+        for evaluation in self.rare.get().map(|rare| rare.evaluations.take()).unwrap_or_default() {
             evaluation.over(EvaluationOutcome::Ended);
         }
     }
@@ -187,7 +187,7 @@ impl Instance {
         let cx = self.context();
         let _entered = cx.enter();
         let thread = {
-            let evaluations = cx.evaluations.borrow();
+            let evaluations = cx.rare().evaluations.borrow();
             evaluations.iter().find(|evaluation| evaluation.number == number).map(|found| found.thread)
         };
         if let Some(thread) = thread {

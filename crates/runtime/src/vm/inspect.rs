@@ -8,6 +8,7 @@ use mlua::ffi;
 
 use super::ctx::{Ctx, TimerTarget};
 use super::instance::Instance;
+use super::parts::MAIN_THREAD;
 use super::run::name_of;
 use super::show::show;
 use super::stack::State;
@@ -44,7 +45,7 @@ impl Ctx {
     /// Name of an event, as Lua code shows it.
     fn event_name(&self, slot: u32) -> String {
         let main = self.main_stack();
-        main.stored(self.anchors.get().events);
+        main.stored(self.event_anchors().names);
         main.raw_get_index(-1, slot as i32 + 1);
         let name = match main.text(-1) {
             Some(name) => format!("\"{name}\""),
@@ -54,27 +55,31 @@ impl Ctx {
         name
     }
 
-    fn threads(&self) -> Vec<ThreadInfo> {
+    fn describe_threads(&self) -> Vec<ThreadInfo> {
         let seen: Vec<_> = {
-            let threads = self.threads.borrow();
-            threads.iter().map(|(id, thread)| (id, thread.status, thread.timer, thread.coroutine)).collect()
+            let threads = self.threads().borrow();
+            threads
+                .iter()
+                .map(|(id, thread)| (id, thread.status, thread.timer, thread.coroutine.state))
+                .collect()
         };
-        let look = |(id, status, timer, coroutine)| {
-            let main = self.main_thread.get() == Some(id);
+        let look = |(id, status, timer, coroutine): (_, _, _, State)| {
+            let main = id == MAIN_THREAD;
             let doing = match status {
+                _ if main && self.is_unstarted() => "has not run yet".to_owned(),
                 ThreadStatus::New => "has not run yet".to_owned(),
                 ThreadStatus::Running => "runs".to_owned(),
                 ThreadStatus::Yielded => "has yielded".to_owned(),
-                ThreadStatus::Sleeping if main && self.in_run.get() => "waits in events.run".to_owned(),
+                ThreadStatus::Sleeping if main => "waits in events.run".to_owned(),
                 ThreadStatus::Sleeping => "sleeps".to_owned(),
                 ThreadStatus::Event(slot) => format!("waits for the event {}", self.event_name(slot)),
                 ThreadStatus::Request => "waits for the network".to_owned(),
             };
-            let frames = self.traceback(coroutine, "");
+            let frames = if coroutine.is_null() { String::new() } else { self.traceback(coroutine, "") };
             let frames = frames.lines().filter_map(|line| line.strip_prefix('\t'));
             let frames = frames.filter(|line| !line.starts_with(PRELUDE) && !line.starts_with("[C]"));
             let frames = frames.map(str::to_owned).collect();
-            let locals = self.locals(coroutine);
+            let locals = if coroutine.is_null() { Vec::new() } else { self.locals(coroutine) };
             ThreadInfo { name: name_of(id), main, doing, until: self.deadline_of(timer), frames, locals }
         };
         seen.into_iter().map(look).collect()
@@ -119,7 +124,7 @@ impl Ctx {
 
     fn timers(&self) -> Vec<(Duration, String)> {
         let mut found: Vec<_> = {
-            let threads = self.threads.borrow();
+            let threads = self.threads().borrow();
             let timers = self.timers.borrow();
             let valid = timers.iter().filter_map(|(timer, at, target)| match target {
                 TimerTarget::Thread(id) => {
@@ -127,6 +132,14 @@ impl Ctx {
                     waits.then(|| (at, timer, format!("resumes {}", name_of(id))))
                 }
                 TimerTarget::Native(_) => Some((at, timer, "work of a library".to_owned())),
+                TimerTarget::Periodic(periodic) => {
+                    let main = self.main_stack();
+                    main.push_slot(periodic.function);
+                    let place =
+                        main.definition(-1).map_or("?".to_owned(), |(file, line)| format!("{file}:{line}"));
+                    main.pop(1);
+                    Some((at, timer, format!("calls the periodic function of {place}")))
+                }
             });
             valid.collect()
         };
@@ -138,7 +151,7 @@ impl Ctx {
 impl Instance {
     pub fn threads(&self) -> Vec<ThreadInfo> {
         let _entered = self.context().enter();
-        self.context().threads()
+        self.context().describe_threads()
     }
 
     /// Timers with their time and effect, the next one first.

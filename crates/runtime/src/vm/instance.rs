@@ -1,6 +1,5 @@
 //! Opens and closes one instance's Lua state.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,18 +9,19 @@ use splay_protocol::scenario::MachineConditions;
 use splay_protocol::view::View;
 
 use super::arena::Arena;
-use super::counters::WorkerTotals;
-use super::ctx::{Anchors, Ctx};
+use super::ctx::{Ctx, MainChunk};
 use super::lua_state::LuaState;
 use super::memory::Heap;
 use super::run::NextRun;
+use super::setup::Setup;
 use super::shared::{SharedInstance, SharedState};
 use super::stack::{Stack, State};
 use super::{depth, libraries, package, templates, watchdog};
 use crate::core::drawn_numbers;
-use crate::driver::{Driver, Owner, Wake};
+use crate::driver::{Owner, Wake};
 use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
 use crate::program::Program;
+use crate::scheduler::threads::Thread;
 
 unsafe extern "C" {
     /// LuaJIT's switch for its compiler (luajit.h).
@@ -86,31 +86,26 @@ pub(super) fn set_compiler(state: State, on: bool) {
 }
 
 impl Instance {
-    /// Opens an instance, in the shared state if there is one, and queues its main chunk.
-    #[allow(clippy::too_many_arguments)] // what an instance consists of, and where it lives
+    /// Opens an instance, in the shared state if there is one. Its first pass runs the main chunk.
     pub fn open(
-        number: InstanceNumber,
-        owner: Owner,
+        identity: (InstanceNumber, Owner),
         config: &InstanceConfig,
-        driver: Rc<RefCell<Box<dyn Driver>>>,
-        sink: Rc<RefCell<dyn FnMut(Report)>>,
+        setup: Rc<Setup>,
         watchdog: Option<&watchdog::Watchdog>,
-        totals: Rc<WorkerTotals>,
         shared: Option<&Rc<SharedState>>,
     ) -> Result<Instance, String> {
+        let is_virtual = setup.driver.borrow().is_virtual();
         let lua_state = match shared {
             Some(vm) => LuaState::Shared(vm.prepare_instance(&config.program)),
-            None if driver.borrow().is_virtual() => {
+            None if is_virtual => {
                 let arena = Arena::take().ok_or("no addresses left for another repeatable instance")?;
-                LuaState::Own(open_heap(config.jit, Some(arena))?)
+                LuaState::Own(open_heap(false, Some(arena))?)
             }
             None => LuaState::Own(open_heap(config.jit, None)?),
         };
         let watch = watchdog.map(|watchdog| lua_state.watch(watchdog));
-        let context = Box::new(Ctx::new(lua_state, number, owner, config, driver, sink, watch, totals));
-        context.register();
-        let instance = Instance { context };
-        instance.prepare(config)?;
+        let instance = Instance { context: Box::new(Ctx::new(lua_state, identity, config, setup, watch)) };
+        instance.prepare(config, is_virtual)?;
         if let (Some(limit), Some(heap)) = (config.max_memory_bytes, &instance.context.heap) {
             heap.limit(limit);
         }
@@ -120,35 +115,25 @@ impl Instance {
         Ok(instance)
     }
 
-    fn prepare(&self, config: &InstanceConfig) -> Result<(), String> {
+    fn prepare(&self, config: &InstanceConfig, is_virtual: bool) -> Result<(), String> {
         let cx = &*self.context;
         let _entered = cx.enter();
         let stack = cx.main_stack();
-        let anchor = || {
-            stack.new_table(0, 0);
-            stack.store()
-        };
-        let begun = cx.member.as_ref().and_then(SharedInstance::standard).is_some();
-        let anchors = Anchors {
-            threads: anchor(),
-            events: anchor(),
-            arguments: [anchor(), anchor()],
-            ended: 0,
-            require: 0,
-            modules: if begun { 0 } else { libraries::store_modules(stack) },
-            own: if begun { 0 } else { anchor() },
-        };
-        cx.anchors.set(anchors);
-        let sandboxed = matches!(config.mode, InstanceMode::Sandboxed(_));
-        if sandboxed && config.program.precompiled {
+        if matches!(config.mode, InstanceMode::Sandboxed(_)) && config.program.precompiled {
             return Err(format!("{}: bytecode cannot be run in the sandbox", config.program.name));
         }
-        if !begun {
+        if cx.member.as_ref().and_then(SharedInstance::standard).is_none() {
+            cx.modules.set(libraries::store_modules(stack));
+            stack.new_table(0, 0);
+            cx.own.set(stack.store());
             Instance::prepare_globals(cx, stack, config)?;
+            // The libraries of a simulation are those of the interpreter, so that programs draw the same random numbers.
+            if is_virtual && config.jit {
+                set_compiler(cx.main, true);
+            }
         }
         if let Some(member) = &cx.member {
             member.take_globals(cx, stack)?;
-            crate::core::install_own(cx, stack, config);
         }
         let seed = config.seed.unwrap_or_else(|| {
             let mut bytes = [0; 8];
@@ -156,19 +141,8 @@ impl Instance {
             u64::from_le_bytes(bytes)
         });
         crate::core::seed_random(cx, stack, seed);
-        let name = format!("@{}", config.program.name);
-        let chunk = std::ffi::CString::new(name).map_err(|error| error.to_string())?;
-        if !libraries::load_shared(stack, &config.program.bytecode, &chunk) {
-            return Err(stack.text(-1).unwrap_or_default());
-        }
-        for argument in &config.arguments {
-            stack.reserve(2);
-            stack.push_str(argument);
-        }
-        let main = cx.spawn_main(stack, config.arguments.len() as i32);
-        cx.main_thread.set(Some(main));
         stack.set_top(0);
-        Ok(())
+        if cx.member.is_some() { Ok(()) } else { cx.load_main_chunk() }
     }
 
     /// Sets all globals but those of a program's run. The first instance of a shared state does it for the others.
@@ -176,11 +150,11 @@ impl Instance {
         let sandboxed = matches!(config.mode, InstanceMode::Sandboxed(_));
         package::install(cx, stack, config.program.directory.as_deref(), sandboxed);
         if !matches!(config.mode, InstanceMode::Interpreter) {
-            depth::install(stack, config.jit);
+            depth::install(stack, config.jit && !cx.driver().is_virtual());
         }
         crate::core::install(cx, stack, config);
         if cx.member.is_none() {
-            crate::core::install_own(cx, stack, config);
+            crate::core::install_own(cx, stack);
         }
         // Before the other libraries, which keep the functions that they find in `os` and `io`.
         if cx.driver().is_virtual() {
@@ -194,6 +168,9 @@ impl Instance {
         }
         // The prelude completes the globals in Lua.
         libraries::run_library(stack, "splay.prelude")?;
+        if cx.member.is_some() {
+            libraries::run_library(stack, "splay.shared_loading")?;
+        }
         if sandboxed {
             libraries::run_library(stack, "splay.sandbox")?;
         }
@@ -207,7 +184,7 @@ impl Instance {
         let cx = &*self.context;
         let _entered = cx.enter();
         libraries::preload_libraries(cx.main_stack(), &program.requires)?;
-        if let Some(heap) = cx.heap.as_ref().filter(|_| cx.compact) {
+        if let Some(heap) = cx.heap.as_ref().filter(|_| cx.setup.compact) {
             heap.collect_with_room();
             cx.startup_collected.set(true);
         }
@@ -219,9 +196,15 @@ impl Instance {
     }
 
     /// Runs one pass of the scheduler at `now`.
-    pub fn run_pass(&self, now: Duration) -> NextRun {
-        let _running = self.context.enter_at(now);
-        self.context.run_pass()
+    pub fn run_pass(&mut self, now: Duration) -> NextRun {
+        let cx = &*self.context;
+        let (starts, running) = (cx.is_unstarted(), cx.enter_at(now));
+        let next = cx.run_pass();
+        drop(running);
+        if starts && cx.main_chunk.get() == MainChunk::Detached && cx.tasks().is_unused() {
+            self.context.tasks.take();
+        }
+        next
     }
 
     /// Delivers a wake. Returns when the instance has to run again; `None`: call [`Instance::run_pass`].
@@ -238,7 +221,7 @@ impl Instance {
 
     /// Adds to the processor time that the instance has used.
     pub fn charge(&self, spent: Duration) {
-        self.context.cpu.set(self.context.cpu.get() + spent);
+        self.context.rare().cpu.update(|cpu| cpu + spent);
     }
 
     /// Whether nothing runs or waits for a time: only messages can make the instance run again.
@@ -290,8 +273,8 @@ impl Instance {
         self.context.view_words()
     }
 
-    /// Closes the instance and reports its end.
-    pub fn close(self, reason: EndReason) {
+    /// Closes the instance and reports its end. The last one of a worker also reports the counts of messages.
+    pub fn close(self, reason: EndReason, is_last: bool) {
         let cx = &*self.context;
         let view = self.view();
         cx.end_evaluations();
@@ -301,8 +284,12 @@ impl Instance {
         if let Some(view) = view {
             cx.report(Report::Viewed { instance: cx.number, at, view: Box::new(view) });
         }
+        cx.totals.kinds.borrow_mut().collect(&cx.kinds);
+        if is_last {
+            cx.totals.report_counts(at, &mut *cx.setup.sink.borrow_mut());
+        }
         let report = Report::Ended { instance: cx.number, at, reason, usage, drawn: drawn_numbers(cx) };
-        let (sink, totals) = (cx.sink.clone(), cx.totals.clone());
+        let (sink, totals) = (cx.setup.sink.clone(), cx.totals.clone());
         drop(self);
         // The finalisers may have measured something.
         totals.report_samples(&mut *sink.borrow_mut());
@@ -319,19 +306,17 @@ impl Drop for Instance {
         // Finalisers need the rest of the context.
         let heap = self.context.heap.take();
         drop(heap);
-        if let Some(disk) = self.context.disk() {
+        if let Some(tasks) = self.context.tasks.get().filter(|_| self.context.member.is_some()) {
+            let release =
+                |(_, thread): (_, &Thread<_, _, _>)| self.context.release_coroutine(thread.coroutine, false);
+            tasks.threads.borrow().iter().for_each(release);
+        }
+        let disk = self.context.driver().used_disk(self.context.owner);
+        if let Some(disk) = disk {
             disk.finish_program();
         }
         self.context.close_all_sockets();
         self.context.unregister();
-    }
-}
-
-impl Ctx {
-    fn spawn_main(&self, stack: Stack, arguments: i32) -> crate::scheduler::threads::ThreadId {
-        let (id, _) = self.create(stack, arguments);
-        self.queue(id);
-        id
     }
 }
 

@@ -4,9 +4,13 @@
 //! The layout is that of `lj_obj.h` on 64-bit machines (`LJ_GC64`). The version of LuaJIT is fixed, and tests
 //! compare the values read here with those of Lua's interface.
 
+mod functions;
+
 use std::slice;
 
 use super::stack::{LuaType, State};
+pub(super) use functions::GlobalUse;
+pub(crate) use functions::{Function, Upvalue};
 
 /// The beginning of `lua_State`.
 #[repr(C)]
@@ -24,6 +28,8 @@ pub(crate) struct Thread {
     pub last: *mut Slot,
     /// First slot.
     first: *mut Slot,
+    open_upvalues: u64,
+    globals: *const Table,
 }
 
 impl Thread {
@@ -31,6 +37,43 @@ impl Thread {
     #[inline(always)]
     pub fn of(state: State) -> Option<*mut Thread> {
         cfg!(target_pointer_width = "64").then_some(state.cast())
+    }
+
+    /// # Safety
+    /// The coroutine is alive.
+    #[inline]
+    pub(super) unsafe fn globals(state: State) -> *const Table {
+        // SAFETY: as promised by the caller.
+        unsafe { (*state.cast::<Thread>()).globals }
+    }
+
+    /// # Safety
+    /// The coroutine and the table are alive. The collector visits all coroutines last, so it needs no write barrier.
+    #[inline]
+    pub(super) unsafe fn set_globals(state: State, globals: *const Table) {
+        // SAFETY: as promised by the caller.
+        unsafe { (*state.cast::<Thread>()).globals = globals }
+    }
+
+    /// The local variables of the Lua function that has called the running native one, if it returns after that call.
+    ///
+    /// # Safety
+    /// A native function runs on this coroutine, whose stack does not move while the slots are used.
+    pub(super) unsafe fn locals_of_ending_caller<'a>(&self) -> Option<&'a [Slot]> {
+        // SAFETY: see `wants_results`. The call names the register of the function, behind which its frame begins.
+        unsafe {
+            let link = (*self.base.sub(1)).0;
+            let next: *const [u8; 4] = std::ptr::with_exposed_provenance(link as usize);
+            let [CALL, register, ..] = (link & FRAME_KIND == 0).then(|| *next.sub(1))? else { return None };
+            let last = match *next {
+                [UCLO, _, low, high] => {
+                    *next.offset(u16::from_le_bytes([low, high]) as isize - JUMP_BIAS + 1)
+                }
+                other => other,
+            };
+            (last[0] == RET0)
+                .then(|| slice::from_raw_parts(self.base.sub(2 + usize::from(register)), register.into()))
+        }
     }
 
     /// Up to `most` slots below the top.
@@ -81,7 +124,7 @@ pub(crate) struct Table {
     flags: [u8; 8],
     pub array: *const Slot,
     gray: u64,
-    metatable: u64,
+    pub metatable: u64,
     nodes: *const Node,
     pub array_size: u32,
     /// 0: the table has no hash part.
@@ -104,6 +147,32 @@ impl Table {
     pub unsafe fn nodes<'a>(&self) -> &'a [Node] {
         // SAFETY: as promised by the caller. Without a hash part, there is one free entry for all tables.
         unsafe { slice::from_raw_parts(self.nodes, self.hash_mask as usize + 1) }
+    }
+
+    /// The array part, from the key 0 on.
+    ///
+    /// # Safety
+    /// As [`Table::nodes`].
+    #[inline]
+    pub unsafe fn array_part<'a>(&self) -> &'a [Slot] {
+        if self.array_size == 0 {
+            &[]
+        } else {
+            // SAFETY: as promised by the caller.
+            unsafe { slice::from_raw_parts(self.array, self.array_size as usize) }
+        }
+    }
+
+    /// The value of a field, without metamethods. A search of a small table is faster than interning the name.
+    ///
+    /// # Safety
+    /// The table is alive.
+    #[inline]
+    pub unsafe fn field(&self, name: &[u8]) -> Slot {
+        // SAFETY: as promised by the caller. The key of an entry with a value is alive.
+        let is_meant = |node: &&Node| !node.value.is_nil() && unsafe { node.key.bytes() } == Some(name);
+        // SAFETY: the same.
+        unsafe { self.nodes() }.iter().find(is_meant).map_or(Slot::NIL, |node| node.value)
     }
 }
 
@@ -197,131 +266,24 @@ impl LuaFile {
     }
 }
 
-/// `GCfunc` of a function in Lua; the upvalues follow.
-#[repr(C)]
-pub(crate) struct Function {
-    next: u64,
-    flags: [u8; 2],
-    /// 0: a function in Lua.
-    native: u8,
-    upvalue_count: u8,
-    environment: u64,
-    gray: u64,
-    /// First instruction, which follows the [`Prototype`].
-    code: *const [u8; 4],
-}
+/// Closes upvalues and jumps, by its operand less the bias.
+const UCLO: u8 = 50;
+const JUMP_BIAS: isize = 0x8000;
 
-/// `GCupval`: a variable of an outer function.
-#[repr(C)]
-pub(crate) struct Upvalue {
-    next: u64,
-    flags: [u8; 3],
-    /// Nothing assigns to the variable after its declaration.
-    immutable: u8,
-    own: [u64; 2],
-    value: *mut Slot,
-}
+/// Returns nothing.
+const RET0: u8 = 75;
 
-/// `GCproto`: what functions with the same code have in common.
-#[repr(C)]
-struct Prototype {
-    next: u64,
-    flags: [u8; 4],
-    instructions: u32,
-    unused: u32,
-    gray: u64,
-    /// Constants that the collector manages end here; numbers begin.
-    constants: *const u64,
-    upvalues: u64,
-    counts: [u32; 3],
-    more_flags: u32,
-    chunk_name: u64,
-    lines: [u32; 2],
-    debugging: [u64; 3],
-}
+/// `LJ_GC_FIXED`: the collector never frees an object with this mark.
+const FIXED: u8 = 0x20;
 
-/// Instructions of LuaJIT 2.1 (`lj_bc.h`): a new function, a global read and written.
-const FNEW: u8 = 51;
-const GGET: u8 = 54;
-const GSET: u8 = 55;
+/// Offset of the collector's marks in each object.
+const MARKS: usize = 8;
 
 /// Calls a function. The last byte is the number of results that the caller takes, and 1, or 0 for all.
 const CALL: u8 = 66;
 
 /// Bits of a frame's link that are not 0 if no Lua code called the function (`lj_frame.h`).
 const FRAME_KIND: u64 = 3;
-
-impl Function {
-    /// Variables of outer functions; `None`: a native function.
-    pub fn upvalues(&self) -> Option<&[&Upvalue]> {
-        // SAFETY: they follow the header.
-        (self.native == 0).then(|| unsafe {
-            slice::from_raw_parts((&raw const *self).add(1).cast(), usize::from(self.upvalue_count))
-        })
-    }
-
-    /// Address of the code of a function in Lua.
-    pub fn code(&self) -> usize {
-        self.code.addr()
-    }
-
-    /// Names of the globals that a function in Lua reads, with those of the functions that it makes. `None`: it
-    /// writes some.
-    ///
-    /// # Safety
-    /// The function is alive.
-    pub unsafe fn globals(&self) -> Option<Vec<Slot>> {
-        let mut names = Vec::new();
-        // SAFETY: as promised by the caller.
-        unsafe { (*self.code.cast::<Prototype>().sub(1)).globals(&mut names) }.then_some(names)
-    }
-}
-
-impl Prototype {
-    /// See [`Function::globals`].
-    unsafe fn globals(&self, names: &mut Vec<Slot>) -> bool {
-        // SAFETY: the instructions follow the header. The last two bytes count constants backwards.
-        unsafe {
-            let first = (&raw const *self).add(1).cast::<[u8; 4]>();
-            slice::from_raw_parts(first, self.instructions as usize).iter().all(|instruction| {
-                let [operation, _, low, high] = *instruction;
-                let constant = || *self.constants.sub(usize::from(u16::from_le_bytes([low, high])) + 1);
-                match operation {
-                    GGET => names.push(Slot(constant() | (STRING << TAG_SHIFT).cast_unsigned())),
-                    FNEW => {
-                        let inner: *const Prototype = std::ptr::with_exposed_provenance(constant() as usize);
-                        return (*inner).globals(names);
-                    }
-                    _ => {}
-                }
-                operation != GSET
-            })
-        }
-    }
-}
-
-impl Upvalue {
-    /// # Safety
-    /// The function that has it is alive.
-    pub unsafe fn value(&self) -> Slot {
-        // SAFETY: as promised by the caller.
-        unsafe { *self.value }
-    }
-
-    /// Whether the variable keeps its value.
-    pub fn is_fixed(&self) -> bool {
-        self.immutable != 0
-    }
-
-    /// Replaces the value by an equal one that the registry keeps alive.
-    ///
-    /// # Safety
-    /// The function that has it is alive.
-    pub unsafe fn replace(&self, value: Slot) {
-        // SAFETY: as promised by the caller.
-        unsafe { *self.value = value }
-    }
-}
 
 /// `TValue`: a double, or a tag above 47 bits of something else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -342,13 +304,43 @@ const USERDATA: i64 = !12;
 const INTEGER: i64 = !13;
 
 impl Slot {
-    /// Address of the fields that the interpreter reads most, if the value is a table, a function or userdata.
+    /// Whether the value is a table, a function, userdata or a coroutine.
     #[inline(always)]
-    pub fn object_address(self) -> Option<usize> {
-        let tag = self.0.cast_signed() >> TAG_SHIFT;
-        (USERDATA..STRING)
-            .contains(&tag)
-            .then_some((self.0 & ((1 << TAG_SHIFT) - 1)) as usize + std::mem::offset_of!(Function, code))
+    pub fn is_object(self) -> bool {
+        (USERDATA..STRING).contains(&self.tag())
+    }
+
+    /// Whether it is an object that has not been made [permanent](Slot::make_permanent).
+    ///
+    /// # Safety
+    /// The slot's value is alive.
+    #[inline(always)]
+    pub unsafe fn is_collectable_object(self) -> bool {
+        // SAFETY: as promised by the caller.
+        self.is_object() && unsafe { *self.object::<u8>().add(MARKS) } & FIXED == 0
+    }
+
+    /// Marks a table or function as one that lives as long as its state. Its owner still has to keep it reachable.
+    ///
+    /// # Safety
+    /// The slot's value is alive.
+    pub(super) unsafe fn make_permanent(self) {
+        if matches!(self.tag(), TABLE | FUNCTION) {
+            // SAFETY: as promised by the caller.
+            unsafe { *self.object::<u8>().add(MARKS) |= FIXED };
+        }
+    }
+
+    /// The key of an element in the array part of a table.
+    #[inline]
+    pub fn of_index(index: u32) -> Slot {
+        Slot(f64::from(index).to_bits())
+    }
+
+    /// The value of a table.
+    #[inline]
+    pub fn of_table(table: *const Table) -> Slot {
+        Slot(table.expose_provenance() as u64 | (TABLE << TAG_SHIFT).cast_unsigned())
     }
 
     pub const NIL: Slot = Slot(u64::MAX);

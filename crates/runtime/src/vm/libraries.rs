@@ -1,7 +1,8 @@
 //! The libraries that a program can require: native modules, and embedded Lua files, which are compiled once
 //! per process. [`super::package`] has the other modules.
 
-use std::ffi::{CStr, CString};
+use std::ffi::CString;
+use std::fmt::Display;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -114,22 +115,24 @@ pub(crate) fn push_library(stack: Stack, name: &[u8]) -> Result<bool, String> {
     let Some(index) = library(name) else { return Ok(false) };
     let (name, source) = sources()[index];
     let compiled = COMPILED.get_or_init(|| sources().iter().map(|_| OnceLock::new()).collect());
-    let chunk = format!("@{}.lua", name.replace('.', "/"));
+    let chunk = std::fmt::from_fn(|f| write!(f, "@{}.lua", name.replace('.', "/")));
     let bytecode = match compiled[index].get() {
         Some(bytecode) => bytecode,
         None => {
             // On a state of its own: the first instance must get the same heap as the others.
-            let bytecode = super::instance::compile_in_new_state(&chunk, &[LIBRARY_PREFIX, source].concat())?;
+            let bytecode = super::instance::compile_in_new_state(
+                &chunk.to_string(),
+                &[LIBRARY_PREFIX, source].concat(),
+            )?;
             compiled[index].get_or_init(|| bytecode)
         }
     };
-    let chunk = CString::new(chunk).expect("library names have no zero byte");
     if !load_shared(stack, bytecode, &chunk) {
         return Err(stack.text(-1).unwrap_or_default());
     }
     if let Some(member) = Ctx::shared_instance_of(stack)
         && let Some(standard) = member.standard()
-        && standard.push_for_library(Ctx::current(), member, stack)
+        && standard.push_for_library(Ctx::current(), member, stack, name)
     {
         stack.set_environment(-2);
     }
@@ -138,11 +141,15 @@ pub(crate) fn push_library(stack: Stack, name: &[u8]) -> Result<bool, String> {
 
 /// Loads bytecode that lives as long as the instance. Pushes its function, or an error message. A shared
 /// state loads it once for all instances.
-pub(super) fn load_shared(stack: Stack, bytecode: &[u8], name: &CStr) -> bool {
+pub(super) fn load_shared(stack: Stack, bytecode: &[u8], name: &dyn Display) -> bool {
     match Ctx::shared_instance_of(stack) {
         Some(member) => member.load(stack, bytecode, name),
-        None => stack.load(bytecode, name),
+        None => stack.load(bytecode, &chunk_name(name)),
     }
+}
+
+pub(super) fn chunk_name(name: &dyn Display) -> CString {
+    CString::new(name.to_string().replace('\0', "\\0")).expect("zero bytes were replaced")
 }
 
 /// Runs an embedded library for its effect.
@@ -157,7 +164,7 @@ pub(super) fn run_library(stack: Stack, name: &str) -> Result<(), String> {
 }
 
 /// Libraries that `splay.base` makes global. It does so only when the program requires it.
-const BASE_LIBRARIES: [&str; 5] =
+pub(super) const BASE_LIBRARIES: [&str; 5] =
     ["splay.coxpcall", "splay.events", "splay.socket", "splay.log", "splay.misc"];
 
 /// Loads the libraries that a program requires, if the program cannot notice that they are loaded early.
@@ -179,19 +186,17 @@ pub(super) fn preload_libraries(stack: Stack, requires: &[String]) -> Result<(),
 
 /// Pushes the `require` of the libraries. A shared state has one function for all, so that library functions which
 /// use it can be the same.
-fn push_require(stack: Stack) {
+pub(super) fn push_require(stack: Stack) {
     match Ctx::shared_instance_of(stack) {
         Some(member) => member.push_native(stack, require_library),
-        None => stack.stored(Ctx::current().anchors.get().require),
+        None => stack.stored(Ctx::current().rare().require.get()),
     }
 }
 
 /// Stores the global `require` for the libraries.
 pub(super) fn store_require(cx: &Ctx, stack: Stack) {
     stack.global(c"require");
-    let mut anchors = cx.anchors.get();
-    anchors.require = stack.store();
-    cx.anchors.set(anchors);
+    cx.rare().require.set(stack.store());
 }
 
 /// Stores the table of the loaded modules.
@@ -209,6 +214,13 @@ pub(super) fn share_functions(stack: Stack) {
     }
 }
 
+/// Code that the program loads may do anything with its globals.
+fn end_loans(stack: Stack) {
+    if let Some(member) = Ctx::shared_instance_of(stack) {
+        Ctx::current().end_loans(member, stack);
+    }
+}
+
 /// Reads, prepares and loads a Lua source file; the function is on top.
 pub(crate) fn load_file(stack: Stack, path: &Path) -> Result<(), String> {
     let source = std::fs::read(path).map_err(|error| {
@@ -218,7 +230,10 @@ pub(crate) fn load_file(stack: Stack, path: &Path) -> Result<(), String> {
     })?;
     let name = format!("@{}", path.display());
     match Ctx::shared_instance_of(stack) {
-        Some(member) => member.load_module(stack, &name, &source),
+        Some(member) => {
+            end_loans(stack);
+            member.load_module(stack, &name, &source)
+        }
         None => load_source(stack, &name, &source),
     }
 }
@@ -230,8 +245,8 @@ pub(crate) fn load_source(stack: Stack, name: &str, source: &[u8]) -> Result<(),
     if prepared.first() == Some(&BYTECODE) && matches!(Ctx::current().mode(), InstanceMode::Sandboxed(_)) {
         return Err("bytecode cannot be loaded in the sandbox".to_owned());
     }
-    let chunk = CString::new(name.replace('\0', "\\0")).expect("zero bytes were replaced");
-    if stack.load(&prepared, &chunk) {
+    end_loans(stack);
+    if stack.load(&prepared, &chunk_name(&name)) {
         return Ok(());
     }
     let message = stack.text(-1).unwrap_or_default();
@@ -245,6 +260,9 @@ pub const BYTECODE: u8 = 0x1b;
 native! {
     /// Runs the chunk of a library, the first upvalue, with the libraries' `require`.
     fn open_library(cx, stack) {
+        if let Some(global) = stack.bytes(1).and_then(|name| name.strip_prefix(b"splay.")) {
+            cx.end_loan(stack, global);
+        }
         stack.push_value(ffi::lua_upvalueindex(1));
         push_require(stack);
         stack.call(1, 1);
@@ -261,7 +279,7 @@ native! {
         if push_common_module(cx, stack, name) {
             return Ok(Return::Values(1));
         }
-        stack.stored(cx.anchors.get().modules);
+        cx.push_modules(stack);
         stack.push_value(1);
         stack.raw_get(2);
         if stack.truth(3) {

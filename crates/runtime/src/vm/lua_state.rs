@@ -49,17 +49,20 @@ impl InstanceCell {
 }
 
 impl Ctx {
-    /// Lets finalisers find the context, which must not move any more.
-    pub(super) fn register(&self) {
-        self.instance_cell.0.set(self);
-        if let Some(member) = &self.member {
-            member.keep_instance_cell(self.instance_cell.clone());
+    /// The heap of its Lua state.
+    #[inline]
+    pub(super) fn lua_heap(&self) -> &Heap {
+        match &self.member {
+            Some(member) => member.heap(),
+            None => self.heap.as_ref().expect("an open instance has a state"),
         }
     }
 
     /// Hides the context from finalisers, because the instance has ended.
     pub(super) fn unregister(&self) {
-        self.instance_cell.0.set(std::ptr::null());
+        if let Some(cell) = self.rare.get().and_then(|rare| rare.instance_cell.get()) {
+            cell.0.set(std::ptr::null());
+        }
     }
 
     /// Pushes a finaliser (see [`super::finalise`]) for objects of this instance.
@@ -72,7 +75,11 @@ impl Ctx {
 
     /// Pointer by which finalisers of shared functions find the instance: see [`InstanceCell::enter`].
     pub(crate) fn instance_cell(&self) -> *const InstanceCell {
-        Rc::as_ptr(&self.instance_cell)
+        Rc::as_ptr(self.rare().instance_cell.get_or_init(|| {
+            let cell = Rc::new(InstanceCell(Cell::new(self)));
+            self.member.iter().for_each(|member| member.keep_instance_cell(cell.clone()));
+            cell
+        }))
     }
 
     /// The running instance's part of the state that a stack belongs to, if that state is shared.
@@ -101,7 +108,7 @@ impl Ctx {
             stack.call(0, 1);
             return Ok(());
         };
-        stack.stored(member.common(stack, "tables of libraries", || stack.new_table(0, 8)));
+        stack.stored(member.library_tables(stack));
         stack.push_value(1);
         stack.raw_get(3);
         if !stack.is_nil(-1) {

@@ -4,7 +4,7 @@
 //! coroutines, tracebacks) are never refused: no code could catch that error.
 
 use std::alloc::{Layout, alloc, dealloc, realloc};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
 use std::ptr::{self, NonNull};
 
@@ -12,6 +12,7 @@ use mlua::ffi;
 
 use super::addresses::layout;
 use super::arena::{ARENA_BYTES, Arena};
+use super::coroutines::Coroutine;
 use super::stack::State;
 use crate::memory::{caught, fallible, give_up, is_caught};
 
@@ -42,6 +43,8 @@ pub struct Heap {
     state: State,
     /// Bytes in use after the last collection that [`Heap::begin`] made.
     collected: Cell<usize>,
+    /// Coroutines that can run another thread.
+    pub(super) idle: RefCell<Vec<Coroutine>>,
 }
 
 impl Heap {
@@ -63,7 +66,7 @@ impl Heap {
             drop(unsafe { Box::from_raw(account.as_ptr()) });
             return None;
         }
-        Some(Heap { account, state, collected: Cell::new(0) })
+        Some(Heap { account, state, collected: Cell::new(0), idle: RefCell::default() })
     }
 
     /// The main state.

@@ -13,7 +13,7 @@ impl Ctx {
     /// Sends a report to the host.
     pub fn report(&self, report: Report) {
         if !self.killed.get() {
-            (self.sink.borrow_mut())(report);
+            (self.setup.sink.borrow_mut())(report);
         }
     }
 
@@ -32,16 +32,24 @@ impl Ctx {
         waiting.push(sample);
         if waiting.len() >= MAX_WAITING_SAMPLES {
             drop(waiting);
-            self.totals.report_samples(&mut *self.sink.borrow_mut());
+            self.totals.report_samples(&mut *self.setup.sink.borrow_mut());
         }
     }
 
     /// Writes bytes to one of the instance's streams; whole lines are reported.
     pub fn write(&self, stream: OutputStream, bytes: &[u8]) {
-        if !self.evaluations.borrow().is_empty() && self.evaluation_writes(stream, bytes) {
+        if self.rare.get().is_none()
+            && let Some((b'\n', lines)) = bytes.split_last()
+        {
+            // Whole lines need no buffer.
+            return lines
+                .split(|byte| *byte == b'\n')
+                .for_each(|line| self.report_line(stream, line.to_vec()));
+        }
+        if !self.rare().evaluations.borrow().is_empty() && self.evaluation_writes(stream, bytes) {
             return;
         }
-        let mut partial = self.partial_lines.borrow_mut();
+        let mut partial = self.rare().partial_lines.borrow_mut();
         let buffer = &mut partial[usize::from(stream == OutputStream::Err)];
         let mut rest = bytes;
         while let Some(end) = memchr::memchr(b'\n', rest) {
@@ -66,18 +74,19 @@ impl Ctx {
     /// end.
     #[cold]
     pub fn limit_met(&self, limit: &'static str, allowed: u64, reached: u64) {
-        if self.reported_limits.borrow().contains(&limit) {
+        if self.rare().reported_limits.borrow().contains(&limit) {
             return;
         }
-        self.reported_limits.borrow_mut().push(limit);
+        self.rare().reported_limits.borrow_mut().push(limit);
         let (instance, at) = (self.number, self.driver.borrow().wall());
         self.report(Report::Limit { instance, at, limit, allowed, reached });
     }
 
     /// Reports output without a final newline.
     pub(super) fn flush(&self) {
+        let Some(rare) = self.rare.get() else { return };
         for (index, stream) in [OutputStream::Out, OutputStream::Err].into_iter().enumerate() {
-            if !self.partial_lines.borrow()[index].is_empty() {
+            if !rare.partial_lines.borrow()[index].is_empty() {
                 self.write(stream, b"\n");
             }
         }

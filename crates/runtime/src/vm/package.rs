@@ -95,8 +95,8 @@ pub(super) fn install(cx: &Ctx, stack: Stack, directory: Option<&Path>, sandboxe
 pub(crate) fn push_package(cx: &Ctx, stack: Stack) {
     cx.push_own(stack);
     stack.field(-1, c"package");
-    let standard = cx.member.as_ref().and_then(|member| Some((member, member.standard()?)));
-    if let (true, Some((member, standard))) = (stack.is_nil(-1), standard) {
+    let standard = cx.member.as_ref().and_then(|member| member.standard());
+    if let (true, Some(standard)) = (stack.is_nil(-1), standard) {
         stack.pop(1);
         // LuaJIT's function also sets globals and modules.
         // SAFETY: pushes a coroutine, which stays on the stack.
@@ -113,9 +113,9 @@ pub(crate) fn push_package(cx: &Ctx, stack: Stack) {
         stack.remove(-2);
         standard.push_preload(stack);
         stack.set_field(-2, c"preload");
-        stack.stored(cx.anchors.get().modules);
+        cx.push_modules(stack);
         stack.set_field(-2, c"loaded");
-        complete_package(stack, member.program.directory.as_deref());
+        complete_package(stack, cx.setup.program.directory.as_deref());
         stack.push_value(-1);
         stack.set_field(-3, c"package");
     }

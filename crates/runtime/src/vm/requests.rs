@@ -25,8 +25,6 @@ pub trait Request {
     fn expired(&mut self, cx: &Ctx, stack: Stack) -> DeadlineResult;
     /// Undoes registrations, because the request has ended for any reason (done, expired, thread killed).
     fn release(&mut self, cx: &Ctx, thread: ThreadId);
-    /// [Fetches](super::prefetch) what `poll` needs.
-    fn prefetch(&self) {}
 }
 
 /// Result of a thread.
@@ -48,6 +46,9 @@ pub trait ThreadEnd {
 pub trait SocketHandler {
     /// Handles the readiness of one of its sockets.
     fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, writable: bool);
+
+    /// [Fetches](super::prefetch) the memory to which the extension of its module points.
+    fn prefetch(&self) {}
 }
 
 /// Readiness for which a thread waits.

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use mlua::ffi;
 
+use super::coroutines::Coroutine;
 use super::counters::add;
-use super::ctx::{Ctx, TimerTarget};
+use super::ctx::{Ctx, MainChunk, Running, TimerTarget};
 use super::native::request_mark;
+use super::parts::MAIN_THREAD;
 use super::requests::{ThreadEnd, ThreadOutcome};
 use super::stack::{LuaType, Stack, State};
 use super::steps::Effect;
@@ -29,57 +31,38 @@ pub enum NextRun {
     Ended(EndReason),
 }
 
-pub(super) fn view(state: State) -> Stack {
-    // SAFETY: coroutines in the thread table are anchored in the registry, so they are alive.
-    unsafe { Stack::from_raw(state) }
-}
-
 impl Ctx {
     /// Creates a thread whose function, with `arguments` arguments above it, is on top of `from`.
-    pub(super) fn create(&self, from: Stack, arguments: i32) -> (ThreadId, State) {
-        let mut threads = self.threads.borrow_mut();
-        let (slot, reusable) = threads.vacant();
-        let coroutine = match reusable {
-            Some(coroutine) => coroutine,
-            None => {
-                let main = self.main_stack();
-                main.stored(self.anchors.get().threads);
-                // SAFETY: pushes the new coroutine, which is anchored by the next statement.
-                let coroutine = unsafe { ffi::lua_newthread(self.main) };
-                main.raw_set_index(-2, slot as i32 + 1);
-                main.pop(1);
-                coroutine
-            }
-        };
-        from.move_to(view(coroutine), arguments + 1);
-        (threads.add(coroutine), coroutine)
+    pub(super) fn create(&self, from: Stack, arguments: i32) -> (ThreadId, Coroutine) {
+        let coroutine = self.take_coroutine();
+        coroutine.stack().reserve(arguments + 1);
+        from.move_to(coroutine.stack(), arguments + 1);
+        (self.threads().borrow_mut().add(coroutine), coroutine)
     }
 
     /// Queues a new thread for the next pass.
     pub(super) fn queue(&self, id: ThreadId) {
         self.mark_runnable();
         self.keep_cause(Effect::Thread(id));
-        self.fresh.borrow_mut().push_back(id);
+        self.tasks().fresh.borrow_mut().push_back(id);
     }
 
     /// Queues a new thread for the function on top of `from` (popped).
     pub fn spawn(&self, from: Stack) -> ThreadId {
-        let (id, _) = self.create(from, 0);
+        self.spawn_call(from, 0)
+    }
+
+    /// The same for a function with N arguments above it.
+    pub fn spawn_call(&self, from: Stack, arguments: i32) -> ThreadId {
+        let (id, _) = self.create(from, arguments);
         self.queue(id);
         id
     }
 
     /// Queues a coroutine object (on top of `from`, popped) as a thread.
     pub fn adopt(&self, from: Stack) -> Option<ThreadId> {
-        let coroutine = from.thread(-1)?;
-        let mut threads = self.threads.borrow_mut();
-        let (slot, _) = threads.vacant();
-        let main = self.main_stack();
-        from.move_to(main, 1);
-        main.stored(self.anchors.get().threads);
-        main.insert(-2);
-        main.raw_set_index(-2, slot as i32 + 1);
-        main.pop(1);
+        let coroutine = Coroutine::adopt(from)?;
+        let mut threads = self.threads().borrow_mut();
         let id = threads.add(coroutine);
         if let Some(thread) = threads.get_mut(id) {
             thread.escaped = true;
@@ -98,17 +81,16 @@ impl Ctx {
         push: impl FnOnce(Stack) -> Option<i32>,
     ) -> Option<ThreadId> {
         let (id, coroutine) = self.create(self.main_stack(), -1);
-        let stack = view(coroutine);
+        let stack = coroutine.stack();
         match push(stack) {
             Some(arguments) => {
-                if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+                if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
                     thread.end = Some(end());
                 }
                 self.resume(id, arguments);
                 Some(id)
             }
             None => {
-                stack.set_top(0);
                 self.forget(id, true);
                 None
             }
@@ -118,13 +100,21 @@ impl Ctx {
     /// Resumes a thread with the topmost values of its stack.
     pub(super) fn resume(&self, id: ThreadId, arguments: i32) {
         let coroutine = {
-            let mut threads = self.threads.borrow_mut();
+            let mut threads = self.threads().borrow_mut();
             let Some(thread) = threads.get_mut(id) else { return };
             thread.status = ThreadStatus::Running;
             thread.coroutine
         };
+        let previous = self.running.replace(Running::Thread(id));
+        let (code, cut) = self.resume_coroutine(coroutine, arguments);
+        self.running.set(previous);
+        self.after_resume(id, coroutine, code, cut);
+    }
+
+    /// Runs Lua code within the limits of the instance. Returns Lua's status, and whether the watchdog has cut the code.
+    #[inline]
+    pub(super) fn resume_coroutine(&self, coroutine: Coroutine, arguments: i32) -> (i32, bool) {
         add(&self.counters.resumes, 1);
-        let previous = self.current.replace(Some(id));
         if let Some(watch) = &self.watch {
             watch.begin();
         }
@@ -132,32 +122,37 @@ impl Ctx {
             heap.begin();
         }
         // SAFETY: the coroutine is anchored and not running; its arguments are on top.
-        let code = caught(|| unsafe { ffi::lua_resume_(coroutine, arguments) });
+        let code = caught(|| unsafe { ffi::lua_resume_(coroutine.state, arguments) });
         if let Some(heap) = &self.heap {
             heap.end();
         }
-        let cut = self.watch.as_ref().is_some_and(|watch| watch.end(self.main));
-        self.current.set(previous);
+        (code, self.watch.as_ref().is_some_and(|watch| watch.end(self.main)))
+    }
+
+    pub(super) fn after_resume(&self, id: ThreadId, coroutine: Coroutine, code: i32, cut: bool) {
         match code {
             ffi::LUA_YIELD => self.suspended(id, coroutine),
+            ffi::LUA_OK if id == MAIN_THREAD && self.main_chunk.get() == MainChunk::Detached => {
+                self.detach_main_chunk(coroutine)
+            }
             ffi::LUA_OK => self.returned(id, coroutine),
             _ => self.failed(id, coroutine, cut),
         }
     }
 
-    fn suspended(&self, id: ThreadId, coroutine: State) {
-        let stack = view(coroutine);
-        let mut threads = self.threads.borrow_mut();
+    fn suspended(&self, id: ThreadId, coroutine: Coroutine) {
+        let stack = coroutine.stack();
+        let mut threads = self.threads().borrow_mut();
         if let Some(thread) = threads.get_mut(id) {
             if thread.status == ThreadStatus::Running {
                 let requested =
                     stack.kind(1) == LuaType::LightUserdata && stack.userdata(1) == request_mark();
-                if !(requested && self.exit.borrow().is_some()) {
+                if !(requested && self.exiting.get()) {
                     // The program's own `coroutine.yield` at the top of a thread: as events.yield.
                     thread.status = ThreadStatus::Yielded;
                     self.mark_runnable();
                     self.keep_cause(Effect::Thread(id));
-                    self.yielded.borrow_mut().push(id);
+                    self.tasks().yielded.borrow_mut().push(id);
                 }
             }
             stack.set_top(0);
@@ -165,24 +160,28 @@ impl Ctx {
     }
 
     /// Removes a thread that has ended. `reusable`: it has returned, so that its coroutine can run again.
-    fn forget(&self, id: ThreadId, reusable: bool) {
-        if self.main_thread.get() == Some(id) {
+    pub(super) fn forget(&self, id: ThreadId, reusable: bool) {
+        if id == MAIN_THREAD {
+            self.main_chunk.set(MainChunk::Ended);
             self.mark_runnable();
         }
         self.forget_cause(Effect::Thread(id));
-        self.threads.borrow_mut().remove(id, reusable);
+        let mut threads = self.threads().borrow_mut();
+        if let Some(thread) = threads.get(id) {
+            self.release_coroutine(thread.coroutine, reusable && !thread.escaped);
+        }
+        threads.remove(id);
     }
 
-    fn returned(&self, id: ThreadId, coroutine: State) {
-        let stack = view(coroutine);
-        let (end, holds_lock) = match self.threads.borrow_mut().get_mut(id) {
+    fn returned(&self, id: ThreadId, coroutine: Coroutine) {
+        let stack = coroutine.stack();
+        let (end, holds_lock) = match self.threads().borrow_mut().get_mut(id) {
             Some(thread) => (thread.end.take(), thread.holds_lock),
             None => (None, false),
         };
         if let Some(end) = end {
             end.ended(self, ThreadOutcome::Returned(stack, stack.top()));
         }
-        stack.set_top(0);
         add(&self.counters.ended, 1);
         self.forget(id, true);
         if holds_lock {
@@ -190,21 +189,21 @@ impl Ctx {
         }
     }
 
-    fn failed(&self, id: ThreadId, coroutine: State, cut: bool) {
+    fn failed(&self, id: ThreadId, coroutine: Coroutine, cut: bool) {
         if cut && self.is_halted() {
             self.forget(id, false);
             return self.end(EndReason::Stopped);
         }
-        let stack = view(coroutine);
+        let stack = coroutine.stack();
         let mut message = self.describe_error(stack);
-        if matches!(self.mode, InstanceMode::Sandboxed(_))
+        if matches!(self.mode(), InstanceMode::Sandboxed(_))
             && let Some(name) = crate::core::sandbox::denied_by(&message)
         {
             message.push_str(&format!(": {name} is not available in the sandbox"));
         }
-        let exiting = self.exit.borrow().is_some();
-        let traceback = self.traceback(coroutine, &message);
-        let (end, holds_lock) = match self.threads.borrow_mut().get_mut(id) {
+        let exiting = self.exiting.get();
+        let traceback = self.traceback(coroutine.state, &message);
+        let (end, holds_lock) = match self.threads().borrow_mut().get_mut(id) {
             Some(thread) => (thread.end.take(), thread.holds_lock),
             None => (None, false),
         };
@@ -212,13 +211,13 @@ impl Ctx {
         if exiting {
             return;
         }
-        if self.main_thread.get() == Some(id) && !self.kept_alive.get() {
+        if id == MAIN_THREAD && !self.kept_alive.get() {
             let memory = message == "not enough memory";
             self.end(if memory { EndReason::Memory } else { EndReason::Error(traceback) });
             return;
         }
         if !self.evaluation_failed(id, &traceback) {
-            add(&self.counters.thread_errors, 1);
+            add(&self.tasks().thread_errors, 1);
             if let Some(end) = end {
                 end.ended(self, ThreadOutcome::Error(&message));
             }
@@ -235,8 +234,8 @@ impl Ctx {
         let error = format!("[splay.events] E: {} DIE (error: {message}){detail}", name_of(id));
         let at = self.driver().wall();
         // The main chunk, which waits for the others, does not count.
-        let others = self.threads.borrow().live() > 1 || self.activities.get() > 0;
-        let lives_on = self.first_thread.get() == Some(id) && others;
+        let others = self.threads().borrow().live() > 1 || self.activities.get() > 0;
+        let lives_on = self.tasks().first_thread.get() == Some(id) && others;
         self.report(Report::ThreadDied { instance: self.number, at, error, cut, lives_on });
     }
 
@@ -269,7 +268,7 @@ impl Ctx {
     }
 
     fn notify_lock_holder_ended(&self, id: ThreadId, how: &CStr) {
-        let hook = self.anchors.get().ended;
+        let hook = self.rare().ended_hook.get();
         if hook == 0 {
             return;
         }
@@ -286,13 +285,13 @@ impl Ctx {
     /// Kills a thread. Returns false if it is already dead.
     pub fn kill(&self, id: ThreadId) -> bool {
         let (status, request, end, holds_lock) = {
-            let mut threads = self.threads.borrow_mut();
+            let mut threads = self.threads().borrow_mut();
             let Some(thread) = threads.get_mut(id) else { return false };
             (thread.status, thread.request.take(), thread.end.take(), thread.holds_lock)
         };
         self.clear_timer(id);
         if let ThreadStatus::Event(slot) = status {
-            self.events.borrow_mut().remove_waiter(slot, id);
+            self.rare().events.borrow_mut().remove_waiter(slot, id);
         }
         if let Some(mut request) = request {
             request.release(self, id);
@@ -303,7 +302,7 @@ impl Ctx {
         if let Some(end) = end {
             end.ended(self, ThreadOutcome::Killed);
         }
-        add(&self.counters.killed, 1);
+        add(&self.tasks().killed_threads, 1);
         self.forget(id, false);
         if holds_lock {
             self.notify_lock_holder_ended(id, c"kill");
@@ -312,7 +311,7 @@ impl Ctx {
     }
 
     pub(super) fn clear_timer(&self, id: ThreadId) {
-        let mut threads = self.threads.borrow_mut();
+        let mut threads = self.threads().borrow_mut();
         let Some(thread) = threads.get_mut(id) else { return };
         if thread.timer == TimerId::NONE {
             return;
@@ -320,15 +319,15 @@ impl Ctx {
         thread.timer = TimerId::NONE;
         self.timers.borrow_mut().cancel_one(|timer, target| match target {
             TimerTarget::Thread(id) => threads.get(id).is_some_and(|thread| thread.timer == timer),
-            TimerTarget::Native(_) => true,
+            TimerTarget::Native(_) | TimerTarget::Periodic(_) => true,
         });
     }
 
     /// Status of a thread as `events.status` names it.
     pub fn status(&self, id: ThreadId) -> &'static str {
-        match self.threads.borrow().get(id).map(|thread| thread.status) {
+        match self.threads().borrow().get(id).map(|thread| thread.status) {
             None => "dead",
-            Some(ThreadStatus::Running) if self.current.get() == Some(id) => "running",
+            Some(ThreadStatus::Running) if self.listed_thread() == Some(id) => "running",
             Some(ThreadStatus::Running) => "normal",
             Some(_) => "suspended",
         }

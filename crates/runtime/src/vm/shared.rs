@@ -1,27 +1,29 @@
 //! One LuaJIT state for many instances. A large simulation changes the instance at every message. All
 //! instances have the same bytecode, strings and library functions, which then take up the processor's cache
-//! only once. Each instance has a coroutine as its main state, and globals and loaded modules of its own. It gets its
-//! standard libraries when it uses them ([`super::standard_globals`]).
+//! only once. Each instance has globals and loaded modules of its own. It gets its standard libraries when it uses them
+//! ([`super::standard_globals`]), and borrows those that its program only reads ([`super::loans`]).
 //!
 //! Programs share, and can reach, library functions without state ([`super::common_functions`]), the metatables of files
-//! and of plain types other than strings, the debug hook and the registry. The compiler is off: it would treat the
-//! metatable of strings, which changes with the running instance, as a constant.
+//! and of plain types other than strings, the debug hook and the registry.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::ffi::{CStr, CString, c_int};
+use std::ffi::{CStr, c_int};
+use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use mlua::ffi;
 use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 
 use super::arena::Arena;
 use super::common_functions::CommonFunctions;
 use super::ctx::Ctx;
 use super::factory;
 use super::instance::{compile_in_new_state, open_heap};
-use super::layout::state_of;
+use super::layout::{Slot, Table, Thread, state_of};
+use super::libraries::chunk_name;
 use super::lua_state::InstanceCell;
 use super::memory::Heap;
 use super::native::Return;
@@ -48,6 +50,11 @@ const MANY_INSTANCES: usize = 5000;
 #[derive(Debug)]
 pub struct SharedState {
     heap: Heap,
+    /// The coroutine that serves each running instance as its main state.
+    main: State,
+    seeder: Cell<c_int>,
+    /// Instances so far.
+    opened: Cell<usize>,
     /// The user's choice in place of [`GC_PAUSE_PERCENT`] and [`LOW_GC_PAUSE_PERCENT`].
     gc_pause: Option<c_int>,
     /// Functions that make a chunk's function anew, by the address of the chunk's bytecode.
@@ -56,7 +63,7 @@ pub struct SharedState {
     programs: RefCell<Vec<Arc<Program>>>,
     /// Files that programs have required: their chunk names, texts and bytecode.
     modules: RefCell<Vec<Module>>,
-    /// Cells of all instances so far: the objects that they left may still be collected.
+    /// Cells of instances, also of ended ones: the objects that they left may still be collected.
     instance_cells: RefCell<Vec<Rc<InstanceCell>>>,
     strings: StringMetatable,
     /// The state's own metatable of strings.
@@ -99,14 +106,12 @@ impl Drop for SharedState {
 #[derive(Debug)]
 pub(crate) struct SharedInstance {
     vm: Rc<SharedState>,
-    pub(super) main: State,
-    pub(super) program: Arc<Program>,
+    /// The table of its globals.
+    table: Cell<*const Table>,
     /// Its values in the registry.
-    references: RefCell<Vec<c_int>>,
+    references: RefCell<SmallVec<[c_int; 6]>>,
     /// Address of its metatable of strings.
     strings: Cell<u64>,
-    /// Registry reference of that metatable; 0: it is the one of all instances that do not change it.
-    own_strings: Cell<c_int>,
     pub(super) globals: GivenGlobals,
 }
 
@@ -179,8 +184,14 @@ impl SharedState {
         let own_strings = strings.get();
         let gc_pause = garbage_percent.map(|percent| 100 + percent as c_int);
         heap.collect_at_once(gc_pause.unwrap_or(GC_PAUSE_PERCENT));
+        // SAFETY: pushes the new coroutine, which the registry keeps.
+        let main = unsafe { ffi::lua_newthread(stack.raw()) };
+        stack.store_for_all();
         Ok(Rc::new(SharedState {
             heap,
+            main,
+            seeder: Cell::new(0),
+            opened: Cell::new(0),
             gc_pause,
             factories: RefCell::default(),
             programs: RefCell::default(),
@@ -208,26 +219,22 @@ impl SharedState {
         unsafe { Stack::from_raw(self.heap.state()) }
     }
 
-    /// Makes a main state for another instance.
+    /// Adds an instance, which has the globals of the state until it [takes its own](SharedInstance::take_globals).
     pub(super) fn prepare_instance(self: &Rc<Self>, program: &Arc<Program>) -> SharedInstance {
         if !self.programs.borrow().iter().any(|known| Arc::ptr_eq(known, program)) {
             self.programs.borrow_mut().push(program.clone());
         }
-        let common = self.stack();
-        // SAFETY: pushes the new coroutine, which the registry keeps.
-        let main = unsafe { ffi::lua_newthread(common.raw()) };
-        let reference = common.store_for_all();
+        self.opened.set(self.opened.get() + 1);
         self.live.set(self.live.get() + 1);
         if self.live.get() == MANY_INSTANCES {
             self.heap.collect_at_once(self.gc_pause.unwrap_or(LOW_GC_PAUSE_PERCENT));
         }
         SharedInstance {
             vm: self.clone(),
-            main,
-            program: program.clone(),
-            references: RefCell::new(vec![reference]),
+            // SAFETY: the state is open.
+            table: Cell::new(unsafe { Thread::globals(self.heap.state()) }),
+            references: RefCell::default(),
             strings: Cell::new(self.own_strings),
-            own_strings: Cell::new(0),
             globals: GivenGlobals::default(),
         }
     }
@@ -236,7 +243,7 @@ impl SharedState {
 native! {
     /// `own_modules()` shows LuaJIT the modules of the instance. A state has one place for them.
     pub(crate) fn own_modules(cx, stack) {
-        stack.stored(cx.anchors.get().modules);
+        cx.push_modules(stack);
         stack.set_field(ffi::LUA_REGISTRYINDEX, LOADED);
         Ok(Return::Values(0))
     }
@@ -275,16 +282,50 @@ impl SharedInstance {
     #[inline]
     pub fn begin(&self) {
         self.vm.strings.set(self.strings.get());
+        // SAFETY: the registry keeps both.
+        unsafe { Thread::set_globals(self.vm.main, self.table.get()) };
     }
 
-    /// Replaces the metatable of strings. `reference` is that in the registry; 0: all instances keep it.
-    pub fn set_strings(&self, stack: Stack, metatable: u64, reference: c_int) {
+    /// Replaces the metatable of strings, which the registry keeps.
+    pub fn set_strings(&self, metatable: u64) {
         self.strings.set(metatable);
         self.begin();
-        let before = self.own_strings.replace(reference);
-        if before != 0 {
-            stack.forget(before);
-        }
+    }
+
+    /// Replaces the globals by the table on top, which is popped.
+    pub fn set_globals(&self, stack: Stack) {
+        self.table.set(stack.pointer(-1).cast());
+        stack.store();
+        self.begin();
+    }
+
+    #[inline]
+    pub(super) fn globals_table(&self) -> Slot {
+        Slot::of_table(self.table.get())
+    }
+
+    /// The main state of all instances.
+    pub fn main(&self) -> State {
+        self.vm.main
+    }
+
+    #[inline]
+    pub fn heap(&self) -> &Heap {
+        &self.vm.heap
+    }
+
+    /// See [`Ctx::seeder`].
+    pub fn seeder(&self) -> &Cell<c_int> {
+        &self.vm.seeder
+    }
+
+    pub(super) fn functions(&self) -> &CommonFunctions {
+        &self.vm.functions
+    }
+
+    /// Registry reference of the tables that libraries make once for all instances, by name.
+    pub fn library_tables(&self, stack: Stack) -> c_int {
+        self.common(stack, "tables of libraries", || stack.new_table(0, 8))
     }
 
     /// Lets the instance begin with the globals that all have. The first one has prepared them in the state itself.
@@ -292,7 +333,7 @@ impl SharedInstance {
         let standard = match self.vm.standard.get() {
             Some(standard) => standard,
             None => {
-                let prepared = StandardGlobals::of(cx, &self.vm.functions, stack)?;
+                let prepared = StandardGlobals::of(&self.vm.functions, stack)?;
                 self.vm.standard.get_or_init(|| prepared)
             }
         };
@@ -372,7 +413,7 @@ impl SharedInstance {
     /// texts would waste memory.
     fn push_address(&self, stack: Stack, address: Ipv4Addr) -> bool {
         let number = (address.to_bits() & 0x00ff_ffff) as usize;
-        if address.octets()[0] != 10 || number > self.vm.instance_cells.borrow().len() {
+        if address.octets()[0] != 10 || number > self.vm.opened.get() {
             return false;
         }
         if self.vm.addresses.get() == 0 {
@@ -411,12 +452,13 @@ impl SharedInstance {
     }
 
     /// Pushes the function of a chunk, made anew from bytecode that is loaded once.
-    pub fn load(&self, stack: Stack, bytecode: &[u8], name: &CStr) -> bool {
+    pub fn load(&self, stack: Stack, bytecode: &[u8], name: &dyn Display) -> bool {
         let address = bytecode.as_ptr() as usize;
         let known = self.vm.factories.borrow().get(&address).copied();
         let factory = match known {
             Some(factory) => factory,
             None => {
+                let name = &chunk_name(name);
                 let Some(wrapped) = factory::wrap(bytecode) else { return stack.load(bytecode, name) };
                 if !stack.load(&wrapped, name) {
                     return false;
@@ -452,8 +494,7 @@ impl SharedInstance {
                 bytecode
             }
         };
-        let chunk = CString::new(name).map_err(|_| format!("{name:?} contains a zero byte"))?;
-        if self.load(stack, &bytecode, &chunk) { Ok(()) } else { Err(stack.text(-1).unwrap_or_default()) }
+        if self.load(stack, &bytecode, &name) { Ok(()) } else { Err(stack.text(-1).unwrap_or_default()) }
     }
 
     /// An instance's part of the bytes in use.
@@ -477,6 +518,8 @@ impl Drop for SharedInstance {
         // The collector will free the instance's own metatable.
         self.vm.strings.set(self.vm.own_strings);
         let stack = self.vm.stack();
+        // SAFETY: both belong to the state.
+        unsafe { Thread::set_globals(self.vm.main, Thread::globals(stack.raw())) };
         for reference in self.references.take() {
             // SAFETY: taken by this instance, and released once.
             unsafe { ffi::luaL_unref(stack.raw(), ffi::LUA_REGISTRYINDEX, reference) };

@@ -66,7 +66,10 @@ impl ValuePrinter {
                 Some((source, line)) => format!("function <{source}:{line}>"),
                 None => format!("function: {:p}", self.stack.pointer(index)),
             },
-            LuaType::LightUserdata => format!("userdata: {:p}", self.stack.userdata(index)),
+            LuaType::LightUserdata => match self.stack.node(index) {
+                Some(address) => format!("node {address}"),
+                None => format!("userdata: {:p}", self.stack.userdata(index)),
+            },
             LuaType::Userdata | LuaType::Thread => self.display(index).unwrap_or_else(|| {
                 format!("{}: {:p}", self.stack.type_name(index), self.stack.pointer(index))
             }),

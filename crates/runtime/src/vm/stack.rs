@@ -63,7 +63,7 @@ impl Stack {
     }
     /// Value of the frame; `None`: there is none, or the index is a pseudo-index.
     #[inline(always)]
-    pub(super) fn slot(self, index: i32) -> Option<Slot> {
+    pub(crate) fn slot(self, index: i32) -> Option<Slot> {
         let thread = Thread::of(self.0)?;
         unsafe {
             let (base, top) = ((*thread).base, (*thread).top);

@@ -35,7 +35,7 @@ impl Ctx {
     /// functions are part of the view.
     pub(super) fn view(&self) -> Option<View> {
         // A plain interpreter publishes nothing. After a panic no Lua code may run.
-        if matches!(self.mode, InstanceMode::Interpreter) || std::thread::panicking() {
+        if matches!(self.mode(), InstanceMode::Interpreter) || std::thread::panicking() {
             return None;
         }
         let stack = self.main_stack();
@@ -53,7 +53,7 @@ impl Ctx {
 
     /// Reads `view.words`, with which the page of a run tells its story, in bencode; `None`: there are none.
     pub(super) fn view_words(&self) -> Option<Vec<u8>> {
-        if matches!(self.mode, InstanceMode::Interpreter) || std::thread::panicking() {
+        if matches!(self.mode(), InstanceMode::Interpreter) || std::thread::panicking() {
             return None;
         }
         let stack = self.main_stack();
@@ -134,8 +134,11 @@ impl Ctx {
     }
 }
 
-/// Pushes `table[name]` without metamethods.
+/// Pushes a field of a table without metamethods, or of a node value.
 fn raw_field(stack: Stack, table: i32, name: &str) {
+    if let Some(address) = stack.node(table) {
+        return stack.push_node_field(address, name.as_bytes());
+    }
     stack.push_str(name);
     stack.raw_get(table);
 }
@@ -214,7 +217,9 @@ fn state_value(stack: Stack, index: i32) -> Option<StateValue> {
         LuaType::Boolean => StateValue::Truth(stack.truth(index)),
         LuaType::Number => StateValue::Number(stack.number(index).filter(|number| number.is_finite())?),
         LuaType::String => StateValue::Text(words(stack, index)?),
-        LuaType::Table if has_address(stack, index) => StateValue::Node(peer(stack, index).ok()?),
+        LuaType::Table | LuaType::LightUserdata if is_node(stack, index) => {
+            StateValue::Node(peer(stack, index).ok()?)
+        }
         LuaType::Table => {
             let mut list = Vec::new();
             for position in 1..=MAX_STATE_VALUES as i32 {
@@ -255,7 +260,7 @@ fn ring_id(stack: Stack, index: i32) -> Result<RingId, String> {
     }
 }
 
-/// A node: a table with `ip` and `port`, or the text `ip:port`.
+/// A node: a node value, a table with `ip` and `port`, or the text `ip:port`.
 fn peer(stack: Stack, index: i32) -> Result<Peer, String> {
     let (ip, port, id) = match stack.kind(index) {
         LuaType::String => {
@@ -263,7 +268,7 @@ fn peer(stack: Stack, index: i32) -> Result<Peer, String> {
             let (ip, port) = text.rsplit_once(':').ok_or(format!("{text:?} is not `ip:port`"))?;
             (ip.to_owned(), port.parse().ok(), None)
         }
-        LuaType::Table => {
+        _ if stack.has_node_fields(index) => {
             let top = stack.top();
             ["ip", "port", "id"].into_iter().for_each(|name| raw_field(stack, index, name));
             let ip = (stack.kind(top + 1) == LuaType::String).then(|| stack.text(top + 1)).flatten();
@@ -330,6 +335,10 @@ fn links_of(stack: Stack, index: i32) -> Found {
     };
     stack.set_top(top);
     found
+}
+
+fn is_node(stack: Stack, index: i32) -> bool {
+    stack.has_node_fields(index) && has_address(stack, index)
 }
 
 fn has_address(stack: Stack, table: i32) -> bool {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use super::coroutines::Coroutine;
 use super::ctx::Ctx;
+use super::parts::EventAnchors;
 use super::requests::Request;
-use super::run::view;
-use super::stack::{Stack, State};
+use super::stack::Stack;
 use super::steps::Effect;
 use crate::scheduler::events::{Arguments, EventKey};
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
@@ -17,7 +18,7 @@ impl Ctx {
     pub fn poll_request(&self, id: ThreadId) {
         let Some((mut request, coroutine)) = self.take_request(id) else { return };
         self.restore_cause(Effect::Thread(id));
-        match request.poll(self, view(coroutine)) {
+        match request.poll(self, coroutine.stack()) {
             Some(results) => self.finish_request(id, request, results),
             None => self.put_request_back(id, request),
         }
@@ -26,19 +27,19 @@ impl Ctx {
     /// Ends a waiting thread's request from outside: `push` puts the results on its stack.
     pub fn complete(&self, id: ThreadId, push: impl FnOnce(Stack) -> i32) -> bool {
         let Some((request, coroutine)) = self.take_request(id) else { return false };
-        let results = push(view(coroutine));
+        let results = push(coroutine.stack());
         self.finish_request(id, request, results);
         true
     }
 
-    pub(super) fn take_request(&self, id: ThreadId) -> Option<(Box<dyn Request>, State)> {
-        let mut threads = self.threads.borrow_mut();
+    pub(super) fn take_request(&self, id: ThreadId) -> Option<(Box<dyn Request>, Coroutine)> {
+        let mut threads = self.threads().borrow_mut();
         let thread = threads.get_mut(id)?;
         Some((thread.request.take()?, thread.coroutine))
     }
 
     pub(super) fn put_request_back(&self, id: ThreadId, request: Box<dyn Request>) {
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.request = Some(request);
         }
     }
@@ -63,8 +64,8 @@ impl Ctx {
         deadline: Option<Duration>,
     ) {
         let slot = self.event_slot(stack, index, key);
-        self.events.borrow_mut().add_waiter(slot, id);
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        self.rare().events.borrow_mut().add_waiter(slot, id);
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.status = ThreadStatus::Event(slot);
             thread.timed = deadline.is_some();
         }
@@ -73,7 +74,7 @@ impl Ctx {
 
     /// Suspends the running thread until `deadline`, or for one pass.
     pub(crate) fn sleep(&self, id: ThreadId, deadline: Option<Duration>) {
-        if let Some(thread) = self.threads.borrow_mut().get_mut(id) {
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
             thread.status = if deadline.is_some() { ThreadStatus::Sleeping } else { ThreadStatus::Yielded };
         }
         match deadline {
@@ -81,16 +82,29 @@ impl Ctx {
             None => {
                 self.mark_runnable();
                 self.keep_cause(Effect::Thread(id));
-                self.yielded.borrow_mut().push(id);
+                self.tasks().yielded.borrow_mut().push(id);
             }
         }
     }
 
+    pub(super) fn event_anchors(&self) -> EventAnchors {
+        let (anchors, main) = (&self.rare().event_anchors, self.main_stack());
+        let anchor = || {
+            main.new_table(0, 0);
+            main.store()
+        };
+        let made = anchors
+            .get()
+            .unwrap_or_else(|| EventAnchors { names: anchor(), arguments: [anchor(), anchor()] });
+        anchors.set(Some(made));
+        made
+    }
+
     fn event_slot(&self, stack: Stack, index: i32, key: EventKey) -> u32 {
-        let (slot, new) = self.events.borrow_mut().slot(key);
+        let (slot, new) = self.rare().events.borrow_mut().slot(key);
         if new {
             let index = stack.absolute(index);
-            stack.stored(self.anchors.get().events);
+            stack.stored(self.event_anchors().names);
             stack.push_value(index);
             stack.raw_set_index(-2, slot as i32 + 1);
             stack.pop(1);
@@ -101,50 +115,50 @@ impl Ctx {
     /// Fires an event with the values after `index`. Returns false if it is already fired.
     pub(crate) fn fire_event(&self, stack: Stack, index: i32, key: EventKey) -> bool {
         let slot = self.event_slot(stack, index, key);
-        if self.events.borrow().is_fired(slot) {
+        if self.rare().events.borrow().is_fired(slot) {
             return false;
         }
         let count = stack.top() - index;
-        let first = self.fire_cursor.get();
+        let first = self.rare().fire_cursor.get();
         if count > 0 {
-            stack.stored(self.anchors.get().arguments[0]);
+            stack.stored(self.event_anchors().arguments[0]);
             for n in 0..count {
                 stack.push_value(index + 1 + n);
                 stack.raw_set_index(-2, first as i32 + n + 1);
             }
             stack.pop(1);
-            self.fire_cursor.set(first + count as u32);
+            self.rare().fire_cursor.set(first + count as u32);
         }
         self.mark_runnable();
         self.keep_cause(Effect::Event(slot));
-        self.events.borrow_mut().fire(slot, Arguments { first, count: count as u32 });
+        self.rare().events.borrow_mut().fire(slot, Arguments { first, count: count as u32 });
         true
     }
 
     pub(super) fn deliver_events(&self) {
-        let fired = self.events.borrow_mut().take_fired();
-        let mut anchors = self.anchors.get();
+        let fired = self.rare().events.borrow_mut().take_fired();
+        let mut anchors = self.event_anchors();
         anchors.arguments.swap(0, 1);
-        self.anchors.set(anchors);
-        let used = self.fire_cursor.replace(0);
+        self.rare().event_anchors.set(Some(anchors));
+        let used = self.rare().fire_cursor.replace(0);
         for &slot in &fired {
-            let (arguments, waiting) = self.events.borrow_mut().deliver(slot);
+            let (arguments, waiting) = self.rare().events.borrow_mut().deliver(slot);
             for _ in 0..waiting {
-                let Some(id) = self.events.borrow_mut().next_waiter(slot) else { break };
+                let Some(id) = self.rare().events.borrow_mut().next_waiter(slot) else { break };
                 self.restore_cause(Effect::Event(slot));
                 self.resume_with_event(id, arguments);
-                if self.exit.borrow().is_some() {
+                if self.exiting.get() {
                     return;
                 }
             }
-            self.events.borrow_mut().mark_idle(slot);
+            self.rare().events.borrow_mut().mark_idle(slot);
         }
-        self.events.borrow_mut().recycle(fired);
+        self.rare().events.borrow_mut().recycle(fired);
         self.forget_arguments(anchors.arguments[1], used);
-        let gone = self.events.borrow_mut().sweep();
+        let gone = self.rare().events.borrow_mut().sweep();
         if !gone.is_empty() {
             let main = self.main_stack();
-            main.stored(anchors.events);
+            main.stored(anchors.names);
             for slot in gone {
                 main.push_nil();
                 main.raw_set_index(-2, slot as i32 + 1);
@@ -154,19 +168,19 @@ impl Ctx {
     }
 
     fn resume_with_event(&self, id: ThreadId, arguments: Arguments) {
-        let (coroutine, timed) = match self.threads.borrow().get(id) {
+        let (coroutine, timed) = match self.threads().borrow().get(id) {
             Some(thread) => (thread.coroutine, thread.timed),
             None => return,
         };
         self.clear_timer(id);
-        let stack = view(coroutine);
+        let stack = coroutine.stack();
         let count = arguments.count as i32;
         stack.reserve(count + 2);
         if timed {
             stack.push_bool(true);
         }
         if count > 0 {
-            stack.stored(self.anchors.get().arguments[1]);
+            stack.stored(self.event_anchors().arguments[1]);
             let table = stack.top();
             for n in 0..count {
                 stack.raw_get_index(table, arguments.first as i32 + n + 1);

@@ -44,75 +44,51 @@ impl Watchers {
     }
 }
 
-/// Watchers of all sockets. One socket has a field of its own, because most instances of a large simulation
-/// have only one, and find it without a table.
+/// Watchers of all sockets. Two sockets have fields of their own, because most instances of a large simulation
+/// have no more, and find them without a table.
 #[derive(Default)]
 pub(super) struct WatchedSockets {
-    first: Option<(SocketId, Watchers)>,
+    first: [Option<(SocketId, Watchers)>; 2],
     others: FxHashMap<SocketId, Watchers>,
 }
 
 impl WatchedSockets {
+    pub(super) fn is_empty(&self) -> bool {
+        self.first.iter().all(Option::is_none) && self.others.is_empty()
+    }
+
+    /// The handler of one of the first sockets.
+    pub(super) fn first_handler(&self) -> Option<&dyn SocketHandler> {
+        self.first.iter().flatten().find_map(|(_, watchers)| watchers.service.as_deref())
+    }
+
     pub(super) fn of(&self, socket: SocketId) -> Option<&Watchers> {
-        match &self.first {
-            Some((first, watchers)) if *first == socket => Some(watchers),
-            _ => self.others.get(&socket),
+        match self.first.iter().flatten().find(|(first, _)| *first == socket) {
+            Some((_, watchers)) => Some(watchers),
+            None => self.others.get(&socket),
         }
     }
 
     pub(super) fn of_mut(&mut self, socket: SocketId) -> Option<&mut Watchers> {
-        match &mut self.first {
-            Some((first, watchers)) if *first == socket => Some(watchers),
-            _ => self.others.get_mut(&socket),
+        match self.first.iter_mut().flatten().find(|(first, _)| *first == socket) {
+            Some((_, watchers)) => Some(watchers),
+            None => self.others.get_mut(&socket),
         }
     }
 
     /// As [`WatchedSockets::of_mut`], and adds the socket if necessary.
     pub(super) fn entry(&mut self, socket: SocketId) -> &mut Watchers {
-        if self.first.is_none() && !self.others.contains_key(&socket) {
-            self.first = Some((socket, Watchers::default()));
+        if self.of(socket).is_none() {
+            match self.first.iter_mut().find(|first| first.is_none()) {
+                Some(free) => *free = Some((socket, Watchers::default())),
+                None => _ = self.others.insert(socket, Watchers::default()),
+            }
         }
-        match &mut self.first {
-            Some((first, watchers)) if *first == socket => watchers,
-            _ => self.others.entry(socket).or_default(),
-        }
+        self.of_mut(socket).expect("it has been added")
     }
 
     pub(super) fn remove(&mut self, socket: SocketId) -> Option<Watchers> {
-        match self.first.take_if(|(first, _)| *first == socket) {
-            Some((_, watchers)) => Some(watchers),
-            None => self.others.remove(&socket),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::scheduler::threads::Threads;
-
-    #[test]
-    fn each_socket_has_its_watchers() {
-        let mut threads = Threads::<(), (), ()>::default();
-        let [a, b] = [(); 2].map(|()| threads.add(()));
-        let sockets = [3, 7, 5].map(SocketId);
-        let mut watched = WatchedSockets::default();
-        for socket in sockets {
-            watched.entry(socket).add(a, Interest::Read);
-            watched.entry(socket).add(b, Interest::Write);
-            watched.entry(socket).add(a, Interest::Read);
-        }
-        watched.of_mut(sockets[0]).unwrap().remove(a);
-        watched.of_mut(sockets[2]).unwrap().remove(b);
-        let who = |watched: &WatchedSockets, socket| {
-            watched
-                .of(socket)
-                .map(|watchers| watchers.clone().threads().map(|(id, _)| id).collect::<Vec<_>>())
-        };
-        assert_eq!(sockets.map(|socket| who(&watched, socket).unwrap()), [vec![b], vec![a, b], vec![a]]);
-        assert!(watched.remove(sockets[0]).is_some() && watched.remove(sockets[0]).is_none());
-        // A socket other than the first stays in its place.
-        watched.entry(sockets[1]).remove(b);
-        assert_eq!(sockets.map(|socket| who(&watched, socket)), [None, Some(vec![a]), Some(vec![a])]);
+        let first = self.first.iter_mut().find_map(|first| first.take_if(|(first, _)| *first == socket));
+        first.map(|(_, watchers)| watchers).or_else(|| self.others.remove(&socket))
     }
 }

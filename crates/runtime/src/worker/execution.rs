@@ -1,11 +1,10 @@
 //! One run of an instance: its cost, and the time of the next run.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use splay_protocol::scenario::MachineConditions;
 
-use super::Worker;
+use super::{NO_DEADLINE, Worker};
 use crate::driver::{Owner, Wake};
 use crate::host::Report;
 use crate::vm::{Instance, NextRun};
@@ -18,6 +17,7 @@ const PAUSED_RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Worker {
     /// Charges the running instance for its time, and notes which one runs next.
+    #[inline]
     pub(super) fn account_cpu(&mut self, slot: Option<u32>) {
         // Programs take no virtual time, except for explicit costs.
         if self.is_virtual || self.running == slot {
@@ -26,7 +26,7 @@ impl Worker {
         if let Some(before) = self.running {
             let now = self.driver.borrow().now();
             // An instance with a share of its own is measured exactly.
-            if self.slots[before as usize].share.is_none() {
+            if self.slots[before as usize].share().is_none() {
                 self.add_run(before, now.saturating_sub(self.since));
             }
             self.since = now;
@@ -37,7 +37,7 @@ impl Worker {
     /// Whether an instance is suspended or has used up its CPU share.
     pub(super) fn is_paused(&self, slot: u32) -> bool {
         let entry = &self.slots[slot as usize];
-        entry.suspended || entry.share.as_ref().is_some_and(|share| share.paused_until() > self.since)
+        entry.suspended || entry.share().is_some_and(|share| share.paused_until() > self.since)
     }
 
     /// Keeps a real network from reporting readable sockets of a suspended instance continuously.
@@ -50,14 +50,19 @@ impl Worker {
 
     /// Returns the value that [`Worker::charge_share`] needs after the run.
     pub(super) fn start_metering(&self, slot: u32) -> Option<Duration> {
-        let limited = self.slots[slot as usize].share.is_some();
+        let limited = self.slots[slot as usize].share().is_some();
         limited.then(|| self.driver.borrow().processor_time())
     }
 
     /// Charges an instance with a CPU share for the processor time that it really used.
+    #[inline]
     pub(super) fn charge_share(&mut self, slot: u32, meter: Option<Duration>) {
         let entry = &mut self.slots[slot as usize];
-        let (Some(share), Some(before)) = (&mut entry.share, meter) else { return };
+        let (Some(share), Some(before)) =
+            (entry.throttle.as_mut().and_then(|throttle| throttle.share.as_mut()), meter)
+        else {
+            return;
+        };
         let (now, after) = {
             let driver = self.driver.borrow();
             (driver.now(), driver.processor_time())
@@ -81,7 +86,7 @@ impl Worker {
         let meter = self.start_metering(slot);
         let entry = &mut self.slots[slot as usize];
         entry.queued = false;
-        let Some(instance) = &entry.instance else { return };
+        let Some(instance) = &mut entry.instance else { return };
         if entry.suspended {
             entry.missed_run = true;
             return;
@@ -91,8 +96,8 @@ impl Worker {
             (self.sink.borrow_mut())(Report::Started { instance: entry.number, at });
         }
         self.activity.begin(entry.number);
-        for wake in entry.deferred_wakes.drain(..) {
-            instance.wake(self.since, wake);
+        if let Some(throttle) = &mut entry.throttle {
+            throttle.deferred_wakes.drain(..).for_each(|wake| _ = instance.wake(self.since, wake));
         }
         let mut next = instance.run_pass(self.since);
         self.activity.end();
@@ -103,17 +108,18 @@ impl Worker {
             let resumes = u32::try_from(instance.take_resumes()).unwrap_or(u32::MAX);
             let spent = cost * resumes + instance.take_disk_time();
             instance.charge(spent);
-            entry.busy_until = entry.busy_until.max(self.since) + spent;
-            self.driver.borrow_mut().pause(Owner(slot), entry.busy_until);
+            let busy_until = entry.throttle().busy_until.max(self.since) + spent;
+            entry.throttle().busy_until = busy_until;
+            self.driver.borrow_mut().pause(Owner(slot), busy_until);
             next = match next {
-                NextRun::Ready => NextRun::At(entry.busy_until),
-                NextRun::At(deadline) => NextRun::At(deadline.max(entry.busy_until)),
+                NextRun::Ready => NextRun::At(busy_until),
+                NextRun::At(deadline) => NextRun::At(deadline.max(busy_until)),
                 other => other,
             };
         }
         self.charge_share(slot, meter);
         let entry = &mut self.slots[slot as usize];
-        if let Some(share) = entry.share.as_ref().filter(|share| share.paused_until() > self.since) {
+        if let Some(share) = entry.share().filter(|share| share.paused_until() > self.since) {
             next = match next {
                 NextRun::Ready => NextRun::At(share.paused_until()),
                 NextRun::At(deadline) => NextRun::At(deadline.max(share.paused_until())),
@@ -124,17 +130,13 @@ impl Worker {
     }
 
     /// Schedules the next run of an instance.
+    #[inline]
     pub(super) fn schedule(&mut self, slot: u32, next: NextRun) {
         let entry = &mut self.slots[slot as usize];
         match next {
             NextRun::Ready => self.queue(slot),
-            NextRun::At(deadline) => {
-                if entry.deadline != Some(deadline) {
-                    entry.deadline = Some(deadline);
-                    self.deadlines.push(Reverse((deadline, slot)));
-                }
-            }
-            NextRun::Wake => entry.deadline = None,
+            NextRun::At(deadline) => self.set_deadline(slot, deadline),
+            NextRun::Wake => entry.deadline = NO_DEADLINE,
             // The host stops it, with the effects of a crash on its files and sockets.
             NextRun::Ended(_) if entry.instance.as_ref().is_some_and(Instance::is_killed) => {
                 entry.suspended = true

@@ -1,16 +1,16 @@
 //! The instances of a worker: starts, stops and pauses them, and passes on news about the job.
 
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::LiveNodeLists;
+use splay_protocol::NodeLists;
 use splay_protocol::scenario::MachineConditions;
 
-use super::{InstanceSlot, Worker};
+use super::{InstanceSlot, NO_DEADLINE, Throttle, Worker};
 use crate::driver::{Owner, OwnerLimits};
 use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
 use crate::scheduler::share::CpuShare;
-use crate::vm::{Instance, SharedState};
+use crate::vm::{Instance, Setup, SharedState};
 
 impl Worker {
     /// Opens an instance, in the shared state if there is one and the instance may use it.
@@ -25,14 +25,14 @@ impl Worker {
         if shares && self.shared.is_none() {
             self.shared = Some(SharedState::open(self.garbage_percent)?);
         }
+        let setup = self.setup.take().filter(|setup| setup.fits(config));
+        let new = || Rc::new(Setup::new(config, self.driver.clone(), self.sink.clone(), self.totals.clone()));
+        let setup = self.setup.insert(setup.unwrap_or_else(new)).clone();
         Instance::open(
-            number,
-            owner,
+            (number, owner),
             config,
-            self.driver.clone(),
-            self.sink.clone(),
+            setup,
             self.watchdog.as_ref(),
-            self.totals.clone(),
             self.shared.as_ref().filter(|_| shares),
         )
     }
@@ -85,13 +85,12 @@ impl Worker {
                     number,
                     queued: false,
                     start_unreported: false,
-                    deadline: None,
-                    busy_until: Duration::ZERO,
+                    deadline: NO_DEADLINE,
                     suspended: false,
                     missed_run: false,
                     has_costly_conditions: false,
-                    share: CpuShare::new(cpu_permille).map(Box::new),
-                    deferred_wakes: Vec::new(),
+                    throttle: CpuShare::new(cpu_permille)
+                        .map(|share| Box::new(Throttle { share: Some(share), ..Throttle::default() })),
                 });
                 self.by_number.insert(number, owner.0);
                 self.live += 1;
@@ -162,9 +161,9 @@ impl Worker {
         let entry = &mut self.slots[slot as usize];
         entry.has_costly_conditions = is_virtual && conditions != MachineConditions::default();
         // A limit of its configuration stays in force.
-        if !is_virtual && entry.share.as_ref().is_none_or(|share| share.permille() == 0) {
+        if !is_virtual && entry.share().is_none_or(|share| share.permille() == 0) {
             let slowed = conditions.slowness > 1.0;
-            entry.share = slowed.then(|| Box::new(CpuShare::slowed(conditions.slowness)));
+            entry.throttle().share = slowed.then(|| CpuShare::slowed(conditions.slowness));
         }
         if let Some(instance) = &entry.instance {
             if self.resume_cost.is_none() {
@@ -177,14 +176,14 @@ impl Worker {
 
     /// Sets the live nodes that all instances see. Those that start later keep the lists of their own start until the
     /// next change.
-    pub fn set_live_lists(&self, lists: Arc<LiveNodeLists>) {
+    pub fn set_live_lists(&self, lists: NodeLists) {
         self.totals.live_lists.replace(Some(lists));
-        self.totals.live_changes.set(self.totals.live_changes.get() + 1);
+        self.totals.live_changes.set(self.totals.live_changes.get().wrapping_add(1));
     }
 
     /// Sets the live nodes that an instance sees (`job.nodes()`, `job.get_live_nodes()`). Its number is its position in
     /// the job.
-    pub fn set_live_nodes(&self, number: InstanceNumber, lists: Arc<LiveNodeLists>) {
+    pub fn set_live_nodes(&self, number: InstanceNumber, lists: NodeLists) {
         let slot = self.by_number.get(&number).map(|&slot| &self.slots[slot as usize]);
         if let Some(instance) = slot.and_then(|slot| slot.instance.as_ref()) {
             instance.set_live_nodes(lists);
@@ -215,12 +214,12 @@ impl Worker {
         self.watch_slot(slot, true);
         self.expose_again(slot);
         let entry = &mut self.slots[slot as usize];
-        entry.deadline = None;
+        entry.deadline = NO_DEADLINE;
         if let Some(instance) = entry.instance.take() {
             self.by_number.remove(&entry.number);
             self.live -= 1;
             self.activity.begin_close(entry.number);
-            instance.close(reason);
+            instance.close(reason, self.live == 0);
             self.activity.end();
         }
     }

@@ -1,52 +1,43 @@
 //! Prepares the processor's cache for the instances that run next. With thousands of simulated instances, each message meets
 //! one whose memory is not there.
 
-use std::cmp::Reverse;
-
 use super::Worker;
-use crate::driver::Wake;
-use crate::scheduler::threads::ThreadStatus;
-use crate::vm::prefetch::{Stage, fetch};
+use crate::driver::{Coming, Owner};
+use crate::vm::prefetch::{Prefetcher, Trigger};
 
 /// Fewer instances fit into the cache.
-pub(super) const MIN_INSTANCES: usize = 2000;
-
-const STAGES: [Stage; 5] = [Stage::Context, Stage::Threads, Stage::Coroutines, Stage::Stacks, Stage::Objects];
+const MIN_INSTANCES: usize = 2000;
 
 #[derive(Default)]
 pub(super) struct Lookahead {
-    /// By stage: the slot of a coming receiver.
-    receivers: [Option<u32>; STAGES.len()],
-    /// The slot with the next timer, and the index of its next stage.
-    sleeper: (u32, usize),
+    coming: Coming,
+    prefetcher: Prefetcher,
 }
 
 impl Worker {
-    /// Advances the coming instances by one stage. Called for each wake, with those that the driver has reported after it.
-    pub(super) fn look_ahead(&mut self, later: &[Wake]) {
-        let slots = &self.slots;
-        let instance = |slot: u32| slots.get(slot as usize)?.instance.as_ref();
-        let Lookahead { receivers, sleeper } = &mut self.lookahead;
-        for (stage, slot) in STAGES.into_iter().zip(*receivers) {
-            if let Some(instance) = slot.and_then(instance) {
-                instance.prefetch(stage, ThreadStatus::Request);
-            }
+    /// Fetches the instances of the next timers and datagrams, once those of the last batch have run.
+    #[inline]
+    pub(super) fn look_ahead(&mut self) {
+        if !self.is_virtual || self.live < MIN_INSTANCES {
+            return;
         }
-        receivers.copy_within(..STAGES.len() - 1, 1);
-        receivers[0] = match later.get(STAGES.len()) {
-            Some(Wake::Socket { owner, .. }) => Some(owner.0),
-            Some(_) => None,
-            None => self.driver.borrow().coming_receiver(STAGES.len() - later.len()).map(|owner| owner.0),
-        };
-        receivers[0].and_then(|slot| slots.get(slot as usize)).into_iter().for_each(fetch);
-
-        let Some(&Reverse((_, slot))) = self.deadlines.peek() else { return };
-        if sleeper.0 != slot {
-            *sleeper = (slot, 0);
-            fetch(&slots[slot as usize]);
-        } else if let (Some(&stage), Some(instance)) = (STAGES.get(sleeper.1), instance(slot)) {
-            instance.prefetch(stage, ThreadStatus::Sleeping);
-            sleeper.1 += 1;
+        let Lookahead { coming, prefetcher } = &mut *self.lookahead;
+        let valid = self
+            .deadlines
+            .coming()
+            .iter()
+            .filter(|(deadline, slot)| self.slots[*slot as usize].deadline == *deadline);
+        coming.timers.extend(valid.map(|(_, slot)| Owner(*slot)));
+        self.driver.borrow_mut().prefetch(coming);
+        if coming.timers.is_empty() && coming.receivers.is_empty() {
+            return;
         }
+        let timers = coming.timers.drain(..).map(|owner| (owner, Trigger::Timer));
+        let all = timers.chain(coming.receivers.drain(..).map(|owner| (owner, Trigger::Datagram)));
+        prefetcher.fetch(
+            all.filter_map(|(owner, trigger)| {
+                Some((self.slots[owner.0 as usize].instance.as_ref()?, trigger))
+            }),
+        );
     }
 }

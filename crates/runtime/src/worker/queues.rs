@@ -1,9 +1,9 @@
 //! The two queues of a worker: instances that can run, and those that wait for a time.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::Worker;
+use super::{NO_DEADLINE, Worker};
+use crate::scheduler::timers::nanoseconds;
 
 impl Worker {
     /// Whether a wake can be handled at once: nothing limits or charges the instance's processor, and it is
@@ -14,21 +14,24 @@ impl Worker {
         self.resume_cost.is_none()
             && !slot.has_costly_conditions
             && !slot.suspended
-            && slot.share.is_none()
-            && slot.deferred_wakes.is_empty()
             && !slot.queued
+            && slot
+                .throttle
+                .as_ref()
+                .is_none_or(|throttle| throttle.share.is_none() && throttle.deferred_wakes.is_empty())
     }
 
+    #[inline]
     pub(super) fn queue(&mut self, slot: u32) {
         let entry = &mut self.slots[slot as usize];
         if entry.queued || entry.instance.is_none() {
             return;
         }
-        let rests_until = entry.share.as_ref().map_or(Duration::ZERO, |share| share.paused_until());
-        if rests_until > self.since {
-            if entry.deadline.is_none_or(|deadline| deadline > rests_until) {
-                entry.deadline = Some(rests_until);
-                self.deadlines.push(Reverse((rests_until, slot)));
+        if let Some(rests_until) =
+            entry.share().map(|share| share.paused_until()).filter(|until| *until > self.since)
+        {
+            if entry.deadline > nanoseconds(rests_until) {
+                self.set_deadline(slot, rests_until);
             }
             return;
         }
@@ -36,27 +39,38 @@ impl Worker {
         self.runnable.push_back(slot);
     }
 
-    pub(super) fn prune_deadlines(&mut self) {
-        while let Some(Reverse((deadline, slot))) = self.deadlines.peek() {
-            if self.slots[*slot as usize].deadline == Some(*deadline) {
-                break;
-            }
-            self.deadlines.pop();
+    #[inline]
+    pub(super) fn set_deadline(&mut self, slot: u32, deadline: Duration) {
+        let deadline = nanoseconds(deadline).min(NO_DEADLINE - 1);
+        if std::mem::replace(&mut self.slots[slot as usize].deadline, deadline) != deadline {
+            self.deadlines.push(deadline, slot);
         }
     }
 
-    pub(super) fn queue_due(&mut self) {
-        if self.deadlines.is_empty() {
-            return;
-        }
-        let now = self.since;
-        while let Some(Reverse((deadline, slot))) = self.deadlines.peek().copied() {
-            if deadline > now {
-                break;
+    fn is_valid(&self, (deadline, slot): (u64, u32)) -> bool {
+        self.slots[slot as usize].deadline == deadline
+    }
+
+    /// The earliest valid deadline.
+    #[inline]
+    pub(super) fn next_deadline(&mut self) -> Option<Duration> {
+        loop {
+            let first = self.deadlines.first()?;
+            if self.is_valid(first) {
+                return Some(Duration::from_nanos(first.0));
             }
             self.deadlines.pop();
-            if self.slots[slot as usize].deadline == Some(deadline) {
-                self.slots[slot as usize].deadline = None;
+            self.look_ahead();
+        }
+    }
+
+    #[inline]
+    pub(super) fn queue_due(&mut self) {
+        let now = nanoseconds(self.since);
+        while let Some(first @ (_, slot)) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now) {
+            self.deadlines.pop();
+            if self.is_valid(first) {
+                self.slots[slot as usize].deadline = NO_DEADLINE;
                 self.queue(slot);
             }
         }

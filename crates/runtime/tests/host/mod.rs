@@ -40,6 +40,7 @@ pub fn run(file: &Path, arguments: &[&str], jobs: Vec<Option<Job>>, limit: Durat
             | Report::Viewed { .. }
             | Report::Check { .. }
             | Report::Measured { .. }
+            | Report::Counted { .. }
             | Report::Call { .. } => {}
         }
     });

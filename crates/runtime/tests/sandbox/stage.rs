@@ -148,6 +148,7 @@ impl Stage {
                 | Report::Viewed { .. }
                 | Report::Check { .. }
                 | Report::Measured { .. }
+                | Report::Counted { .. }
                 | Report::Call { .. } => return,
             };
             heard.borrow_mut().push(line);

@@ -19,13 +19,15 @@ impl VirtualDriver {
 
     /// Handles a step that an instance is about to take.
     pub(super) fn begin_step(&mut self, owner: Owner, step: Step<'_>) {
-        let Some(steps) = self.steps.as_mut().filter(|steps| !steps.killed.contains(&owner)) else { return };
         // The key store has no disk, and is no node.
-        let Some(Some(disk)) = self.disks.get(owner.0 as usize) else { return };
+        let Some(position) = self.disk_position(owner) else { return };
+        let has_unsynced_data =
+            self.disks.borrow().get(position).is_some_and(|disk| disk.has_unsynced_data());
+        let Some(steps) = self.steps.as_mut().filter(|steps| !steps.killed.contains(&owner)) else { return };
         if step != Step::Wait {
             steps.running.insert(owner);
         }
-        let step = steps.count(self.now, self.network.position(owner), step, disk.has_unsynced_data());
+        let step = steps.count(self.now, self.network.position(owner), step, has_unsynced_data);
         if let Some(recorder) = &self.recorder {
             recorder.borrow_mut().observe(Observation::Step(&step));
         }

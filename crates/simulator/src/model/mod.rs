@@ -87,31 +87,49 @@ pub(crate) struct Delivery {
     pub(crate) faulted: bool,
 }
 
-/// One direction between two hosts that have communicated.
-#[derive(Debug)]
-struct HostPair {
-    random: SplitMix64,
+/// The properties of the way from one host to another.
+#[derive(Debug, Clone, Copy)]
+struct Way {
     latency: Latency,
     loss: f64,
-    /// The path through the topology, if a link on it has a limited capacity.
-    limited: Option<Box<NetworkPath>>,
+    /// A link of the topology on it has a limited capacity.
+    is_limited: bool,
 }
 
 /// The state of the network between hosts. A host is identified by the owner of its first instance.
 #[derive(Debug)]
 pub(crate) struct NetworkModel {
-    seed: u64,
     config: ModelConfig,
     paths: Option<PathTable>,
-    /// Never iterated.
-    pairs: FxHashMap<(Owner, Owner), HostPair>,
-    /// The delay of all packets, while nothing is random or limited. Then they need no [`HostPair`], of which a large run has
-    /// millions.
+    /// Paths through a graph by their places. Never iterated.
+    known_paths: FxHashMap<(u32, u32), NetworkPath>,
+    generators: Generators,
+    /// The delay of all packets, while nothing is random or limited.
     fixed_delay: Option<Time>,
     faults: BTreeMap<FaultId, Fault>,
     applied: u32,
     /// The end of the last reservation of each link. Never iterated.
     reserved_until: FxHashMap<LinkId, Time>,
+}
+
+/// The random generators of the pairs of hosts that have needed one. A large run has millions.
+#[derive(Debug)]
+struct Generators {
+    seed: u64,
+    /// Never iterated.
+    used: FxHashMap<u64, SplitMix64>,
+}
+
+impl Generators {
+    fn of(&mut self, from: Owner, to: Owner) -> &mut SplitMix64 {
+        let pair = u64::from(from.0) << 32 | u64::from(to.0);
+        self.used.entry(pair).or_insert_with(|| SplitMix64::stream(self.seed ^ 0x6c69_6e6b, pair))
+    }
+}
+
+/// The place of a host in a topology.
+fn place(topology: &Topology, host: Owner) -> usize {
+    if host == NO_OWNER { 0 } else { host.0 as usize % topology.places() }
 }
 
 /// Distribution of a fault's delay. A constant takes nothing from the generator.
@@ -122,14 +140,16 @@ fn more(least: Duration, most: Duration) -> Latency {
 impl NetworkModel {
     pub(crate) fn new(seed: u64, config: ModelConfig) -> NetworkModel {
         let paths = match &config.base {
-            DelaySource::Topology(topology) => Some(PathTable::new(topology.clone())),
-            DelaySource::AllPairs(_) => None,
+            DelaySource::Topology(topology) if matches!(**topology, Topology::Graph(_)) => {
+                Some(PathTable::new(topology.clone()))
+            }
+            _ => None,
         };
         let model = NetworkModel {
-            seed,
             config,
             paths,
-            pairs: FxHashMap::default(),
+            known_paths: FxHashMap::default(),
+            generators: Generators { seed, used: FxHashMap::default() },
             fixed_delay: None,
             faults: BTreeMap::new(),
             applied: 0,
@@ -153,35 +173,35 @@ impl NetworkModel {
         nanoseconds(self.config.give_up)
     }
 
-    /// The path between the places of two instances.
-    fn path(paths: &mut PathTable, from: Owner, to: Owner) -> NetworkPath {
-        let place = |owner: Owner| if owner == NO_OWNER { 0 } else { owner.0 as usize % paths.places() };
-        let (from, to) = (place(from), place(to));
-        paths.between(from, to)
-    }
-
-    fn pair(&mut self, from: Owner, to: Owner) -> &mut HostPair {
-        // Only the first packet of a pair takes two look-ups.
-        if !self.pairs.contains_key(&(from, to)) {
-            let pair = self.make_pair(from, to);
-            self.pairs.insert((from, to), pair);
-        }
-        self.pairs.get_mut(&(from, to)).expect("it has just been made")
-    }
-
-    fn make_pair(&mut self, from: Owner, to: Owner) -> HostPair {
-        let random = SplitMix64::stream(self.seed ^ 0x6c69_6e6b, u64::from(from.0) << 32 | u64::from(to.0));
-        let config = &self.config;
-        let (latency, loss, limited) = match (&config.base, &mut self.paths) {
-            (DelaySource::Topology(_), Some(paths)) => {
-                let path = NetworkModel::path(paths, from, to);
-                (Latency::Constant(path.latency), path.loss, (!path.links.is_empty()).then(|| Box::new(path)))
-            }
-            (DelaySource::AllPairs(latency), _) => (*latency, 0.0, None),
-            (DelaySource::Topology(_), None) => unreachable!("a topology has paths"),
+    /// The path through a topology that is a graph.
+    fn path(&mut self, from: Owner, to: Owner) -> Option<&NetworkPath> {
+        let (DelaySource::Topology(topology), Some(paths)) = (&self.config.base, &mut self.paths) else {
+            return None;
         };
-        let loss = 1.0 - (1.0 - loss) * (1.0 - config.loss);
-        HostPair { random, latency, loss, limited }
+        let (from, to) = (place(topology, from), place(topology, to));
+        Some(self.known_paths.entry((from as u32, to as u32)).or_insert_with(|| paths.between(from, to)))
+    }
+
+    #[inline]
+    fn way(&mut self, from: Owner, to: Owner) -> Way {
+        let plain = |latency| Way { latency, loss: 0.0, is_limited: false };
+        let way = match &self.config.base {
+            DelaySource::AllPairs(latency) => plain(*latency),
+            DelaySource::Topology(topology) => match &**topology {
+                Topology::Matrix(matrix) => {
+                    plain(Latency::Constant(matrix.latency(place(topology, from), place(topology, to))))
+                }
+                Topology::Graph(_) => {
+                    let path = self.path(from, to).expect("a graph has paths");
+                    Way {
+                        latency: Latency::Constant(path.latency),
+                        loss: path.loss,
+                        is_limited: !path.links.is_empty(),
+                    }
+                }
+            },
+        };
+        Way { loss: 1.0 - (1.0 - way.loss) * (1.0 - self.config.loss), ..way }
     }
 
     /// Whether a fault drops all packets from one host to the other.
@@ -190,81 +210,83 @@ impl NetworkModel {
         self.faults.values().any(|fault| fault.cuts(from, to))
     }
 
-    /// Whether a fault can drop packets from one host to the other.
-    pub(crate) fn is_losing(&self, from: Owner, to: Owner) -> bool {
-        packets::loss(self.faults.values(), nodes(from, to)) > 0.0
+    /// The faults that apply to a packet. As in the functions below, `datagram` is empty for other packets than datagrams.
+    fn applying(&self, datagram: &[u8]) -> impl Iterator<Item = &Fault> + Clone {
+        packets::applying(self.faults.values(), datagram)
+    }
+
+    /// Whether a fault can drop a packet from one host to the other.
+    pub(crate) fn is_losing(&self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
+        packets::loss(self.applying(datagram), nodes(from, to)) > 0.0
     }
 
     /// Probability that a packet is lost.
-    pub(crate) fn loss(&mut self, from: Owner, to: Owner) -> f64 {
-        let passes = 1.0 - packets::loss(self.faults.values(), nodes(from, to));
-        1.0 - passes * (1.0 - self.pair(from, to).loss)
+    pub(crate) fn loss(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> f64 {
+        let passes = 1.0 - packets::loss(self.applying(datagram), nodes(from, to));
+        1.0 - passes * (1.0 - self.way(from, to).loss)
     }
 
     /// Draws whether a packet is lost. A datagram of many bytes is lost with any of its fragments.
-    pub(crate) fn loses(&mut self, from: Owner, to: Owner, datagram_bytes: usize) -> bool {
+    pub(crate) fn loses(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
         if self.fixed_delay.is_some() {
             return self.is_cut(from, to);
         }
-        let loss = datagram_loss(self.loss(from, to), datagram_bytes);
-        loss >= 1.0 || (loss > 0.0 && self.pair(from, to).random.unit() < loss)
+        let loss = datagram_loss(self.loss(from, to, datagram), datagram.len());
+        loss >= 1.0 || (loss > 0.0 && self.generators.of(from, to).unit() < loss)
     }
 
     /// Returns the fate of a packet that is sent at this time; `None`: it is lost.
-    pub(crate) fn pass(&mut self, from: Owner, to: Owner, datagram_bytes: usize) -> Option<Delivery> {
-        if self.loses(from, to, datagram_bytes) {
+    pub(crate) fn pass(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> Option<Delivery> {
+        if self.loses(from, to, datagram) {
             return None;
         }
         if let Some(delay) = self.fixed_delay {
             return Some(Delivery { delay, copy: None, faulted: false });
         }
-        let (delay, late) = self.delay(from, to);
-        let doubled = self.doubled(from, to);
-        let twice = doubled > 0.0 && self.pair(from, to).random.unit() < doubled;
-        let copy = twice.then(|| self.delay(from, to).0);
-        let faulted = late || (twice && packets::duplicates(self.faults.values(), nodes(from, to)) > 0.0);
-        Some(Delivery { delay, copy, faulted })
+        let (delay, late) = self.delay(from, to, datagram);
+        let by_faults = packets::duplicates(self.applying(datagram), nodes(from, to));
+        let doubled = 1.0 - (1.0 - by_faults) * (1.0 - self.config.duplicate);
+        let twice = doubled > 0.0 && self.generators.of(from, to).unit() < doubled;
+        let copy = twice.then(|| self.delay(from, to, datagram).0);
+        Some(Delivery { delay, copy, faulted: late || (twice && by_faults > 0.0) })
     }
 
     /// Changes a byte of a datagram with the probability of its faults. Returns whether it did.
     pub(crate) fn corrupt(&mut self, from: Owner, to: Owner, bytes: &mut [u8]) -> bool {
-        if self.fixed_delay.is_some() {
-            return false;
-        }
-        self.pair(from, to);
-        let pair = self.pairs.get_mut(&(from, to)).expect("it has just been looked up");
-        packets::corrupt(self.faults.values(), nodes(from, to), &mut pair.random, bytes)
-    }
-
-    fn doubled(&self, from: Owner, to: Owner) -> f64 {
-        let single = 1.0 - packets::duplicates(self.faults.values(), nodes(from, to));
-        1.0 - single * (1.0 - self.config.duplicate)
+        self.fixed_delay.is_none()
+            && !self.faults.is_empty()
+            && packets::corrupt(self.faults.values(), nodes(from, to), self.generators.of(from, to), bytes)
     }
 
     /// Returns the delay of a packet, and whether a fault changed it.
-    pub(crate) fn delay(&mut self, from: Owner, to: Owner) -> (Time, bool) {
+    pub(crate) fn delay(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> (Time, bool) {
         if let Some(delay) = self.fixed_delay {
             return (delay, false);
         }
-        self.pair(from, to);
-        let pair = self.pairs.get_mut(&(from, to)).expect("it has just been looked up");
-        let random = &mut pair.random;
-        let mut delay = pair.latency.draw(random) as i128;
-        if self.config.jitter > Duration::ZERO {
-            delay += (self.config.jitter.as_nanos() as f64 * random.normal()) as i128;
+        let (latency, (share, time)) = (self.way(from, to).latency, self.config.reorder);
+        if let Latency::Constant(delay) = latency
+            && self.config.jitter.is_zero()
+            && share == 0.0
+            && self.faults.is_empty()
+        {
+            return (nanoseconds(delay), false);
         }
-        let (share, time) = self.config.reorder;
+        let random = self.generators.of(from, to);
+        let mut delay = latency.draw(random) as i128;
+        if self.config.jitter > Duration::ZERO {
+            delay += i128::from((self.config.jitter.as_nanos() as f64 * random.normal()) as i64);
+        }
         if share > 0.0 && random.unit() < share {
             delay += time.as_nanos() as i128;
         }
-        let late = packets::late(self.faults.values(), nodes(from, to), random);
+        let late = packets::late(packets::applying(self.faults.values(), datagram), nodes(from, to), random);
         // Jitter can make the sum negative.
         (Time::try_from((delay + late).max(0)).unwrap_or(Time::MAX), late != 0)
     }
 
     /// Mean round trip.
     pub(crate) fn round_trip(&mut self, a: Owner, b: Owner) -> Time {
-        let mut sum = self.pair(a, b).latency.mean() + self.pair(b, a).latency.mean();
+        let mut sum = self.way(a, b).latency.mean() + self.way(b, a).latency.mean();
         for fault in self.faults.values() {
             if let Fault::Delay(between, least, most) = fault {
                 for covered in [covers(between, a, b), covers(between, b, a)] {
@@ -281,13 +303,14 @@ impl NetworkModel {
             |fault: &Fault| matches!(fault, Fault::Bandwidth(between, _) if covers(between, from, to));
         self.fixed_delay.is_none()
             && (self.config.bandwidth_bps.is_some()
-                || self.pair(from, to).limited.is_some()
+                || self.way(from, to).is_limited
                 || self.faults.values().any(limits))
     }
 
     /// Packets of a flow that the limited links of the path queue; `None`: nothing sets the number.
     pub(crate) fn queue_packets(&mut self, from: Owner, to: Owner) -> Option<u32> {
-        let of_topology = self.pair(from, to).limited.as_ref().and_then(|path| path.queue_packets);
+        let of_topology =
+            self.path(from, to).filter(|path| !path.links.is_empty()).and_then(|path| path.queue_packets);
         of_topology.or(self.config.queue_packets)
     }
 
@@ -297,7 +320,7 @@ impl NetworkModel {
         if let Some(rate) = self.config.bandwidth_bps {
             links.extend([(LinkId::Up(from.0), rate), (LinkId::Down(to.0), rate)]);
         }
-        if let Some(path) = &self.pair(from, to).limited {
+        if let Some(path) = self.path(from, to) {
             links.extend(path.links.iter().map(|&(link, rate)| (LinkId::Link(link), rate)));
         }
         for (id, fault) in &self.faults {

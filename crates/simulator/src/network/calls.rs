@@ -4,6 +4,7 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use smallvec::SmallVec;
 use splay_runtime::driver::{
     Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, Wake, WatchMode,
 };
@@ -121,7 +122,7 @@ impl Network {
     pub fn close_all(&mut self, owner: Owner) {
         let Some(owned) = self.owned.get(owner.0 as usize) else { return };
         // Connections that wait to be accepted close with their listener.
-        for key in owned.clone() {
+        for key in SmallVec::<[u32; 4]>::from_slice(owned) {
             self.close(SocketId(key));
         }
     }
@@ -136,7 +137,7 @@ impl Network {
     pub fn peer_address(&self, id: SocketId) -> io::Result<SocketAddr> {
         match &self.get(id)?.state {
             SocketState::Stream(stream) if !stream.over() => Ok(stream.peer_address),
-            SocketState::Datagrams(datagrams) => datagrams.peer.ok_or_else(|| error(libc::ENOTCONN)),
+            SocketState::Datagrams(datagrams) => datagrams.peer().ok_or_else(|| error(libc::ENOTCONN)),
             _ => Err(error(libc::ENOTCONN)),
         }
     }

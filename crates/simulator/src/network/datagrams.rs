@@ -131,7 +131,7 @@ impl Network {
         departs: Time,
         mut datagram: Datagram,
     ) {
-        let Some(delivery) = self.delivery(here, there, datagram.bytes.len()) else {
+        let Some(delivery) = self.delivery(here, there, &datagram.bytes) else {
             return self.lose_datagram(hosts, &datagram);
         };
         let mut faulted = delivery.faulted;

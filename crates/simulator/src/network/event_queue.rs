@@ -1,9 +1,9 @@
 //! The queue of future events: the earliest first, at the same time in the order of scheduling.
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::VecDeque;
 
 use slab::Slab;
+use splay_runtime::scheduler::calendar::{Calendar, PREFETCH_BATCH};
 
 use crate::time::Time;
 
@@ -14,7 +14,7 @@ type Turn = (Time, u64);
 #[derive(Debug, Clone, Copy)]
 pub(super) enum QueuePart {
     Lane,
-    Heap,
+    Calendar,
 }
 
 /// Events that wait for their time.
@@ -23,34 +23,39 @@ pub(super) struct EventQueue<E> {
     /// Events that were scheduled in the order of their times. Most are if packets have similar delays; they
     /// need no sorting and are adjacent in memory.
     lane: VecDeque<(Turn, E)>,
-    /// The other events by number, so that sorting moves only small entries.
-    heap: BinaryHeap<Reverse<(Turn, u32)>>,
+    /// Events of the lane that [`EventQueue::coming`] has returned.
+    announced: usize,
+    /// The other events by their number in the order of scheduling and in the slab, so that sorting moves only small entries.
+    calendar: Calendar<(u64, u32)>,
     events: Slab<E>,
     planned: u64,
 }
 
 impl<E> Default for EventQueue<E> {
     fn default() -> Self {
-        EventQueue { lane: VecDeque::new(), heap: BinaryHeap::new(), events: Slab::new(), planned: 0 }
+        EventQueue {
+            lane: VecDeque::new(),
+            announced: 0,
+            calendar: Calendar::default(),
+            events: Slab::new(),
+            planned: 0,
+        }
     }
 }
 
 impl<E> EventQueue<E> {
     #[inline]
     pub(super) fn schedule(&mut self, at: Time, event: E) {
-        let turn = (at, self.planned);
-        self.planned += 1;
-        match self.lane.back() {
-            Some((last, _)) if last.0 > at => {
-                self.heap.push(Reverse((turn, self.events.insert(event) as u32)))
-            }
-            _ => self.lane.push_back((turn, event)),
+        if self.lane.back().is_some_and(|(last, _)| last.0 > at) {
+            return self.schedule_late(at, event);
         }
+        self.lane.push_back(((at, self.planned), event));
+        self.planned += 1;
     }
 
     /// Schedules an event that is later than most, which must not close the lane to them.
     pub(super) fn schedule_late(&mut self, at: Time, event: E) {
-        self.heap.push(Reverse(((at, self.planned), self.events.insert(event) as u32)));
+        self.calendar.push(at, (self.planned, self.events.insert(event) as u32));
         self.planned += 1;
     }
 
@@ -58,9 +63,9 @@ impl<E> EventQueue<E> {
     #[inline]
     pub(super) fn first(&self) -> Option<(Time, QueuePart)> {
         let lane = self.lane.front().map(|(turn, _)| *turn);
-        match self.heap.peek() {
-            Some(Reverse((turn, _))) if lane.is_none_or(|lane| *turn < lane) => {
-                Some((turn.0, QueuePart::Heap))
+        match self.calendar.first() {
+            Some((at, (planned, _))) if lane.is_none_or(|lane| (at, planned) < lane) => {
+                Some((at, QueuePart::Calendar))
             }
             _ => lane.map(|(at, _)| (at, QueuePart::Lane)),
         }
@@ -71,19 +76,26 @@ impl<E> EventQueue<E> {
         self.first().map(|(at, _)| at)
     }
 
-    /// The event that comes after about so many others.
+    /// Visits a batch of the next events, once the last batch has been removed.
     #[inline]
-    pub(super) fn coming(&self, after: usize) -> Option<&E> {
-        self.lane.get(after).map(|(_, event)| event)
+    pub(super) fn coming(&mut self, mut visit: impl FnMut(&E)) {
+        if self.announced == 0 {
+            self.announced = self.lane.len().min(PREFETCH_BATCH);
+            self.lane.range(..self.announced).for_each(|(_, event)| visit(event));
+        }
+        self.calendar.coming().iter().for_each(|(_, (_, number))| visit(&self.events[*number as usize]));
     }
 
     /// Removes the earliest event.
     #[inline]
     pub(super) fn take(&mut self, part: QueuePart) -> Option<E> {
         match part {
-            QueuePart::Lane => self.lane.pop_front().map(|(_, event)| event),
-            QueuePart::Heap => {
-                self.heap.pop().map(|Reverse((_, number))| self.events.remove(number as usize))
+            QueuePart::Lane => {
+                self.announced = self.announced.saturating_sub(1);
+                self.lane.pop_front().map(|(_, event)| event)
+            }
+            QueuePart::Calendar => {
+                self.calendar.pop().map(|(_, (_, number))| self.events.remove(number as usize))
             }
         }
     }
@@ -91,9 +103,8 @@ impl<E> EventQueue<E> {
     /// Iterates over all events in any order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Time, u64, &E)> {
         let lane = self.lane.iter().map(|((at, planned), event)| (*at, *planned, event));
-        let others = self.heap.iter().filter_map(|&Reverse(((at, planned), number))| {
-            Some((at, planned, self.events.get(number as usize)?))
-        });
+        let others =
+            self.calendar.iter().map(|&(at, (planned, number))| (at, planned, &self.events[number as usize]));
         lane.chain(others)
     }
 }

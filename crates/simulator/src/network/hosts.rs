@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use splay_runtime::driver::{Owner, Query, Resolved};
-use splay_runtime::vm::prefetch::fetch;
 
 use super::addresses::Addresses;
 use super::{NO_OWNER, NetworkConfig};
@@ -22,6 +21,8 @@ pub(super) struct HostTable {
     homes: Vec<Option<(HostId, IpAddr)>>,
     /// By host: the owner of its first instance, which identifies the host in the model.
     owners: Vec<Owner>,
+    /// Number of first owners that are alone on the host after that of their predecessor. Packets between them need no look-up.
+    in_row: u32,
     names: BTreeMap<String, Vec<IpAddr>>,
 }
 
@@ -35,7 +36,7 @@ impl HostTable {
         for address in &config.addresses {
             addresses.add(*address, HostId::default());
         }
-        HostTable { addresses, homes: Vec::new(), owners: Vec::new(), names }
+        HostTable { addresses, homes: Vec::new(), owners: Vec::new(), in_row: 0, names }
     }
 
     /// See [`super::Network::set_home`]. With [`NO_OWNER`] the machine has no instance.
@@ -56,6 +57,12 @@ impl HostTable {
         if host == new {
             self.owners[index] = owner;
         }
+        let is_in_row = host.0 == node(owner) && self.owners[index] == owner;
+        if is_in_row && owner.0 == self.in_row {
+            self.in_row += 1;
+        } else if !is_in_row {
+            self.in_row = self.in_row.min(owner.0);
+        }
     }
 
     /// The host of an owner and all others that have instances.
@@ -66,6 +73,9 @@ impl HostTable {
 
     /// Returns the owner that identifies a host in the model.
     pub(super) fn owner_on(&self, host: HostId) -> Owner {
+        if (1..=self.in_row).contains(&host.0) {
+            return Owner(host.0 - 1);
+        }
         // Faults and topologies name only hosts with instances.
         self.owners.get(host.0 as usize).copied().filter(|_| host != HostId::default()).unwrap_or(NO_OWNER)
     }
@@ -74,25 +84,25 @@ impl HostTable {
     /// owner is no node.
     #[inline]
     pub(super) fn position(&self, owner: Owner) -> u32 {
+        if owner.0 < self.in_row {
+            return node(owner);
+        }
         match self.home(owner) {
             Some((host, _)) => node(self.owner_on(host)),
             None => node(owner),
         }
     }
 
-    /// Fetches what [`HostTable::position`] needs into the processor's cache.
     #[inline]
-    pub(super) fn prefetch(&self, owner: Owner, host: HostId) {
-        self.homes.get(owner.0 as usize).into_iter().for_each(fetch);
-        self.owners.get(host.0 as usize).into_iter().for_each(fetch);
-    }
-
     fn home(&self, owner: Owner) -> Option<(HostId, IpAddr)> {
         self.homes.get(owner.0 as usize).copied().flatten()
     }
 
     /// Returns the host of an owner.
     pub(super) fn host_of(&self, owner: Owner) -> HostId {
+        if owner.0 < self.in_row {
+            return HostId(node(owner));
+        }
         self.home(owner).map_or(HostId::default(), |(host, _)| host)
     }
 

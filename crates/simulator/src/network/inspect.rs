@@ -58,7 +58,7 @@ impl Network {
                     let what = if stream.reset { "tcp broken" } else { "tcp connected" };
                     (what, Some(stream.peer_address), stream.unread)
                 }
-                SocketState::Datagrams(datagrams) => ("udp", datagrams.peer, datagrams.inbox.len()),
+                SocketState::Datagrams(datagrams) => ("udp", datagrams.peer(), datagrams.inbox.len()),
             };
             Some(SocketView { socket: SocketId(key), what, local: socket.local, peer, waiting })
         };

@@ -20,7 +20,7 @@ impl Network {
         self.ports.all((host, Transport::Udp), to.port()).filter(move |id| {
             match self.get(*id).map(|socket| &socket.state) {
                 Ok(SocketState::Datagrams(datagrams)) => {
-                    !to.ip().is_multicast() || datagrams.groups.contains(&to.ip())
+                    !to.ip().is_multicast() || datagrams.is_member(to.ip())
                 }
                 _ => false,
             }
@@ -46,7 +46,7 @@ impl Network {
             }
             // A socket may join before the copy arrives. Until then the copy takes no bandwidth and counts for nothing.
             let (here, there) = self.datagram_ends(&copy);
-            if let Some(delivery) = self.delivery(here, there, copy.bytes.len()) {
+            if let Some(delivery) = self.delivery(here, there, &copy.bytes) {
                 self.events.schedule(self.now.saturating_add(delivery.delay), Event::Datagram(copy));
             }
         }

@@ -1,9 +1,12 @@
 //! The sockets that are bound to each address and port, and the choice of the one that gets a packet.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 
 use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 use splay_runtime::driver::{SocketId, Transport};
+use splay_runtime::vm::prefetch::fetch;
 
 use super::HostId;
 use crate::time::Time;
@@ -48,26 +51,38 @@ pub(super) type Side = (HostId, Transport);
 /// Host, whether it is TCP, port.
 type Key = (HostId, bool, u16);
 
+/// A binding with its address.
+#[derive(Debug, Clone, Copy)]
+struct Claim {
+    is_tcp: bool,
+    port: u16,
+    ip: IpAddr,
+    binding: Binding,
+}
+
+/// The bindings of a host by transport and port, and then in the order in which they were made. Those of most hosts in a
+/// large simulation fit into one cache line.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct HostClaims(SmallVec<[Claim; 2]>);
+
+impl HostClaims {
+    #[inline]
+    fn range(&self, transport: Transport, port: u16) -> Range<usize> {
+        let wanted = (transport == Transport::Tcp, port);
+        let first = self.0.partition_point(|claim| (claim.is_tcp, claim.port) < wanted);
+        first..first + self.0[first..].iter().take_while(|claim| (claim.is_tcp, claim.port) == wanted).count()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Ports {
-    /// Bindings in the order in which they were made. The map is never iterated in its own order.
-    bindings: FxHashMap<Key, Vec<(IpAddr, Binding)>>,
+    /// By host.
+    bindings: Vec<HostClaims>,
     /// Only their number counts, because a server can have many. The map is never iterated in its own order.
     connections: FxHashMap<Key, Vec<Users>>,
     /// By host: number of ports that were chosen for sockets.
     chosen: Vec<u16>,
-    /// By host: the socket that got the last datagram. Small entries, so that those of many hosts fit into
-    /// the processor's cache.
-    receivers: Vec<Option<CachedReceiver>>,
-}
-
-/// The only socket on a UDP port of a host.
-#[derive(Debug, Clone, Copy)]
-struct CachedReceiver {
-    /// Address that it is bound to; 0.0.0.0: all addresses.
-    ip: Ipv4Addr,
-    port: u16,
-    socket: SocketId,
 }
 
 fn key((host, transport): Side, port: u16) -> Key {
@@ -86,9 +101,18 @@ fn overlap(a: IpAddr, a_v6_only: bool, b: IpAddr, b_v6_only: bool) -> bool {
 
 impl Ports {
     /// Iterates over the bindings to a port, for any address.
-    fn claims(&self, side: Side, port: u16) -> impl Iterator<Item = (IpAddr, &Binding)> {
-        let held = self.bindings.get(&key(side, port)).map_or(&[][..], Vec::as_slice);
-        held.iter().map(|(ip, claim)| (*ip, claim))
+    fn claims(&self, (host, transport): Side, port: u16) -> impl Iterator<Item = (IpAddr, &Binding)> + Clone {
+        let held =
+            self.bindings.get(host.0 as usize).map_or(&[][..], |all| &all.0[all.range(transport, port)]);
+        held.iter().map(|claim| (claim.ip, &claim.binding))
+    }
+
+    fn of_host(&mut self, host: HostId) -> &mut HostClaims {
+        let index = host.0 as usize;
+        if self.bindings.len() <= index {
+            self.bindings.resize_with(index + 1, HostClaims::default);
+        }
+        &mut self.bindings[index]
     }
 
     /// Iterates over the uses of a port by connections.
@@ -160,87 +184,70 @@ impl Ports {
         None
     }
 
-    fn forget_receiver(&mut self, host: HostId) {
-        if let Some(receiver) = self.receivers.get_mut(host.0 as usize) {
-            *receiver = None;
-        }
-    }
-
-    /// Returns the cached receiver of a datagram, if it is the only socket on its port.
-    #[inline]
-    pub(super) fn receiver(&self, host: HostId, address: SocketAddrV4) -> Option<SocketId> {
-        let receiver = self.receivers.get(host.0 as usize)?.as_ref()?;
-        let fits =
-            receiver.port == address.port() && (receiver.ip.is_unspecified() || receiver.ip == *address.ip());
-        fits.then_some(receiver.socket)
-    }
-
-    /// Fetches what [`Ports::receiver`] needs into the processor's cache.
+    /// Prefetches the bindings of a host.
     #[inline]
     pub(super) fn prefetch(&self, host: HostId) {
-        self.receivers.get(host.0 as usize).into_iter().for_each(splay_runtime::vm::prefetch::fetch);
+        self.bindings.get(host.0 as usize).into_iter().for_each(fetch);
     }
 
-    pub(super) fn claim(&mut self, side: Side, address: SocketAddr, binding: Binding) {
-        self.forget_receiver(side.0);
-        let held = self.bindings.entry(key(side, address.port())).or_default();
-        held.push((address.ip(), binding));
+    /// Iterates over the first bound sockets of a host: UDP before TCP.
+    #[inline]
+    pub(super) fn first_sockets(&self, host: HostId) -> impl Iterator<Item = SocketId> {
+        let claims = self.bindings.get(host.0 as usize).map_or(&[][..], |claims| &claims.0);
+        claims.iter().take(2).map(|claim| claim.binding.socket)
+    }
+
+    pub(super) fn claim(&mut self, (host, transport): Side, address: SocketAddr, binding: Binding) {
+        let (claims, port) = (self.of_host(host), address.port());
+        let claim = Claim { is_tcp: transport == Transport::Tcp, port, ip: address.ip(), binding };
+        claims.0.insert(claims.range(transport, port).end, claim);
     }
 
     pub(super) fn set_listening(&mut self, host: HostId, address: SocketAddr, socket: SocketId) {
-        self.forget_receiver(host);
-        let held = self.bindings.entry(key((host, Transport::Tcp), address.port())).or_default();
-        if let Some((_, claim)) = held.iter_mut().find(|(_, claim)| claim.socket == socket) {
-            claim.listening = true;
+        let claims = self.of_host(host);
+        let mut range = claims.range(Transport::Tcp, address.port());
+        if let Some(index) = range.find(|index| claims.0[*index].binding.socket == socket) {
+            claims.0[index].binding.listening = true;
         }
     }
 
-    pub(super) fn release(&mut self, side: Side, address: SocketAddr, socket: SocketId) {
-        self.forget_receiver(side.0);
-        let key = key(side, address.port());
-        if let Some(held) = self.bindings.get_mut(&key) {
-            held.retain(|(ip, claim)| *ip != address.ip() || claim.socket != socket);
-            if held.is_empty() {
-                self.bindings.remove(&key);
+    pub(super) fn release(&mut self, (host, transport): Side, address: SocketAddr, socket: SocketId) {
+        let claims = self.of_host(host);
+        for index in claims.range(transport, address.port()).rev() {
+            if (claims.0[index].ip, claims.0[index].binding.socket) == (address.ip(), socket) {
+                claims.0.remove(index);
             }
         }
     }
 
     /// Returns the socket that gets a packet for `address`: the one with the most specific binding that
     /// `wants` it. Among equal ones that share the port, `spread` chooses.
+    #[inline]
     pub(super) fn find(
-        &mut self,
+        &self,
         side: Side,
         address: SocketAddr,
         spread: usize,
         wants: impl Fn(&Binding) -> bool,
     ) -> Option<SocketId> {
-        let ip = address.ip().to_canonical();
-        let held = self.bindings.get(&key(side, address.port()))?;
-        if let ([(IpAddr::V4(ip), binding)], Transport::Udp) = (&held[..], side.1) {
-            let index = side.0.0 as usize;
-            if self.receivers.len() <= index {
-                self.receivers.resize(index + 1, None);
-            }
-            self.receivers[index] =
-                Some(CachedReceiver { ip: *ip, port: address.port(), socket: binding.socket });
-        }
-        let pick = |bound: IpAddr, v4_only: bool| {
-            let fits = |(at, claim): &&(IpAddr, Binding)| {
-                *at == bound && wants(claim) && !(v4_only && claim.v6_only)
-            };
-            let count = held.iter().filter(fits).count();
-            match count {
-                0 => None,
-                _ => held.iter().filter(fits).nth(spread % count).map(|(_, claim)| claim.socket),
-            }
+        let (ip, held) = (address.ip().to_canonical(), self.claims(side, address.port()));
+        // Zero for the most specific binding; `None`: it does not cover the address.
+        let distance = |(bound, binding): (IpAddr, &Binding)| match bound {
+            _ if !wants(binding) => None,
+            _ if bound == ip => Some(0),
+            IpAddr::V4(bound) => (bound.is_unspecified() && ip.is_ipv4()).then_some(1),
+            IpAddr::V6(bound) => (bound.is_unspecified() && !(ip.is_ipv4() && binding.v6_only)).then_some(2),
         };
-        let (any4, any6) = (Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into());
-        let exact = pick(ip, false);
-        match ip {
-            IpAddr::V4(_) => exact.or_else(|| pick(any4, false)).or_else(|| pick(any6, true)),
-            IpAddr::V6(_) => exact.or_else(|| pick(any6, false)),
+        if held.size_hint() == (1, Some(1)) {
+            return held
+                .into_iter()
+                .find(|claim| distance(*claim).is_some())
+                .map(|(_, binding)| binding.socket);
         }
+        let least = held.clone().filter_map(distance).min()?;
+        let mut best = held.filter(|claim| distance(*claim) == Some(least));
+        let count = best.clone().count();
+        best.nth(spread % count).map(|(_, binding)| binding.socket)
     }
 
     /// Iterates over the sockets of a host that are bound to a port, for a broadcast.
@@ -254,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_binding_replaces_the_cached_receiver() {
+    fn the_most_specific_binding_gets_a_packet() {
         let side = (HostId(3), Transport::Udp);
         let claim = |socket| Binding {
             socket: SocketId(socket),
@@ -263,27 +270,21 @@ mod tests {
             v6_only: false,
             listening: false,
         };
-        let any = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 7);
-        let own = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 3), 7);
-        let other = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7);
+        let [any, own, other, beside] =
+            ["0.0.0.0:7", "10.0.0.3:7", "127.0.0.1:7", "10.0.0.3:6"].map(|text| text.parse().unwrap());
         let mut ports = Ports::default();
-        // The receiver of a datagram, and the cached receiver after that.
-        let find = |ports: &mut Ports, at: SocketAddrV4| {
-            let found = ports.find(side, at.into(), 0, |_| true).map(|socket| socket.0);
-            (found, ports.receiver(side.0, at).map(|socket| socket.0))
-        };
-        ports.claim(side, any.into(), claim(1));
-        assert_eq!(ports.receiver(side.0, own), None);
-        assert_eq!(find(&mut ports, own), (Some(1), Some(1)));
-        assert_eq!(ports.receiver(side.0, other), Some(SocketId(1)));
-        assert_eq!(ports.receiver(side.0, SocketAddrV4::new(*own.ip(), 8)), None);
-        assert_eq!(ports.find(side, own.into(), 0, |_| false), None);
-        ports.claim(side, own.into(), claim(2));
-        assert_eq!((find(&mut ports, own), find(&mut ports, other)), ((Some(2), None), (Some(1), None)));
-        ports.release(side, any.into(), SocketId(1));
-        assert_eq!((find(&mut ports, other), find(&mut ports, own)), ((None, None), (Some(2), Some(2))));
-        assert_eq!(ports.receiver(side.0, other), None);
-        ports.release(side, own.into(), SocketId(2));
-        assert_eq!(find(&mut ports, own), (None, None));
+        let find =
+            |ports: &Ports| [own, other].map(|at| ports.find(side, at, 0, |_| true).map(|socket| socket.0));
+        ports.claim(side, any, claim(1));
+        ports.claim(side, beside, claim(3));
+        ports.claim((side.0, Transport::Tcp), own, claim(4));
+        assert_eq!(find(&ports), [Some(1), Some(1)]);
+        assert_eq!(ports.find(side, own, 0, |_| false), None);
+        ports.claim(side, own, claim(2));
+        assert_eq!(find(&ports), [Some(2), Some(1)]);
+        ports.release(side, any, SocketId(1));
+        assert_eq!(find(&ports), [Some(2), None]);
+        ports.release(side, own, SocketId(2));
+        assert_eq!(find(&ports), [None, None]);
     }
 }

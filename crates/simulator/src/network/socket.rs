@@ -48,6 +48,9 @@ pub(super) struct Socket {
     pub(super) state: SocketState,
 }
 
+// A simulation has millions of sockets, and each packet reads two.
+const _: () = assert!(size_of::<Socket>() <= 128);
+
 /// Readiness of a socket that `poll` has not reported yet.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PendingReadiness {
@@ -77,7 +80,6 @@ pub(super) enum SocketState {
     },
     Listening(Box<Listener>),
     Stream(Box<Stream>),
-    /// In place, so that the data of a datagram's path are adjacent.
     Datagrams(Datagrams),
 }
 
@@ -168,14 +170,39 @@ impl Stream {
     }
 }
 
-/// The state of a UDP socket.
+/// The state of a UDP socket. Most sockets of a large simulation have neither part most of the time.
 #[derive(Debug, Default)]
 pub(super) struct Datagrams {
     pub(super) inbox: Inbox,
-    pub(super) peer: Option<SocketAddr>,
+    peers: Option<Box<Peers>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    pub(super) connected: Option<SocketAddr>,
     pub(super) groups: BTreeSet<IpAddr>,
     /// Addresses whose closed ports have refused datagrams, if the option asks for them.
     pub(super) refusals: VecDeque<SocketAddr>,
+}
+
+impl Datagrams {
+    /// The address that it is connected to.
+    #[inline]
+    pub(super) fn peer(&self) -> Option<SocketAddr> {
+        self.peers.as_ref()?.connected
+    }
+
+    pub(super) fn is_member(&self, group: IpAddr) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.groups.contains(&group))
+    }
+
+    pub(super) fn peers(&mut self) -> &mut Peers {
+        self.peers.get_or_insert_default()
+    }
+
+    pub(super) fn take_refusal(&mut self) -> Option<SocketAddr> {
+        self.peers.as_mut()?.refusals.pop_front()
+    }
 }
 
 /// A datagram that waits to be read.
@@ -188,16 +215,15 @@ pub(super) struct ReceivedDatagram {
 
 /// Datagrams that wait to be read.
 #[derive(Debug, Default)]
-pub(super) struct Inbox {
-    /// The first datagram needs no memory of its own, which is enough for most sockets.
-    first: Option<ReceivedDatagram>,
+pub(super) struct Inbox(Option<Box<Waiting>>);
+
+#[derive(Debug)]
+struct Waiting {
+    first: ReceivedDatagram,
     others: VecDeque<ReceivedDatagram>,
     /// Bytes of the receive buffer in use.
     cost: usize,
 }
-
-/// An empty inbox keeps memory for this many datagrams.
-const KEPT_DATAGRAMS: usize = 64;
 
 /// Bytes of the receive buffer that a datagram takes besides its payload.
 const OVERHEAD_BYTES: usize = 256;
@@ -205,45 +231,42 @@ const OVERHEAD_BYTES: usize = 256;
 impl Inbox {
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.first.is_none()
+        self.0.is_none()
     }
 
     pub(super) fn len(&self) -> usize {
-        usize::from(self.first.is_some()) + self.others.len()
+        self.0.as_ref().map_or(0, |waiting| 1 + waiting.others.len())
     }
 
     /// Adds a datagram, unless the inbox would exceed `limit`. One datagram always has room.
     #[inline]
     pub(super) fn push(&mut self, arrived: ReceivedDatagram, limit: usize) -> bool {
-        let cost = self.cost + arrived.bytes.len() + OVERHEAD_BYTES;
-        if self.first.is_none() {
-            self.first = Some(arrived);
-        } else if cost <= limit {
-            self.others.push_back(arrived);
-        } else {
-            return false;
+        let cost = arrived.bytes.len() + OVERHEAD_BYTES;
+        match &mut self.0 {
+            None => self.0 = Some(Box::new(Waiting { first: arrived, others: VecDeque::new(), cost })),
+            Some(waiting) if waiting.cost + cost > limit => return false,
+            Some(waiting) => {
+                waiting.cost += cost;
+                waiting.others.push_back(arrived);
+            }
         }
-        self.cost = cost;
         true
     }
 
     /// The oldest datagram.
     #[inline]
     pub(super) fn next(&self) -> Option<&ReceivedDatagram> {
-        self.first.as_ref()
+        self.0.as_ref().map(|waiting| &waiting.first)
     }
 
     /// Removes the oldest datagram.
     #[inline]
     pub(super) fn drop_next(&mut self) {
-        let Some(gone) = &self.first else { return };
-        self.cost -= gone.bytes.len() + OVERHEAD_BYTES;
-        self.first = None;
-        if !self.others.is_empty() {
-            self.first = self.others.pop_front();
-            if self.others.is_empty() && self.others.capacity() > KEPT_DATAGRAMS {
-                self.others = VecDeque::new();
-            }
+        let Some(waiting) = &mut self.0 else { return };
+        waiting.cost -= waiting.first.bytes.len() + OVERHEAD_BYTES;
+        match waiting.others.pop_front() {
+            Some(next) => waiting.first = next,
+            None => self.0 = None,
         }
     }
 }
@@ -308,7 +331,8 @@ impl Socket {
                     stream.unread > 0 || stream.ended || stream.reset || stream.read_closed
                 }
                 SocketState::Datagrams(datagrams) => {
-                    !datagrams.inbox.is_empty() || !datagrams.refusals.is_empty()
+                    !datagrams.inbox.is_empty()
+                        || datagrams.peers.as_ref().is_some_and(|peers| !peers.refusals.is_empty())
                 }
             }
     }
@@ -448,7 +472,8 @@ impl Socket {
         if !group.is_multicast() {
             return Err(error(libc::EINVAL));
         }
-        let changed = if joins { datagrams.groups.insert(group) } else { datagrams.groups.remove(&group) };
+        let groups = &mut datagrams.peers().groups;
+        let changed = if joins { groups.insert(group) } else { groups.remove(&group) };
         match (changed, joins) {
             (true, _) => Ok(()),
             (false, true) => Err(error(libc::EADDRINUSE)),

@@ -167,7 +167,7 @@ impl Network {
         socket.check()?;
         match &socket.state {
             SocketState::Stream(stream) if !stream.over() => Ok(()),
-            SocketState::Datagrams(datagrams) if datagrams.peer.is_some() => Ok(()),
+            SocketState::Datagrams(datagrams) if datagrams.peer().is_some() => Ok(()),
             _ => Err(error(libc::EAGAIN)),
         }
     }
@@ -256,7 +256,7 @@ impl Network {
             SocketState::Listening(_) if how == Shutdown::Write => return Ok(()),
             SocketState::Listening(_) => return self.stop_listening(id),
             SocketState::Stream(stream) if !stream.over() => stream,
-            SocketState::Datagrams(datagrams) if datagrams.peer.is_some() => return Ok(()),
+            SocketState::Datagrams(datagrams) if datagrams.peer().is_some() => return Ok(()),
             _ => return Err(error(libc::ENOTCONN)),
         };
         let closes_write = how != Shutdown::Read && !std::mem::replace(&mut stream.write_closed, true);

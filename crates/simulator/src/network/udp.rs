@@ -3,14 +3,13 @@
 use std::io;
 use std::net::SocketAddr;
 
-use splay_runtime::driver::{Family, Mark, Owner, SocketId, Transport};
-use splay_runtime::vm::prefetch::{fetch, fetch_bytes};
+use splay_runtime::driver::{Family, Mark, SocketId, Transport};
 
 use super::calls::{destination, unspecified};
 use super::datagrams::Datagram;
 use super::endpoints::Endpoints;
 use super::multicast::is_for_many;
-use super::socket::{Datagrams, ReceivedDatagram, Socket, SocketRef, SocketState, error};
+use super::socket::{Datagrams, ReceivedDatagram, SocketRef, SocketState, error};
 use super::tcp::seen_by;
 use super::{EntryKind, Event, HostId, Network};
 
@@ -58,20 +57,20 @@ impl Network {
                 self.ports.claim(side, local, claim);
             }
         }
-        self.datagrams(id)?.peer = Some(peer);
+        self.datagrams(id)?.peers().connected = Some(peer);
         Ok(())
     }
 
     /// See [`splay_runtime::driver::Driver::disconnect`].
     pub fn disconnect(&mut self, id: SocketId) -> io::Result<()> {
-        self.datagrams(id)?.peer = None;
+        self.datagrams(id)?.peers().connected = None;
         Ok(())
     }
 
     pub(super) fn send_to_peer(&mut self, id: SocketId, data: &[u8]) -> io::Result<usize> {
         // As on Linux, even a failed send binds the socket.
         self.bind_if_needed(id)?;
-        match self.datagrams(id)?.peer {
+        match self.datagrams(id)?.peer() {
             Some(peer) => self.send_to(id, data, peer, None),
             None => Err(error(libc::EDESTADDRREQ)),
         }
@@ -136,30 +135,6 @@ impl Network {
         Ok(data.len())
     }
 
-    /// See [`splay_runtime::driver::Driver::coming_receiver`].
-    pub(crate) fn coming_receiver(&self, after: usize) -> Option<Owner> {
-        let destination = |after| match self.events.coming(after)? {
-            Event::Datagram(Datagram { at: Some(host), ends: Endpoints::V4 { to, .. }, .. }) => {
-                Some((*host, *to))
-            }
-            _ => None,
-        };
-        let receiver = |after| destination(after).and_then(|(host, to)| self.ports.receiver(host, to));
-        self.events.coming(after + 3).into_iter().for_each(fetch);
-        if let Some((host, _)) = destination(after + 2) {
-            self.ports.prefetch(host);
-        }
-        let id = receiver(after)?;
-        let socket = self.sockets.get(id.0 as usize)?;
-        if let Some(next) = receiver(after + 1) {
-            // To ask the slab for a socket would read it.
-            let distance = (next.0 as isize - id.0 as isize) * size_of::<Socket>() as isize;
-            fetch_bytes((&raw const *socket).addr().wrapping_add_signed(distance), size_of::<Socket>());
-        }
-        self.hosts.prefetch(socket.owner, destination(after)?.0);
-        Some(socket.owner)
-    }
-
     /// Handles the arrival of a datagram.
     pub(super) fn datagram(&mut self, datagram: Datagram) {
         let Some(host) = datagram.at.filter(|host| self.model.is_none() || !self.is_off(*host)) else {
@@ -174,20 +149,11 @@ impl Network {
         let sockets = &self.sockets;
         // A connected socket receives datagrams of its peer only.
         let hears = |id: SocketId| match sockets.get(id.0 as usize).map(|socket| &socket.state) {
-            Some(SocketState::Datagrams(datagrams)) => datagrams.peer.is_none_or(|peer| peer == from),
+            Some(SocketState::Datagrams(datagrams)) => datagrams.peer().is_none_or(|peer| peer == from),
             _ => false,
         };
-        let receiver = match &ends {
-            Endpoints::V4 { to, .. } => self.ports.receiver(host, *to),
-            Endpoints::Other(_) => None,
-        };
-        let found = match receiver {
-            Some(id) => Some(id).filter(|id| hears(*id)),
-            None => {
-                let spread = usize::from(from.port());
-                self.ports.find((host, Transport::Udp), to, spread, |claim| hears(claim.socket))
-            }
-        };
+        let spread = usize::from(from.port());
+        let found = self.ports.find((host, Transport::Udp), to, spread, |claim| hears(claim.socket));
         match found {
             Some(id) => self.deliver(id, ReceivedDatagram { from, mark, bytes }),
             None => self.refuse_datagram(host, sender, to),
@@ -200,12 +166,12 @@ impl Network {
         self.counters.drops += 1;
         if let Some(socket) = self.get_mut(sender)
             && let SocketState::Datagrams(datagrams) = &socket.state
-            && (datagrams.peer == Some(to) || socket.options.refusals)
+            && (datagrams.peer() == Some(to) || socket.options.refusals)
         {
             let owner = socket.owner;
             let back = self.hosts.host_of(owner);
             let (here, there) = self.model_ends(host, Some(back));
-            if let Some(delivery) = self.delivery(here, there, 0) {
+            if let Some(delivery) = self.delivery(here, there, &[]) {
                 self.events.schedule(self.now + delivery.delay, Event::Unreachable { to: sender, port: to });
             }
         }
@@ -215,8 +181,8 @@ impl Network {
     pub(super) fn refused(&mut self, sender: SocketRef, port: SocketAddr) {
         let Some(socket) = self.get_mut(sender) else { return };
         match &mut socket.state {
-            SocketState::Datagrams(datagrams) if datagrams.peer.is_none() => {
-                datagrams.refusals.push_back(port)
+            SocketState::Datagrams(datagrams) if datagrams.peer().is_none() => {
+                datagrams.peers().refusals.push_back(port)
             }
             _ => socket.pending = Some(libc::ECONNREFUSED),
         }
@@ -225,7 +191,7 @@ impl Network {
 
     /// See [`splay_runtime::driver::Driver::take_refusal`].
     pub fn take_refusal(&mut self, id: SocketId) -> Option<SocketAddr> {
-        self.datagrams(id).ok()?.refusals.pop_front()
+        self.datagrams(id).ok()?.take_refusal()
     }
 
     #[inline]

@@ -71,6 +71,8 @@ pub struct SimulationConfig {
     pub share_state_beyond: u32,
     /// Garbage that starts a collection of that state, in percent of the live data; `None`: by the number of instances.
     pub garbage_percent: Option<u32>,
+    /// Whether LuaJIT compiles the programs. That changes the order of `pairs`, so it is a part of the run.
+    pub jit: bool,
     /// The network.
     pub network: NetworkConfig,
     /// Churn and faults.
@@ -101,6 +103,7 @@ impl SimulationConfig {
             resume_cost: Duration::ZERO,
             share_state_beyond: MANY_INSTANCES,
             garbage_percent: None,
+            jit: false,
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },
             scenario: ScenarioConfig::default(),
             judge_after: None,

@@ -10,7 +10,8 @@ use splay_runtime::disk::{FileUse, OwnFolder, SimulatedDisk};
 /// Random stream of power failures; those of instances are far below it.
 const STREAM: u64 = 1 << 40;
 
-pub(super) struct InstanceDisks {
+/// A disk exists from its first use on.
+pub(crate) struct InstanceDisks {
     seed: u64,
     /// See [`super::SimulationConfig::own_folders`].
     own_folders: Option<PathBuf>,
@@ -19,19 +20,21 @@ pub(super) struct InstanceDisks {
 }
 
 impl InstanceDisks {
-    pub(super) fn new(seed: u64, own_folders: Option<PathBuf>) -> InstanceDisks {
+    pub(crate) fn new(seed: u64, own_folders: Option<PathBuf>) -> InstanceDisks {
         InstanceDisks { seed, own_folders, disks: BTreeMap::new() }
     }
 
-    /// Returns the disk of an instance that is about to start.
-    pub(super) fn of_start(&mut self, position: u32) -> Rc<SimulatedDisk> {
-        let folder = self.own_folders.as_ref().map(|folder| folder.join(position.to_string()));
-        let make = || (Rc::new(SimulatedDisk::new(position, folder.map(OwnFolder::new))), 0);
+    /// Returns the disk of an instance.
+    pub(crate) fn of(&mut self, position: u32) -> Rc<SimulatedDisk> {
+        let folder =
+            || self.own_folders.as_ref().map(|folder| OwnFolder::new(folder.join(position.to_string())));
+        let make = || (Rc::new(SimulatedDisk::new(position, folder())), 0);
         self.disks.entry(position).or_insert_with(make).0.clone()
     }
 
-    pub(super) fn get(&self, position: u32) -> Option<&SimulatedDisk> {
-        self.disks.get(&position).map(|(disk, _)| &**disk)
+    /// The same, if it has been used.
+    pub(crate) fn get(&self, position: u32) -> Option<Rc<SimulatedDisk>> {
+        self.disks.get(&position).map(|(disk, _)| disk.clone())
     }
 
     /// Whether all written files are in a folder.

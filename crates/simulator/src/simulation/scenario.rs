@@ -8,7 +8,6 @@ use splay_protocol::scenario::{
     Due, FaultEvent, OccurrenceId, Order, ScenarioChange, ScenarioReport, StartOrder,
 };
 use splay_protocol::seed::instance_seed;
-use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 
@@ -80,11 +79,11 @@ impl Simulation {
         match order {
             Order::Stop(node) if loses_power && self.worker.is_live(node) => {
                 apply(self, order);
-                self.disks.fail_power(node);
+                self.disks.borrow_mut().fail_power(node);
             }
             Order::Start(StartOrder { node, keeps_files: false, .. }) => {
                 apply(self, order);
-                self.disks.get(node).into_iter().for_each(SimulatedDisk::forget_files);
+                self.disks.borrow().get(node).into_iter().for_each(|disk| disk.forget_files());
             }
             _ => apply(self, order),
         }
@@ -112,8 +111,8 @@ impl ScenarioEngine for Simulation {
             Some(lists) => lists.job(position),
             None => self.lists.job(position),
         };
-        let (owner, disk) = (self.worker.next_owner(), self.disks.of_start(position));
-        self.driver(|driver| driver.set_disk(owner, disk));
+        let owner = self.worker.next_owner();
+        self.driver(|driver| driver.set_disk(owner, position));
         if !self.config.alone {
             let home = IpAddr::V4(address(position));
             self.driver(|driver| driver.set_home(owner, home));
@@ -123,8 +122,7 @@ impl ScenarioEngine for Simulation {
             arguments: self.config.arguments.clone(),
             job: (!self.config.alone).then_some(job),
             mode: (self.config.modes.0)(position),
-            // The compiler's choice of loops depends on addresses of code.
-            jit: false,
+            jit: self.config.jit,
             compact: self.config.instances > MANY_INSTANCES,
             seed: Some(instance_seed(seed, position)),
             max_memory_bytes: self.config.max_memory_bytes,

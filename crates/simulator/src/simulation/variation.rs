@@ -69,7 +69,7 @@ impl Simulation {
 
     /// Whether the run has just reached a [time to branch](Simulation::last_branch_time), and has written no file outside a folder.
     pub fn can_branch(&self, files: &Path) -> bool {
-        self.now() >= self.sample_at && !self.reached_fault.get() && self.disks.stay_within(files)
+        self.now() >= self.sample_at && !self.reached_fault.get() && self.disks.borrow().stay_within(files)
     }
 
     /// Calls a function that may fork the process: see [`splay_runtime::worker::Worker::with_single_thread`].

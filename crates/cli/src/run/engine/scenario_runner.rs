@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
+use splay_protocol::NodeLists;
 use splay_protocol::churn::{ChurnEvent, NodeAction};
 use splay_protocol::faults::Fault;
 use splay_protocol::scenario::{
     Due, FaultEvent, OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioChange, ScenarioConfig, ScenarioReport,
 };
-use splay_protocol::{LiveNodeLists, NodeLists};
 use splay_runtime::emulation::EmulatedDriver;
 use splay_runtime::host::{InstanceConfig, InstanceNumber};
 use splay_runtime::worker::{ScenarioEngine, StepResult, Worker, apply};
@@ -69,7 +69,7 @@ struct ScenarioRunner<'a> {
     /// By position: number of starts.
     starts: Vec<u32>,
     /// Node lists of the live nodes; `None`: there is no churn.
-    live_lists: Option<Arc<LiveNodeLists>>,
+    live_lists: Option<NodeLists>,
     /// Number of faults that have begun.
     begun: usize,
     /// Number of beginnings and ends of faults.

@@ -7,7 +7,7 @@ use mlua::ffi::{self, lua_State};
 use super::array::fill;
 use super::reader::Cursor;
 use super::{DecodeError, MAX_DEPTH, MAX_VALUES};
-use crate::vm::{Stack, push_text};
+use crate::vm::{Stack, node_value, push_text};
 
 /// Decodes the value `data` starts with, pushes it and returns its length in bytes; on error
 /// the stack is as before. Bytes behind the value are ignored.
@@ -161,6 +161,12 @@ unsafe fn value(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Result<
                 // Room for the items that wait, the table, a key and a value, and the four slots `value` needs.
                 if !Stack::from_raw(l).reserve(MAX_WAITING_ITEMS + 7) {
                     return Err(DecodeError::TooManyValues);
+                }
+                if let Some((address, length)) = super::read_node(&cursor.data[cursor.offset..])
+                    && node_value::push_decoded(Stack::from_raw(l), address)
+                {
+                    cursor.offset += length;
+                    return Ok(());
                 }
                 cursor.offset += 1;
                 return if open == b'l' { list(l, cursor, depth) } else { dictionary(l, cursor, depth) };

@@ -163,7 +163,15 @@ impl Encoder<'_> {
             LuaType::Nil => self.out.push(b'n'),
             LuaType::Function => return Err(EncodeError::Unsupported("function")),
             LuaType::Thread => return Err(EncodeError::Unsupported("thread")),
-            LuaType::Userdata | LuaType::LightUserdata => return Err(EncodeError::Unsupported("userdata")),
+            // Older programs read a node value as the usual table.
+            LuaType::Userdata | LuaType::LightUserdata => {
+                let address = stack.node(index).ok_or(EncodeError::Unsupported("userdata"))?;
+                self.out.extend_from_slice(super::node::BEGINNING);
+                write_string(self.out, address.ip().to_string().as_bytes());
+                self.out.extend_from_slice(b"4:port");
+                write_integer(self.out, address.port().into());
+                self.out.push(b'e');
+            }
             LuaType::None => return Err(EncodeError::Unsupported("cdata")),
         }
         Ok(())

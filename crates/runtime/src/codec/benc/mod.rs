@@ -18,12 +18,14 @@
 pub(crate) mod array;
 mod decode;
 mod encode;
+mod node;
 mod reader;
 #[cfg(test)]
 mod tests;
 
 pub use decode::{decode, decode_list_values, decode_list_values_from};
 pub use encode::{encode, encode_range, write_integer, write_string};
+pub use node::read_node;
 pub use reader::{Items, Reader, Value, skip};
 
 /// Deepest nesting of tables. Far beyond what messages use, and small enough for the native

@@ -22,6 +22,11 @@ impl Encoder<'_> {
             LuaType::Boolean => self.out.extend_from_slice(b"false"),
             LuaType::Nil => self.out.extend_from_slice(b"null"),
             LuaType::LightUserdata if stack.userdata(index).is_null() => self.out.extend_from_slice(b"null"),
+            LuaType::LightUserdata if let Some(node) = stack.node(index) => {
+                self.out.extend_from_slice(
+                    format!(r#"{{"ip":"{}","port":{}}}"#, node.ip(), node.port()).as_bytes(),
+                );
+            }
             LuaType::Table => {
                 let depth = depth + 1;
                 if depth > self.settings.encode_max_depth.min(MAX_NESTING) || !stack.reserve(6) {

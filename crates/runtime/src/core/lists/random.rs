@@ -88,24 +88,21 @@ fn generator_of(stack: Stack, index: i32) -> Option<*mut State> {
 /// again. Without the functions of [`replacements`] it is always the same.
 pub(crate) fn digest(cx: &Ctx) -> u64 {
     // FNV-1a over whole words.
-    cx.generator
-        .get()
-        .iter()
-        .fold(cx.drawn.get(), |digest, part| (digest ^ part).wrapping_mul(0x0100_0000_01b3))
+    cx.generator.get().iter().fold(cx.drawn(), |digest, part| (digest ^ part).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// Gives the instance the random numbers that follow from a seed, if it has the functions of [`replacements`].
 pub(in crate::core) fn seed(cx: &Ctx, stack: Stack, seed: f64) -> bool {
-    if cx.seeder.get() == 0 {
+    if cx.seeder().get() == 0 {
         return false;
     }
-    stack.stored(cx.seeder.get());
+    stack.stored(cx.seeder().get());
     stack.push_value(-1);
     stack.push_number(seed);
     stack.call(1, 0);
     // SAFETY: the state of LuaJIT's function, which is alive and not running.
     let state = generator_of(stack, stack.top()).map(|state| unsafe { *state });
-    cx.drawn.set(digest(cx));
+    cx.set_drawn(digest(cx));
     cx.generator.set(state.unwrap_or_default());
     stack.pop(1);
     true
@@ -116,7 +113,7 @@ native! {
     /// interval, as Lua 5.1 does. All instances of a simulation have the same two. They are faster than a check in Lua,
     /// unless that is compiled.
     pub(in crate::core) fn replacements(cx, stack) {
-        cx.seeder.set(cx.common(stack, "math.randomseed", || stack.push_value(1)));
+        cx.seeder().set(cx.common(stack, "math.randomseed", || stack.push_value(1)));
         stack.new_table(0, 2);
         stack.add_functions(&[(c"random", random), (c"randomseed", randomseed)]);
         stack.field(-1, c"random");

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,11 +13,13 @@ use rustc_hash::FxHashMap;
 use super::link::check_length;
 use super::reply::{Style, failure};
 use super::spans::{self, Span};
-use crate::codec::benc;
+use crate::codec::{benc, ipv4};
 use crate::core::events::deadline_from;
 use crate::core::socket::guard;
 use crate::driver::Query;
 use crate::scheduler::threads::ThreadId;
+use crate::vm::layout::{Slot, Table};
+use crate::vm::prefetch::fetch;
 use crate::vm::{
     Ctx, DeadlineResult, LuaType, NativeError, NativeResult, Request, Return, Stack, add, push_text,
 };
@@ -24,8 +27,8 @@ use crate::vm::{
 /// State that every carrier keeps for its callers.
 #[derive(Default)]
 pub struct Common {
-    /// Registry reference of the module's `settings` table.
-    pub settings: Cell<i32>,
+    /// The module's `settings` table.
+    settings: Cell<Option<*const Table>>,
     /// Calls made so far.
     pub calls: Cell<u64>,
     under_way: Cell<usize>,
@@ -34,38 +37,58 @@ pub struct Common {
 }
 
 impl Common {
+    /// Keeps the table on top as the settings, and pops it.
+    pub fn set_settings(&self, stack: Stack) {
+        self.settings.set(stack.slot(-1).and_then(Slot::table));
+        stack.store();
+    }
+
+    /// Pushes an entry of the settings table, or nil.
+    #[inline]
+    fn push_setting(&self, stack: Stack, name: &CStr) {
+        // SAFETY: the registry keeps the table.
+        let Some(table) = self.settings.get().map(|table| unsafe { &*table }) else {
+            return stack.push_nil();
+        };
+        if table.metatable == 0 {
+            // SAFETY: the same.
+            return stack.push_slot(unsafe { table.field(name.to_bytes()) });
+        }
+        stack.push_slot(Slot::of_table(table));
+        stack.field(-1, name);
+        stack.remove(-2);
+    }
+
     /// Whether the program has set an entry of the settings table to false.
-    pub fn is_off(&self, stack: Stack, name: &std::ffi::CStr) -> bool {
-        self.flag(stack, name) == Some(false)
+    pub fn is_off(&self, stack: Stack, name: &CStr) -> bool {
+        self.read(stack, name).boolean() == Some(false)
     }
 
     /// Whether the program has set an entry of the settings table to true.
-    pub fn is_on(&self, stack: Stack, name: &std::ffi::CStr) -> bool {
-        self.flag(stack, name) == Some(true)
+    pub fn is_on(&self, stack: Stack, name: &CStr) -> bool {
+        self.read(stack, name).boolean() == Some(true)
     }
 
-    fn flag(&self, stack: Stack, name: &std::ffi::CStr) -> Option<bool> {
-        if self.settings.get() == 0 {
-            return None;
-        }
-        stack.stored(self.settings.get());
-        stack.field(-1, name);
-        let flag = (stack.kind(-1) == LuaType::Boolean).then(|| stack.truth(-1));
-        stack.pop(2);
-        flag
+    #[inline]
+    fn read(&self, stack: Stack, name: &CStr) -> Slot {
+        self.push_setting(stack, name);
+        let value = stack.slot(-1).unwrap_or(Slot::NIL);
+        stack.pop(1);
+        value
     }
 
     /// A number of the settings table; `None` if it is not one.
-    pub fn setting(&self, stack: Stack, name: &std::ffi::CStr) -> Option<f64> {
-        if self.settings.get() == 0 {
-            return None;
-        }
-        stack.stored(self.settings.get());
-        push_text(stack, name.to_bytes());
-        stack.get(-2);
-        let value = stack.number(-1);
-        stack.pop(2);
+    #[inline]
+    pub fn setting(&self, stack: Stack, name: &CStr) -> Option<f64> {
+        self.push_setting(stack, name);
+        let value = stack.number(stack.top());
+        stack.pop(1);
         value
+    }
+
+    pub fn prefetch(&self) {
+        // SAFETY: the registry keeps the table.
+        self.settings.get().into_iter().for_each(|table| fetch(unsafe { (*table).nodes() }));
     }
 }
 
@@ -210,7 +233,7 @@ pub fn literal(host: &[u8]) -> Option<IpAddr> {
     if host == b"localhost" {
         return Some(Ipv4Addr::LOCALHOST.into());
     }
-    std::str::from_utf8(host).ok()?.parse().ok()
+    ipv4::read(host).map(IpAddr::V4).or_else(|| std::str::from_utf8(host).ok()?.parse().ok())
 }
 
 /// A port given as a number or a numeric string.
@@ -219,20 +242,37 @@ pub fn port_at(stack: Stack, index: i32) -> Option<u16> {
     (number.fract() == 0.0 && (0.0..=65535.0).contains(&number)).then_some(number as u16)
 }
 
-/// Reads `node` or `ip, port` at `index`: the host's text, the port, the index that follows.
-pub fn host_at<'a>(stack: Stack, index: i32) -> Result<(&'a [u8], u16, i32), &'static str> {
+/// A host as a program names it.
+pub enum Host<'a> {
+    Address(IpAddr),
+    Name(&'a [u8]),
+}
+
+impl Host<'_> {
+    fn of(text: &[u8]) -> Host<'_> {
+        literal(text).map_or(Host::Name(text), Host::Address)
+    }
+}
+
+/// Reads `node` or `ip, port` at `index`: the host, the port, the index that follows.
+pub fn host_at<'a>(stack: Stack, index: i32) -> Result<(Host<'a>, u16, i32), &'static str> {
     const INCOMPLETE: &str = "parameter array without ip or port";
+    if let Some(address) = stack.node(index) {
+        return Ok((Host::Address(address.ip()), address.port(), index + 1));
+    }
     if stack.kind(index) != LuaType::Table {
         let host = stack.bytes(index).ok_or(INCOMPLETE)?;
-        return Ok((host, port_at(stack, index + 1).ok_or(INCOMPLETE)?, index + 2));
+        return Ok((Host::of(host), port_at(stack, index + 1).ok_or(INCOMPLETE)?, index + 2));
     }
-    stack.field(index, c"ip");
-    stack.field(index, c"port");
+    for name in [&b"ip"[..], b"port"] {
+        push_text(stack, name);
+        stack.get(index);
+    }
     let port = port_at(stack, -1);
     // The node keeps the string alive.
     let host = if stack.kind(-2) == LuaType::String { stack.bytes(-2) } else { None };
     stack.pop(2);
-    Ok((host.ok_or(INCOMPLETE)?, port.ok_or(INCOMPLETE)?, index + 1))
+    Ok((Host::of(host.ok_or(INCOMPLETE)?), port.ok_or(INCOMPLETE)?, index + 1))
 }
 
 /// Makes a call: `node, call[, timeout]` or `ip, port, call[, timeout]`; a ping has no `call`.
@@ -287,18 +327,22 @@ pub fn make<C: Carrier>(carrier: Rc<C>, cx: &Ctx, stack: Stack, style: Style) ->
         return early(&error);
     }
     add(&common.calls, 1);
-    add(&cx.counters.calls_made, 1);
+    add(&cx.tasks().calls_made, 1);
     cx.totals.activity.count_call();
-    let known = literal(host)
-        .or_else(|| common.names.borrow().get(std::str::from_utf8(host).unwrap_or_default()).copied());
+    let known = match host {
+        Host::Address(address) => Ok(address),
+        Host::Name(name) => {
+            common.names.borrow().get(std::str::from_utf8(name).unwrap_or_default()).copied().ok_or(name)
+        }
+    };
     let mut answer = None;
     let stage = match known {
-        Some(address) => {
+        Ok(address) => {
             outgoing.to = Some(SocketAddr::new(address, port));
             Stage::Queued
         }
-        None => {
-            let name = String::from_utf8_lossy(host).into_owned();
+        Err(name) => {
+            let name = String::from_utf8_lossy(name).into_owned();
             resolve(cx, thread, &name, Rc::clone(answer.insert(Rc::default())));
             Stage::Resolving(name, port)
         }

@@ -13,7 +13,7 @@ macro_rules! shared_functions {
             /// `settings(table)`: where settings are read at every call.
             fn settings(cx, stack) {
                 stack.set_top(1);
-                super::call::Carrier::common(&*cx.extension::<$carrier>()).settings.set(stack.store());
+                super::call::Carrier::common(&*cx.extension::<$carrier>()).set_settings(stack);
                 Ok($crate::vm::Return::Values(0))
             }
 

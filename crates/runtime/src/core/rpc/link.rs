@@ -5,9 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::call::{literal, port_at};
 use crate::codec::llenc::{self, Parsed};
+use crate::core::messages::Kind;
 use crate::core::socket::guard::{self, Restricted};
 use crate::driver::{Family, SocketId, SocketOption, Transport};
-use crate::vm::{Ctx, LuaType, NativeResult, Return, Stack, add};
+use crate::vm::{Ctx, NativeResult, Return, Stack, add};
 
 /// LuaSocket's text for an error.
 pub fn text(error: &io::Error) -> String {
@@ -40,7 +41,7 @@ pub fn family(address: &IpAddr) -> Family {
 /// Reads what a server is to listen on: a port (any address) or a node.
 pub fn listen_address(stack: Stack, index: i32) -> Result<(IpAddr, u16), String> {
     const ANY: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-    if stack.kind(index) != LuaType::Table {
+    if !stack.has_node_fields(index) {
         let port = port_at(stack, index).ok_or("invalid port")?;
         return Ok((ANY, port));
     }
@@ -93,10 +94,20 @@ fn permitted(cx: &Ctx, mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Binds a UDP socket.
-pub fn bind(cx: &Ctx, socket: SocketId, address: SocketAddr) -> Result<(), String> {
-    let address = permitted(cx, address);
-    cx.driver().bind(socket, address).map_err(|error| text(&error))
+/// Bytes asked of the system for datagrams that wait to be read: its default drops those of a few hundred nodes
+/// that send at once. The system grants at most `net.core.rmem_max`.
+const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
+
+/// Opens a bound UDP socket.
+pub fn open_datagrams(cx: &Ctx, address: SocketAddr) -> Result<SocketId, String> {
+    let socket = open(cx, Transport::Udp, family(&address.ip()))?;
+    // A smaller buffer serves as well.
+    let _ = cx.driver().set_option(socket, &SocketOption::ReceiveBuffer(RECEIVE_BUFFER_BYTES));
+    let bound = cx.driver().bind(socket, permitted(cx, address));
+    bound.map(|()| socket).map_err(|error| {
+        close(cx, Transport::Udp, socket);
+        text(&error)
+    })
 }
 
 /// Opens a listening TCP socket.
@@ -118,33 +129,44 @@ pub fn listen(cx: &Ctx, address: SocketAddr, backlog: u32) -> Result<SocketId, S
 }
 
 /// Whether the peer may be contacted.
+#[inline]
 pub fn check_peer(cx: &Ctx, peer: &SocketAddr) -> Result<(), String> {
+    if !cx.limited.get() {
+        return Ok(());
+    }
     let permitted = guard::may_reach(cx, peer.ip()).and_then(|()| guard::may_dial(cx, *peer));
     permitted.map_err(|refused| refused.to_string())
 }
 
-/// Sends a datagram; one that cannot or may not be sent is lost, as datagrams are.
-pub fn send_to(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) {
-    if guard::may_send(cx, data.len()).is_err() {
-        tracing::debug!(%to, "datagram beyond the limit");
-        return;
-    }
-    if guard::drops_datagram(cx) {
-        cx.count_sent(data.len());
-        return;
-    }
-    let mut sent = cx.driver().send_to(socket, data, to);
-    if sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-        // The error is that of an earlier datagram.
-        sent = cx.driver().send_to(socket, data, to);
-    }
-    match sent {
-        Ok(sent) => cx.count_sent(sent),
-        Err(error) => tracing::debug!(%to, %error, "datagram lost"),
+/// Sends a datagram of a kind; one that cannot or may not be sent is lost, as datagrams are.
+pub fn send_to(cx: &Ctx, socket: SocketId, kind: Kind, data: &[u8], to: SocketAddr) {
+    match try_send_to(cx, socket, data, to) {
+        Ok(()) => cx.kinds.count_sent(kind, data.len()),
+        Err(error) => {
+            cx.kinds.count_dropped(kind);
+            tracing::debug!(%to, %error, "datagram lost");
+        }
     }
 }
 
+/// Sends a datagram.
+#[inline]
+pub fn try_send_to(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) -> Result<(), String> {
+    guard::may_send(cx, data.len()).map_err(|refused| refused.to_string())?;
+    if !guard::drops_datagram(cx) {
+        let mut sent = cx.driver().send_to(socket, data, to);
+        if sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            // The error is that of an earlier datagram.
+            sent = cx.driver().send_to(socket, data, to);
+        }
+        sent.map_err(|error| text(&error))?;
+    }
+    cx.count_sent(data.len());
+    Ok(())
+}
+
 /// Receives a datagram. Those beyond the limit are read and lost.
+#[inline]
 pub fn recv_from(cx: &Ctx, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
     let (length, from) = cx.driver().recv_from(socket, buffer)?;
     guard::may_receive(cx).map_err(restricted)?;

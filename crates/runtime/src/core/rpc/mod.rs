@@ -9,7 +9,7 @@
 
 mod call;
 mod functions;
-mod link;
+pub(super) mod link;
 pub(crate) mod observe;
 mod reply;
 mod retransmission;
@@ -19,10 +19,12 @@ mod rpc_server;
 mod rpcq;
 mod rpcq_server;
 mod serve;
-mod spans;
-mod urpc;
+mod small_map;
+pub(super) mod spans;
+pub(super) mod urpc;
 mod urpc_server;
 
+pub(super) use call::{Host, host_at};
 pub use link::Burst;
 pub use observe::MODULE as OBSERVER;
 pub use rpc::MODULE as RPC;

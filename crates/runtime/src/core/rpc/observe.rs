@@ -4,12 +4,12 @@
 use super::call::encode_call;
 use super::link::nil_error;
 use super::serve::push_named;
-use crate::codec::benc;
+use crate::codec::{benc, message};
 use crate::core::function_table;
 use crate::host::InstanceNumber;
 use crate::native;
 use crate::scheduler::threads::ThreadId;
-use crate::vm::{Ctx, DeadlineResult, Instance, LuaType, NativeModule, Request, Stack};
+use crate::vm::{Ctx, DeadlineResult, Instance, LuaType, NativeModule, Request, Stack, node_value};
 
 /// The module.
 pub const MODULE: NativeModule =
@@ -25,7 +25,7 @@ pub struct Observation {
     pub call: Vec<u8>,
 }
 
-/// Bencoded answer of an instance, or its error.
+/// Encoded answer of an instance, or its error.
 pub type Observed = Result<Vec<u8>, String>;
 
 struct Looking;
@@ -94,8 +94,7 @@ fn answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Observed {
         }
     }
     let mut encoded = Vec::new();
-    // SAFETY: the value on top of a live stack.
-    unsafe { benc::encode(stack.raw(), stack.top(), &mut encoded) }.map_err(|error| error.to_string())?;
+    message::encode_value(stack, -1, &mut encoded).map_err(|error| error.to_string())?;
     Ok(encoded)
 }
 
@@ -103,16 +102,19 @@ fn answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Observed {
 fn push_answers(stack: Stack, answers: &[(InstanceNumber, Observed)]) -> i32 {
     stack.reserve(16);
     stack.new_table(answers.len() as i32, 0);
-    let mut failure = None;
+    let (table, mut failure) = (stack.top(), None);
+    node_value::install(stack);
     for (number, answer) in answers {
         let error = match answer {
-            // SAFETY: a live stack with room.
-            Ok(bytes) => match unsafe { benc::decode(stack.raw(), bytes) } {
-                Ok(_) => {
+            Ok(bytes) => match message::decode_value(stack, bytes) {
+                Ok(()) => {
                     stack.raw_set_index(-2, *number as i32);
                     continue;
                 }
-                Err(error) => error.to_string(),
+                Err(error) => {
+                    stack.set_top(table);
+                    error.to_string()
+                }
             },
             Err(error) => error.clone(),
         };

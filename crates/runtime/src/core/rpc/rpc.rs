@@ -16,6 +16,7 @@ use super::rpc_server::Servers;
 use crate::codec::benc::Reader;
 use crate::codec::llenc;
 use crate::core::function_table;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, SocketOption, Transport, WatchMode};
 use crate::scheduler::threads::ThreadId;
 use crate::vm::{Ctx, NativeModule, SocketHandler, Stack};
@@ -65,6 +66,7 @@ impl Caller {
     }
 
     fn answered(&self, cx: &Ctx, reply: &[u8]) {
+        cx.kinds.count_received(Kind::RPC_REPLY);
         let elapsed = cx.now().saturating_sub(self.started);
         cx.complete(self.thread, |stack| {
             if self.style == Style::Ping {
@@ -176,6 +178,7 @@ impl Carrier for Rpc {
             out: RefCell::default(),
             incoming: RefCell::default(),
         });
+        cx.kinds.count_sent(Kind::RPC_CALL, outgoing.message.len());
         std::mem::swap(caller.out.borrow_mut().buffer(), &mut outgoing.message);
         self.calls.borrow_mut().insert(outgoing.number, caller.clone());
         if self.common.setting(cx.main_stack(), c"nodelay").is_some() {

@@ -14,6 +14,7 @@ use super::rpc::Rpc;
 use super::serve::{ACCEPT_BURST, Listen, Serve, Served, outcome, serve};
 use crate::codec::benc::{self, Reader};
 use crate::codec::llenc;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, Transport, WatchMode};
 use crate::vm::{Ctx, SocketHandler, ThreadEnd, ThreadOutcome};
 
@@ -183,6 +184,7 @@ impl Connection {
     }
 
     fn serve(self: &Rc<Self>, cx: &Ctx, request: &[u8]) {
+        cx.kinds.count_received(Kind::RPC_CALL);
         let fields =
             Reader::new(request).and_then(|reader| Ok((reader.find(b"type")?, reader.find(b"call")?)));
         match fields {
@@ -211,6 +213,7 @@ impl Connection {
             write(out);
             Ok::<(), Infallible>(())
         });
+        cx.kinds.count_sent(Kind::RPC_REPLY, self.out.borrow_mut().buffer().len());
         self.flush(cx);
     }
 

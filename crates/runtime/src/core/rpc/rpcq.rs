@@ -24,6 +24,7 @@ use super::rpcq_server::Servers;
 use crate::codec::benc::{self, Reader};
 use crate::codec::llenc;
 use crate::core::function_table;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, SocketOption, Transport, WatchMode};
 use crate::native;
 use crate::scheduler::threads::ThreadId;
@@ -66,6 +67,8 @@ struct Call {
     started: Duration,
     frame: Vec<u8>,
     sent: bool,
+    /// It was sent before, on this connection or an earlier one.
+    is_repeated: bool,
 }
 
 /// One node we call, connected or not.
@@ -201,6 +204,12 @@ impl Peer {
             // Calls that have expired meanwhile are no longer known.
             let Some(call) = calls.get_mut(&number) else { continue };
             call.sent = true;
+            let kind = if std::mem::replace(&mut call.is_repeated, true) {
+                Kind::RPCQ_RETRANSMISSION
+            } else {
+                Kind::RPCQ_CALL
+            };
+            cx.kinds.count_sent(kind, call.frame.len());
             self.under_way.set(self.under_way.get() + 1);
             self.out.borrow_mut().buffer().extend_from_slice(&call.frame);
         }
@@ -314,6 +323,7 @@ impl Peer {
     fn answered(&self, cx: &Ctx, frame: &[u8]) {
         let Some((number, reply, error)) = read_reply(frame) else { return };
         let Some(call) = self.calls.borrow_mut().remove(&number) else { return };
+        cx.kinds.count_received(Kind::RPCQ_REPLY);
         self.under_way.set(self.under_way.get().saturating_sub(1));
         cx.complete(call.thread, |stack| match (call.style, error, reply) {
             (Style::Ping, None, _) => {
@@ -435,6 +445,7 @@ impl Carrier for Rpcq {
             started: outgoing.started,
             frame: std::mem::take(&mut outgoing.message),
             sent: false,
+            is_repeated: false,
         };
         peer.calls.borrow_mut().insert(outgoing.number, call);
         peer.queue.borrow_mut().push_back(outgoing.number);

@@ -15,6 +15,7 @@ use super::rpcq::Rpcq;
 use super::serve::{ACCEPT_BURST, Listen, Serve, Served, outcome, serve};
 use crate::codec::benc::{self, Reader};
 use crate::codec::llenc;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, SocketOption, Transport, WatchMode};
 use crate::vm::{Ctx, SocketHandler, ThreadEnd, ThreadOutcome};
 
@@ -205,11 +206,13 @@ impl Connection {
             self.resume_session(was);
         }
         if ping {
+            cx.kinds.count_received(Kind::RPCQ_CALL);
             self.send(cx, number, |out| out.extend_from_slice(b"d5:replyt"), false);
             return Some(());
         }
         let session = self.session.borrow().clone();
         if session.running.borrow().contains(&number) {
+            cx.kinds.count_received(Kind::RPCQ_RETRANSMISSION);
             return Some(());
         }
         // Numbers repeat only after a caller has come back.
@@ -218,10 +221,13 @@ impl Connection {
         if session.returned.get()
             && let Some(known) = known()
         {
+            cx.kinds.count_received(Kind::RPCQ_RETRANSMISSION);
+            cx.kinds.count_sent(Kind::RPCQ_RETRANSMISSION, known.len());
             self.out.borrow_mut().buffer().extend_from_slice(&known);
             self.plan_flush(cx);
             return Some(());
         }
+        cx.kinds.count_received(Kind::RPCQ_CALL);
         session.running.borrow_mut().insert(number);
         let answer = |session| Answer { session, number };
         match serve(cx, call?, || Some(self.from.get().ip()), || Box::new(answer(session.clone()))) {
@@ -262,6 +268,7 @@ impl Connection {
             Ok(())
         })
         .expect("writing to memory cannot fail");
+        cx.kinds.count_sent(Kind::RPCQ_REPLY, out.buffer().len() - start);
         if keep {
             let frame = out.buffer()[start..].to_vec();
             self.session.borrow().keep(number, frame);

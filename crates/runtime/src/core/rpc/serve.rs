@@ -9,7 +9,7 @@ use super::link::check_length;
 use super::{link, spans};
 use crate::codec::benc;
 use crate::native;
-use crate::vm::{Ctx, LuaType, NativeResult, Return, Stack, ThreadEnd, ThreadOutcome, add};
+use crate::vm::{Ctx, LuaType, NativeResult, Return, Stack, ThreadEnd, ThreadOutcome, add, push_text};
 
 /// Connections accepted in one go.
 pub const ACCEPT_BURST: usize = 64;
@@ -51,7 +51,7 @@ pub fn start<S: Serve>(carrier: Rc<S>, cx: &Ctx, stack: Stack) -> NativeResult {
 
 /// The port of a `port or node` argument.
 pub fn port_of(stack: Stack, index: i32) -> Option<u16> {
-    if stack.kind(index) != LuaType::Table {
+    if !stack.has_node_fields(index) {
         return port_at(stack, index);
     }
     stack.field(index, c"port");
@@ -177,6 +177,17 @@ pub(super) fn push_named(stack: Stack, name: &[u8], offered: Option<&[u8]>) -> R
     if withheld || closed(steps) {
         return Err(format!("not available to remote callers: {}", name.escape_ascii()));
     }
+    push_path(stack, steps)?;
+    // A table that the instance borrows has only some fields.
+    if plain && stack.kind(-1) == LuaType::Table {
+        stack.pop(1);
+        Ctx::current().own_global(stack, name);
+        push_path(stack, steps)?;
+    }
+    Ok(())
+}
+
+fn push_path(stack: Stack, steps: &[Step<'_>]) -> Result<(), String> {
     stack.push_value(mlua::ffi::LUA_GLOBALSINDEX);
     for step in steps {
         if stack.kind(-1) != LuaType::Table {
@@ -185,7 +196,7 @@ pub(super) fn push_named(stack: Stack, name: &[u8], offered: Option<&[u8]>) -> R
             return Ok(());
         }
         let push_key = || match step {
-            Step::Name(name) => stack.push_bytes(name),
+            Step::Name(name) => push_text(stack, name),
             Step::Index(number) => stack.push_number(*number),
         };
         push_key();
@@ -228,9 +239,8 @@ pub fn serve(
     let span = spans::taken(cx, from, call);
     let end = || spans::with_end(end(), span);
     let mut served = Served::Error("corrupted call".to_owned());
-    add(&cx.counters.calls_served, 1);
-    let offered = cx.extension::<Offered>();
-    let offered = offered.0.borrow();
+    add(&cx.tasks().calls_served, 1);
+    let offered = cx.existing_extension::<Offered>().and_then(|offered| offered.0.borrow().clone());
     let started = cx.run_native(end, |stack| match prepare(stack, call, offered.as_deref()) {
         Ok(Prepared::Run(arguments)) => Some(arguments),
         Ok(Prepared::Value(results)) => {

@@ -1,9 +1,10 @@
-//! Remote calls as both their ends tell them to a host that traces calls; for others nothing is done.
+//! Remote calls and messages as both their ends tell them to a host that traces calls; for others nothing is done.
 
 use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};
 
 use rustc_hash::FxHasher;
+use splay_protocol::message_kind;
 
 use crate::codec::benc::Items;
 use crate::host::CallStep;
@@ -18,11 +19,13 @@ fn identify(call: &[u8]) -> (String, u64) {
         let first = items.next_item().ok()??;
         Some(String::from_utf8_lossy(first.as_bytes()?).into_owned())
     });
+    let name = name.or_else(|| message_kind::of(call).map(str::to_owned));
     let mut hasher = FxHasher::default();
     hasher.write(call);
     (name.unwrap_or_else(|| "ping".to_owned()), hasher.finish())
 }
 
+#[inline]
 fn begin(cx: &Ctx) -> Span {
     let traces = &cx.totals.traced_calls;
     let number = traces.get()?;
@@ -58,6 +61,18 @@ pub fn served(cx: &Ctx, span: Span, error: Option<&str>) {
     if let Some(number) = span {
         cx.report_call(number, CallStep::Served { error: error.map(str::to_owned) });
     }
+}
+
+/// The instance has sent a message of `splay.messages`. It appears as a call that takes no time.
+#[inline]
+pub fn message_sent(cx: &Ctx, to: SocketAddr, message: &[u8]) {
+    over(cx, made(cx, Some(to), || message.to_vec()), None);
+}
+
+/// It has received one.
+#[inline]
+pub fn message_received(cx: &Ctx, from: SocketAddr, message: &[u8]) {
+    served(cx, taken(cx, || Some(from.ip()), message), None);
 }
 
 /// Also reports the end of the serving thread.

@@ -1,13 +1,14 @@
 //! `splay.urpc_core`: calls over UDP, a bencoded dictionary per datagram. This is the caller's side;
 //! [`super::urpc_server`] is the other.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 use splay_protocol::seed::SplitMix64;
 
 use super::call::{Carrier, Common, Outgoing, encode_call, literal};
@@ -15,9 +16,11 @@ use super::functions::shared_functions;
 use super::link;
 use super::reply::{CORRUPTED, Style, failure, success};
 use super::retransmission::{self, RoundTrips};
+use super::small_map::SmallMap;
 use super::urpc_server::{ReceivedCalls, answer};
 use crate::codec::benc::{self, Reader};
 use crate::core::function_table;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, SocketOption, Transport, WatchMode};
 use crate::native;
 use crate::scheduler::threads::ThreadId;
@@ -38,9 +41,6 @@ shared_functions!(Urpc);
 pub(super) const MAX_BYTES: usize = 8192;
 /// Datagrams read in one go before others get their turn.
 const BURST: usize = 64;
-/// Bytes asked of the system for datagrams that wait to be read: its default drops those of a few hundred nodes
-/// that call at once. The system grants at most `net.core.rmem_max`.
-const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 /// Most calls that one datagram acknowledges.
 const ACKNOWLEDGED_AT_ONCE: usize = 32;
 /// Longest delay of an acknowledgement: until then the server keeps the answer in memory.
@@ -73,30 +73,69 @@ pub(super) struct Urpc {
     /// Its sockets report closed ports.
     sees_refusals: Cell<bool>,
     /// Sockets of servers, by port.
-    pub(super) servers: RefCell<FxHashMap<u16, SocketId>>,
+    pub(super) servers: RefCell<SmallVec<[(u16, SocketId); 2]>>,
     /// Begins the keys of this instance's calls.
-    prefix: RefCell<Vec<u8>>,
+    prefix: OnceCell<[u8; 40]>,
     /// Of the jitter of its retransmissions.
     seed: Cell<u64>,
     next: Cell<u64>,
-    waiting: RefCell<FxHashMap<u64, Waiting>>,
+    waiting: RefCell<SmallMap<u64, Waiting>>,
     round_trips: RoundTrips,
     /// The calls that this instance serves or has served.
     pub(super) received: ReceivedCalls,
     /// Answered calls whose servers are not informed yet.
-    unacknowledged: RefCell<FxHashMap<SocketAddr, Vec<u64>>>,
+    unacknowledged: RefCell<Unacknowledged>,
     acknowledgement_planned: Cell<bool>,
     burst: link::Burst,
 }
 
-struct Socket(Rc<Urpc>);
+/// Answered calls by their servers.
+#[derive(Default)]
+struct Unacknowledged {
+    /// Most instances of a large simulation have only one at a time.
+    only: Option<(SocketAddr, u64)>,
+    several: FxHashMap<SocketAddr, Vec<u64>>,
+}
 
-impl SocketHandler for Socket {
+impl Unacknowledged {
+    /// Adds a call. Returns those of its server if they fill a datagram.
+    fn add(&mut self, to: SocketAddr, number: u64) -> Option<Vec<u64>> {
+        match self.only.take() {
+            None if self.several.capacity() == 0 => self.only = Some((to, number)),
+            earlier => {
+                for (to, number) in earlier.into_iter().chain([(to, number)]) {
+                    self.several.entry(to).or_default().push(number);
+                }
+            }
+        }
+        let is_full = self.only.is_none() && self.several[&to].len() >= ACKNOWLEDGED_AT_ONCE;
+        is_full.then(|| self.several.remove(&to)).flatten()
+    }
+}
+
+impl SocketHandler for Urpc {
     fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, _writable: bool) {
         if readable {
-            self.0.receive(cx, socket);
+            cx.extension::<Urpc>().receive(cx, socket);
         }
     }
+
+    fn prefetch(&self) {
+        self.common.prefetch();
+        self.waiting.borrow().prefetch();
+        self.received.prefetch();
+    }
+}
+
+/// The socket of the server on a port.
+pub(in crate::core) fn server_socket(cx: &Ctx, port: u16) -> Option<SocketId> {
+    cx.existing_extension::<Urpc>()?.server(port)
+}
+
+/// Handles a datagram that has arrived at the socket of `splay.messages`. Returns false if no server shares that socket.
+pub(in crate::core) fn receive_shared(cx: &Ctx, socket: SocketId, data: &[u8], from: SocketAddr) -> bool {
+    let urpc = cx.existing_extension::<Urpc>().filter(|urpc| urpc.has(socket));
+    urpc.inspect(|urpc| urpc.datagram(cx, socket, data, from)).is_some()
 }
 
 impl Urpc {
@@ -135,13 +174,11 @@ impl Urpc {
         if !self.common.is_on(cx.main_stack(), DETECT_CLOSED) {
             return;
         }
-        let calls = self.waiting.borrow();
-        let mut lost: Vec<_> = calls
-            .iter()
-            .filter(|(_, call)| call.to == port)
-            .map(|(number, call)| (*number, call.thread, call.style))
-            .collect();
-        drop(calls);
+        let mut lost = Vec::new();
+        self.waiting.borrow_mut().retain(|number, call| {
+            lost.extend((call.to == port).then_some((number, call.thread, call.style)));
+            true
+        });
         lost.sort_unstable_by_key(|call| call.0);
         for (_, thread, style) in lost {
             cx.complete(thread, |stack| failure(stack, style, "connection refused"));
@@ -165,6 +202,7 @@ impl Urpc {
             return;
         };
         if message.free {
+            cx.kinds.count_received(Kind::URPC_ACKNOWLEDGEMENT);
             let now = cx.pass_start();
             self.received.acknowledge(message.key, now);
             let mut more = message.keys.and_then(|keys| benc::Items::new(keys).ok());
@@ -182,17 +220,15 @@ impl Urpc {
     }
 
     fn reply(&self, cx: &Ctx, message: &Message<'_>) {
-        let number = {
-            let prefix = self.prefix.borrow();
-            message.key.strip_prefix(&prefix[..]).and_then(|digits| {
-                digits.iter().try_fold(0_u64, |number, digit| {
-                    digit.is_ascii_digit().then(|| number.wrapping_mul(10) + u64::from(digit - b'0'))
-                })
+        let number = message.key.strip_prefix(self.prefix()).and_then(|digits| {
+            digits.iter().try_fold(0_u64, |number, digit| {
+                digit.is_ascii_digit().then(|| number.wrapping_mul(10) + u64::from(digit - b'0'))
             })
+        });
+        let Some(waiting) = number.and_then(|number| self.waiting.borrow_mut().remove(number)) else {
+            return cx.kinds.count_received(Kind::URPC_RETRANSMISSION);
         };
-        let Some(waiting) = number.and_then(|number| self.waiting.borrow_mut().remove(&number)) else {
-            return;
-        };
+        cx.kinds.count_received(Kind::URPC_REPLY);
         self.round_trips.record(cx.pass_start().saturating_sub(waiting.sent));
         cx.complete(waiting.thread, |stack| match (waiting.style, message.error, message.call) {
             (Style::Ping, ..) => {
@@ -209,7 +245,7 @@ impl Urpc {
     /// Whether a socket is still one of these; after `stop_server` its id may be another's.
     pub(super) fn has(&self, socket: SocketId) -> bool {
         self.clients.iter().any(|client| client.get() == Some(socket))
-            || self.servers.borrow().values().any(|server| *server == socket)
+            || self.servers.borrow().iter().any(|(_, server)| *server == socket)
     }
 
     /// The socket calls leave from: one per address family, opened at the first call.
@@ -229,43 +265,44 @@ impl Urpc {
 
     /// Opens a socket whose datagrams this carrier reads.
     pub(super) fn open(self: &Rc<Self>, cx: &Ctx, address: SocketAddr) -> Result<SocketId, String> {
-        let socket = link::open(cx, Transport::Udp, link::family(&address.ip()))?;
-        // A smaller buffer serves as well.
-        let _ = cx.driver().set_option(socket, &SocketOption::ReceiveBuffer(RECEIVE_BUFFER_BYTES));
-        let bound = link::bind(cx, socket, address).and_then(|()| {
-            cx.watch_handler(socket, WatchMode::Readable, Rc::new(Socket(self.clone())))
-                .map_err(|error| link::text(&error))
-        });
-        bound.inspect_err(|_| link::close(cx, Transport::Udp, socket)).map(|()| socket)
+        let socket = link::open_datagrams(cx, address)?;
+        self.watch(cx, socket).inspect_err(|_| link::close(cx, Transport::Udp, socket)).map(|()| socket)
+    }
+
+    pub(super) fn watch(self: &Rc<Self>, cx: &Ctx, socket: SocketId) -> Result<(), String> {
+        cx.watch_handler(socket, WatchMode::Readable, self.clone()).map_err(|error| link::text(&error))
+    }
+
+    pub(super) fn server(&self, port: u16) -> Option<SocketId> {
+        self.servers.borrow().iter().rfind(|(own, _)| *own == port).map(|(_, socket)| *socket)
+    }
+
+    fn prefix(&self) -> &[u8] {
+        self.prefix.get().map_or(&[], |prefix| prefix)
     }
 
     fn key(&self, number: u64, out: &mut Vec<u8>) {
-        let (prefix, mut digits) = (self.prefix.borrow(), itoa::Buffer::new());
+        let (prefix, mut digits) = (self.prefix(), itoa::Buffer::new());
         let digits = digits.format(number).as_bytes();
         out.reserve(prefix.len() + digits.len() + 8);
         out.extend_from_slice(itoa::Buffer::new().format(prefix.len() + digits.len()).as_bytes());
         out.push(b':');
-        out.extend_from_slice(&prefix);
+        out.extend_from_slice(prefix);
         out.extend_from_slice(digits);
     }
 
     /// Plans to inform a server that it may forget an answer.
     fn acknowledge_later(self: &Rc<Self>, cx: &Ctx, to: SocketAddr, number: u64) {
-        let full = {
-            let mut unacknowledged = self.unacknowledged.borrow_mut();
-            let batch = unacknowledged.entry(to).or_default();
-            batch.push(number);
-            if batch.len() < ACKNOWLEDGED_AT_ONCE { None } else { unacknowledged.remove(&to) }
-        };
+        let full = self.unacknowledged.borrow_mut().add(to, number);
         if let Some(batch) = full {
             self.acknowledge(cx, to, &batch);
         } else if !self.acknowledgement_planned.replace(true) {
-            let urpc = self.clone();
-            let action = move |cx: &Ctx| {
+            let action = |cx: &Ctx| {
+                let urpc = cx.extension::<Urpc>();
                 urpc.acknowledgement_planned.set(false);
-                for (to, batch) in urpc.unacknowledged.take() {
-                    urpc.acknowledge(cx, to, &batch);
-                }
+                let Unacknowledged { only, several } = urpc.unacknowledged.take();
+                only.into_iter().for_each(|(to, number)| urpc.acknowledge(cx, to, &[number]));
+                several.into_iter().for_each(|(to, batch)| urpc.acknowledge(cx, to, &batch));
             };
             cx.run_at(cx.pass_start() + ACKNOWLEDGE_DELAY, false, Box::new(action));
         }
@@ -275,7 +312,8 @@ impl Urpc {
         if self.common.is_off(cx.main_stack(), c"try_free") {
             return;
         }
-        let mut message = b"d4:freet3:key".to_vec();
+        let mut message = Vec::with_capacity(80);
+        message.extend_from_slice(b"d4:freet3:key");
         self.key(batch[0], &mut message);
         if batch.len() > 1 {
             message.extend_from_slice(b"4:keysl");
@@ -286,7 +324,7 @@ impl Urpc {
         }
         message.push(b'e');
         if let Ok(socket) = self.client(cx, &to) {
-            link::send_to(cx, socket, &message, to);
+            link::send_to(cx, socket, Kind::URPC_ACKNOWLEDGEMENT, &message, to);
         }
     }
 }
@@ -299,12 +337,13 @@ impl Carrier for Urpc {
     }
 
     fn encode(&self, stack: Stack, call: Option<i32>, outgoing: &mut Outgoing) -> Result<(), String> {
-        if self.prefix.borrow().is_empty() {
-            let mut random = [0; 20];
+        self.prefix.get_or_init(|| {
+            let (mut random, mut prefix) = ([0; 20], [0; 40]);
             Ctx::current().driver().fill_random(&mut random);
-            *self.prefix.borrow_mut() = hex::encode(random).into_bytes();
+            hex::encode_to_slice(random, &mut prefix).expect("it has two digits for each byte");
             self.seed.set(random.iter().fold(0, |seed, byte| seed << 8 | u64::from(*byte)));
-        }
+            prefix
+        });
         outgoing.number = self.next.get() + 1;
         self.next.set(outgoing.number);
         let keep = Duration::from_secs_f64(self.cleaning_after(stack) * LONGEST_SHARE);
@@ -340,9 +379,9 @@ impl Carrier for Urpc {
         let Outgoing { style, started, .. } = *outgoing;
         self.ask_for_refusals(cx);
         let waiting = Waiting { thread, to, style, started, sent: cx.pass_start() };
-        self.waiting.borrow_mut().insert(outgoing.number, waiting);
+        self.waiting.borrow_mut().add(outgoing.number, waiting);
         link::check_peer(cx, &to)?;
-        link::send_to(cx, socket, &outgoing.message, to);
+        link::send_to(cx, socket, Kind::URPC_CALL, &outgoing.message, to);
         self.plan_retransmission(cx, outgoing);
         Ok(())
     }
@@ -358,15 +397,15 @@ impl Carrier for Urpc {
             outgoing.retransmit_at = cx.pass_start() + UNREAD_DELAY;
             return;
         }
-        if let Some(waiting) = self.waiting.borrow_mut().get_mut(&outgoing.number) {
+        if let Some(waiting) = self.waiting.borrow_mut().get_mut(outgoing.number) {
             waiting.sent = cx.pass_start();
         }
-        link::send_to(cx, socket, &outgoing.message, to);
+        link::send_to(cx, socket, Kind::URPC_RETRANSMISSION, &outgoing.message, to);
         self.plan_retransmission(cx, outgoing);
     }
 
     fn forget(&self, cx: &Ctx, outgoing: &Outgoing) {
-        let unanswered = self.waiting.borrow_mut().remove(&outgoing.number).is_some();
+        let unanswered = self.waiting.borrow_mut().remove(outgoing.number).is_some();
         if let Some(to) = outgoing.to
             && !unanswered
             && outgoing.style != Style::Ping

@@ -3,18 +3,18 @@
 //! acknowledgement for as long as a duplicate may be in flight.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::hash::{BuildHasher, BuildHasherDefault};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
+use smallvec::SmallVec;
 
 use super::link;
 use super::serve::{Listen, Serve, Served, outcome, serve};
+use super::small_map::SmallMap;
 use super::urpc::{MAX_BYTES, Message, Urpc};
 use crate::codec::benc;
+use crate::core::messages::Kind;
 use crate::driver::{SocketId, Transport};
 use crate::vm::{Ctx, ThreadEnd, ThreadOutcome};
 
@@ -25,94 +25,102 @@ const DUPLICATE_LIFETIME: Duration = Duration::from_secs(30);
 /// remembered for a shorter time.
 const GENERATION_CALLS: usize = 7 << 14;
 
+/// Expired answers are looked for at most this often.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The hash of a call's key, by which the call is remembered.
+type Digest = u64;
+
 enum Received {
     Running,
-    Answered(Vec<u8>),
+    Answered { reply: Vec<u8>, until: Duration },
 }
 
 /// The calls that must not run again.
 #[derive(Default)]
 pub(super) struct ReceivedCalls {
-    calls: RefCell<FxHashMap<Rc<[u8]>, Received>>,
-    expiry: RefCell<VecDeque<(Duration, Rc<[u8]>)>>,
+    calls: RefCell<SmallMap<Digest, Received>>,
+    /// Time of the next search for expired answers.
+    sweep_at: Cell<Duration>,
     acknowledged: RefCell<Acknowledged>,
 }
 
-/// Hashes of the keys of acknowledged calls, in two generations: the older one is dropped as a whole.
+/// Acknowledged calls, in two generations: the older one is dropped as a whole.
 #[derive(Default)]
 struct Acknowledged {
-    young: FxHashSet<u64>,
-    old: FxHashSet<u64>,
+    young: SmallMap<Digest, ()>,
+    old: SmallMap<Digest, ()>,
     /// When the young generation becomes the old one.
     until: Duration,
 }
 
-impl Acknowledged {
-    fn hash(key: &[u8]) -> u64 {
-        BuildHasherDefault::<FxHasher>::default().hash_one(key)
-    }
+fn digest(key: &[u8]) -> Digest {
+    xxhash_rust::xxh3::xxh3_64(key)
+}
 
-    fn insert(&mut self, key: &[u8], now: Duration) {
+impl Acknowledged {
+    fn insert(&mut self, call: Digest, now: Duration) {
         if now >= self.until || self.young.len() >= GENERATION_CALLS {
             self.old = std::mem::take(&mut self.young);
             self.until = now + DUPLICATE_LIFETIME;
         }
-        self.young.insert(Self::hash(key));
+        self.young.add(call, ());
     }
 
-    fn contains(&self, key: &[u8]) -> bool {
-        if self.young.is_empty() {
-            return false;
-        }
-        let hash = Self::hash(key);
-        self.young.contains(&hash) || self.old.contains(&hash)
+    fn contains(&mut self, call: Digest) -> bool {
+        self.young.get_mut(call).is_some() || self.old.get_mut(call).is_some()
     }
 }
 
 impl ReceivedCalls {
     /// The caller has the answer.
     pub(super) fn acknowledge(&self, key: &[u8], now: Duration) {
-        let mut calls = self.calls.borrow_mut();
-        if matches!(calls.get(key), Some(Received::Answered(_))) {
-            calls.remove(key);
-            self.acknowledged.borrow_mut().insert(key, now);
+        let (mut calls, call) = (self.calls.borrow_mut(), digest(key));
+        if matches!(calls.get_mut(call), Some(Received::Answered { .. })) {
+            calls.remove(call);
+            self.acknowledged.borrow_mut().insert(call, now);
         }
     }
 
-    /// Keeps the answer of a call for so many seconds.
-    fn keep_answer(&self, now: Duration, seconds: f64, key: Rc<[u8]>, answer: Vec<u8>) {
+    /// Keeps the answer of a call for N seconds.
+    fn keep_answer(&self, now: Duration, seconds: f64, key: &[u8], reply: Vec<u8>) {
         let mut calls = self.calls.borrow_mut();
-        let mut expiry = self.expiry.borrow_mut();
-        while expiry.front().is_some_and(|(until, _)| *until <= now) {
-            if let Some((_, old)) = expiry.pop_front() {
-                calls.remove(&old);
-            }
+        if now >= self.sweep_at.get() {
+            self.sweep_at.set(now + SWEEP_INTERVAL);
+            calls.retain(|_, call| !matches!(call, Received::Answered { until, .. } if *until <= now));
         }
-        if let Some(call) = calls.get_mut(&key) {
-            *call = Received::Answered(answer);
-            expiry.push_back((now + Duration::from_secs_f64(seconds), key));
+        if let Some(call) = calls.get_mut(digest(key)) {
+            *call = Received::Answered { reply, until: now + Duration::from_secs(seconds.ceil() as u64) };
         }
-        // Acknowledged calls leave their entry in the queue: drop them when they are the majority.
-        if expiry.len() > 16 && expiry.len() > 2 * calls.len() {
-            expiry.retain(|(_, key)| calls.contains_key(key));
-        }
+    }
+
+    pub(super) fn prefetch(&self) {
+        self.calls.borrow().prefetch();
+        self.acknowledged.borrow().young.prefetch();
+        self.acknowledged.borrow().old.prefetch();
     }
 }
 
 impl Serve for Urpc {
     fn start(self: Rc<Self>, cx: &Ctx, listen: &Listen) -> Result<(), String> {
-        let socket = self.open(cx, listen.address)?;
-        self.servers.borrow_mut().insert(listen.address.port(), socket);
+        let port = listen.address.port();
+        let shared = cx.mailbox.socket_on(port).filter(|_| self.server(port).is_none());
+        let socket = shared.map_or_else(
+            || self.open(cx, listen.address),
+            |socket| self.watch(cx, socket).map(|()| socket),
+        )?;
+        self.servers.borrow_mut().push((port, socket));
         cx.begin_activity();
         Ok(())
     }
 
     fn stop(&self, cx: &Ctx, port: u16) {
-        let socket = self.servers.borrow_mut().remove(&port);
-        if let Some(socket) = socket {
+        let Some(socket) = self.server(port) else { return };
+        self.servers.borrow_mut().retain(|(_, other)| *other != socket);
+        if cx.mailbox.socket() != Some(socket) {
             link::close(cx, Transport::Udp, socket);
-            cx.end_activity();
         }
+        cx.end_activity();
     }
 }
 
@@ -122,26 +130,26 @@ pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Mess
         let mut reply = b"d4:type4:ping3:key".to_vec();
         benc::write_string(&mut reply, message.key);
         reply.extend_from_slice(b"5:replyte");
-        link::send_to(cx, socket, &reply, to);
+        cx.kinds.count_received(Kind::URPC_CALL);
+        link::send_to(cx, socket, Kind::URPC_REPLY, &reply, to);
         return;
     }
     let Some(call) = message.call else { return };
-    match urpc.received.calls.borrow().get(message.key) {
-        Some(Received::Running) => return,
-        Some(Received::Answered(reply)) => {
-            link::send_to(cx, socket, reply, to);
-            return;
+    let (received, digest) = (&urpc.received, digest(message.key));
+    let is_new = match received.calls.borrow_mut().get_mut(digest) {
+        Some(Received::Running) => false,
+        Some(Received::Answered { reply, .. }) => {
+            link::send_to(cx, socket, Kind::URPC_RETRANSMISSION, reply, to);
+            false
         }
-        None if urpc.received.acknowledged.borrow().contains(message.key) => return,
-        None => {}
-    }
-    let key: Rc<[u8]> = message.key.into();
-    urpc.received.calls.borrow_mut().insert(key.clone(), Received::Running);
-    let key = Cell::new(Some(key));
-    let answer = || {
-        let key = key.take().expect("one answer is made");
-        Answer { urpc: urpc.clone(), socket, to, key }
+        None => !received.acknowledged.borrow_mut().contains(digest),
     };
+    cx.kinds.count_received(if is_new { Kind::URPC_CALL } else { Kind::URPC_RETRANSMISSION });
+    if !is_new {
+        return;
+    }
+    received.calls.borrow_mut().add(digest, Received::Running);
+    let answer = || Answer { urpc: urpc.clone(), socket, to, key: SmallVec::from_slice(message.key) };
     match serve(cx, call, || Some(to.ip()), || Box::new(answer())) {
         Served::Running => {}
         Served::Results(results) => answer().send(cx, |out| {
@@ -157,13 +165,13 @@ struct Answer {
     urpc: Rc<Urpc>,
     socket: SocketId,
     to: SocketAddr,
-    key: Rc<[u8]>,
+    key: SmallVec<[u8; 48]>,
 }
 
 impl Answer {
     /// `write` appends the results or gives the error's text.
     fn send(self, cx: &Ctx, write: impl FnOnce(&mut Vec<u8>) -> Result<(), String>) {
-        let mut reply = Vec::with_capacity(128);
+        let mut reply = Vec::with_capacity(112);
         reply.extend_from_slice(b"d4:call");
         match write(&mut reply) {
             Ok(()) => self.finish(&mut reply),
@@ -178,10 +186,10 @@ impl Answer {
             self.error(&mut reply, &error);
         }
         if self.urpc.has(self.socket) {
-            link::send_to(cx, self.socket, &reply, self.to);
+            link::send_to(cx, self.socket, Kind::URPC_REPLY, &reply, self.to);
         }
         let keep = self.urpc.cleaning_after(cx.main_stack());
-        self.urpc.received.keep_answer(cx.pass_start(), keep, self.key, reply);
+        self.urpc.received.keep_answer(cx.pass_start(), keep, &self.key, reply);
     }
 
     fn error(&self, reply: &mut Vec<u8>, error: &str) {

@@ -89,10 +89,6 @@ impl DatagramReceive {
 }
 
 impl Request for DatagramReceive {
-    fn prefetch(&self) {
-        crate::vm::prefetch::fetch(&*self.sock);
-    }
-
     fn poll(&mut self, cx: &Ctx, stack: Stack) -> Option<i32> {
         match self.step(cx, stack)? {
             Ok(results) => Some(results),

@@ -28,7 +28,7 @@ pub(super) struct Destination {
 
 /// Reads `ip, port` or a node at `index`; returns also the index of the argument after them.
 pub(super) fn target(stack: Stack, index: i32) -> Result<(Destination, i32), NativeError> {
-    if stack.kind(index) == LuaType::Table {
+    if stack.has_node_fields(index) {
         stack.field(index, c"ip");
         let host = stack.text(-1).ok_or_else(|| NativeError::Argument(index, "node without ip".into()))?;
         stack.field(index, c"port");

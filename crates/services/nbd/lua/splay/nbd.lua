@@ -22,6 +22,8 @@ local type, tostring, tonumber, setmetatable = type, tostring, tonumber, setmeta
 local ipairs, pairs, rawset = ipairs, pairs, rawset
 local thread = events.thread
 
+local is_node = require("splay.base_core").is_node
+
 local M = {}
 
 --- The callbacks of a disk, as in an nbdkit plugin. The server calls them with a dot. `h` is the
@@ -141,7 +143,7 @@ local function accept_all(server)
 end
 
 local function listen(address, ip)
-  if type(address) == "table" then
+  if is_node(address) then
     ip, address = ip or address.ip, address.port
   end
   if type(address) == "string" and address:find("/", 1, true) then

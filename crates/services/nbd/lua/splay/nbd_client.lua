@@ -7,6 +7,8 @@ local socket_core = require "splay.socket_core"
 local floor, char, byte = math.floor, string.char, string.byte
 local setmetatable, ipairs, type = setmetatable, ipairs, type
 
+local is_node = require("splay.base_core").is_node
+
 local M = {}
 
 -- Numbers of the protocol -----------------------------------------------------------------------
@@ -375,7 +377,7 @@ end
 ---@return string? reason
 function M.connect(host, port, name)
   local sock, reason
-  if type(host) == "table" then
+  if is_node(host) then
     name, host, port = port, host.ip, host.port
   elseif host:find("/", 1, true) then
     name = port

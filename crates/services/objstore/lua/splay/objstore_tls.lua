@@ -6,6 +6,7 @@ local events = require "splay.events"
 local llenc = require "splay.llenc"
 local socket = require "splay.socket"
 local ssl = require "ssl"
+local is_node = require("splay.base_core").is_node
 
 local M = {}
 
@@ -51,7 +52,7 @@ end
 function M.serve(functions, service)
   local context, reason = require("splay.certificates").context(service.tls)
   if not context then return nil, reason end
-  local node = type(service.port) == "table" and service.port or { port = service.port }
+  local node = is_node(service.port) and service.port or { port = service.port }
   local listener
   listener, reason = socket.bind(node.ip or "*", node.port)
   if not listener then return nil, reason end

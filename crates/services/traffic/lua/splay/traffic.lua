@@ -10,6 +10,7 @@
 --- Since: 0.2
 local core = require "splay.traffic_core"
 local events, misc = require "splay.events", require "splay.misc"
+local is_node = require("splay.base_core").is_node
 
 local M = {}
 
@@ -91,7 +92,7 @@ local function prepared(settings, client)
   made.workload, made.client = made.workload or "tcp_rr", client
   made.hooks, made.native = nil, nil
   local host = made.host
-  if type(host) == "table" then host = host.ip end
+  if is_node(host) then host = host.ip end
   if client and type(host) ~= "string" then return nil, "host: a node or an address is needed" end
   if client then
     local socket = require "socket.core"

@@ -118,11 +118,11 @@ impl Path for Route<'_> {
     }
 
     fn loses(&mut self, from: Side) -> bool {
-        self.model(from).is_some_and(|(model, here, there)| model.loses(here, there, 0))
+        self.model(from).is_some_and(|(model, here, there)| model.loses(here, there, &[]))
     }
 
     fn delay(&mut self, from: Side) -> Time {
-        let drawn = self.model(from).map(|(model, here, there)| model.delay(here, there));
+        let drawn = self.model(from).map(|(model, here, there)| model.delay(here, there, &[]));
         let (here, there) = self.hosts(from);
         let (delay, is_late) = drawn.unwrap_or((self.network.plain_delay(here, there), false));
         self.is_late[from as usize] = is_late;

@@ -61,7 +61,7 @@ impl Network {
     pub(super) fn dial(&mut self, request: Request) {
         let Some(socket) = self.live_socket(request.client) else { return };
         let (here, there) = self.model_ends(self.hosts.host_of(socket.owner), request.at);
-        match self.delivery(here, there, 0) {
+        match self.delivery(here, there, &[]) {
             Some(delivery) => self.events.schedule(self.now + delivery.delay, Event::Request(request)),
             None => self.retry_request(request),
         }
@@ -77,7 +77,7 @@ impl Network {
         let Some(host) = request.at else { return self.retry_request(request) };
         let (here, there) = self.model_ends(host, Some(from));
         // A lost answer is like none.
-        let Some(delivery) = self.delivery(here, there, 0).filter(|_| !self.is_off(host)) else {
+        let Some(delivery) = self.delivery(here, there, &[]).filter(|_| !self.is_off(host)) else {
             return self.retry_request(request);
         };
         let back = self.now + delivery.delay;
@@ -210,7 +210,7 @@ impl Network {
         self.remove_sender(from);
         let (here, there) = self.ends(owner, stream.peer_address);
         if (is_broken || !stream.write_closed)
-            && let Some(delivery) = self.delivery(here, there, 0)
+            && let Some(delivery) = self.delivery(here, there, &[])
         {
             let at = last_arrival.max(self.now.saturating_add(delivery.delay));
             self.send_event(at, if is_broken { Event::Reset { to } } else { Event::End { to } });
@@ -223,7 +223,7 @@ impl Network {
         let SocketState::Stream(stream) = &socket.state else { return };
         let (here, there) = self.ends(socket.owner, stream.peer_address);
         let last_arrival = stream.ideal().map_or(0, |end| end.last_due);
-        if let Some(delivery) = self.delivery(there, here, 0) {
+        if let Some(delivery) = self.delivery(there, here, &[]) {
             let at = last_arrival.max(self.now.saturating_add(delivery.delay));
             self.events.schedule(at, Event::Reset { to });
         }

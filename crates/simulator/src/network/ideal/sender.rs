@@ -159,7 +159,7 @@ impl Network {
             return self.paused.push((here, Event::Depart { from, transmission }));
         }
         let loss = match &mut self.model {
-            Some(model) if is_modelled(here, there) => model.loss(here, there),
+            Some(model) if is_modelled(here, there) => model.loss(here, there, &[]),
             _ => 0.0,
         };
         match transmission {
@@ -169,7 +169,7 @@ impl Network {
                 let mut start = 0;
                 while start < bytes.len() {
                     let end = bytes.len().min(start + SEGMENT_BYTES);
-                    match self.delivery(here, there, 0) {
+                    match self.delivery(here, there, &[]) {
                         Some(delivery) => {
                             together = Some((together.map_or(start, |(first, _)| first), delivery))
                         }
@@ -191,7 +191,7 @@ impl Network {
                 }
             }
             transmission => {
-                let delivery = self.delivery(here, there, 0);
+                let delivery = self.delivery(here, there, &[]);
                 self.deliver_or_hold(from, transmission, delivery);
             }
         }
@@ -277,7 +277,7 @@ impl Network {
         let (here, there, since) = (sender.here, sender.there, sender.since);
         let given_up = self.model.as_ref().is_none_or(|model| self.now - since >= model.give_up());
         let lost = sender.held.iter().filter(|(_, arrives)| arrives.is_none()).count();
-        let outcomes: Vec<Option<Delivery>> = (0..lost).map(|_| self.delivery(here, there, 0)).collect();
+        let outcomes: Vec<Option<Delivery>> = (0..lost).map(|_| self.delivery(here, there, &[])).collect();
         let now = self.now;
         let Some(sender) = self.senders.get_mut(&from) else { return };
         let again = sender.held.iter_mut().filter(|(_, arrives)| arrives.is_none());

@@ -3,6 +3,7 @@
 local events = require "splay.events"
 local socket = require "socket"
 local core = require "splay.etcd_core"
+local is_node = require("splay.base_core").is_node
 
 local M = {}
 
@@ -182,7 +183,7 @@ end
 ---@return string? reason
 function M.serve(port, name)
   local ip = "*"
-  if type(port) == "table" then ip, port = port.ip or "*", port.port end
+  if is_node(port) then ip, port = port.ip or "*", port.port end
   local listener, reason = socket.bind(ip, port, 1024)
   if not listener then return nil, reason end
   listener:settimeout(nil)

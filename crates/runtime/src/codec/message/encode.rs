@@ -1,0 +1,205 @@
+//! Lua values to MessagePack. Reads Lua's memory without creating anything there.
+
+use std::cmp::Ordering;
+use std::net::{IpAddr, SocketAddr};
+
+use smallvec::SmallVec;
+
+use super::{EncodeError, MAX_ARGUMENTS, MAX_DEPTH, NODE_EXTENSION};
+use crate::codec::benc::array::elements;
+use crate::vm::layout::{Slot, Table};
+use crate::vm::{LuaType, Stack};
+
+/// Appends a message to empty bytes. Its kind is the string at `first`, and its arguments are the values above.
+#[inline]
+pub(crate) fn encode_message(
+    stack: Stack,
+    first: i32,
+    max_bytes: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
+    let count = (stack.top() - first + 1) as usize;
+    if count > MAX_ARGUMENTS + 1 {
+        return Err(EncodeError::TooManyArguments);
+    }
+    let mut encoder = Encoder { stack, max_bytes, out };
+    encoder.table_header(ARRAY, count);
+    (first..=stack.top())
+        .filter_map(|index| stack.slot(index))
+        .try_for_each(|slot| encoder.value(slot, 0))?;
+    encoder.check_size()
+}
+
+/// Appends the value at an index.
+pub(crate) fn encode_value(stack: Stack, index: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    Encoder { stack, max_bytes: u32::MAX as usize, out }.value(stack.slot(index).unwrap_or(Slot::NIL), 0)
+}
+
+/// First bytes of a table with up to 15 entries, and of one with a length of two bytes.
+type Headers = (u8, u8);
+const ARRAY: Headers = (0x90, 0xdc);
+const MAP: Headers = (0x80, 0xde);
+
+/// All values are reachable from the stack, which has room for one more. No Lua code runs meanwhile.
+struct Encoder<'a> {
+    stack: Stack,
+    max_bytes: usize,
+    out: &'a mut Vec<u8>,
+}
+
+impl Encoder<'_> {
+    fn check_size(&self) -> Result<(), EncodeError> {
+        if self.out.len() <= self.max_bytes { Ok(()) } else { Err(EncodeError::TooLarge(self.max_bytes)) }
+    }
+
+    #[inline(always)]
+    fn put<const N: usize>(&mut self, first: u8, rest: [u8; N]) {
+        self.out.push(first);
+        self.out.extend_from_slice(&rest);
+    }
+
+    /// Writes a number of two bytes behind `first`, or one of four behind the byte after `first`.
+    fn put_long(&mut self, first: u8, number: usize) {
+        match u16::try_from(number) {
+            Ok(short) => self.put(first, short.to_be_bytes()),
+            Err(_) => self.put(first + 1, (number as u32).to_be_bytes()),
+        }
+    }
+
+    /// As [`Encoder::put_long`], for one, two or four bytes.
+    fn put_unsigned(&mut self, first: u8, number: usize) {
+        match u8::try_from(number) {
+            Ok(byte) => self.put(first, [byte]),
+            Err(_) => self.put_long(first + 1, number),
+        }
+    }
+
+    #[inline(always)]
+    fn table_header(&mut self, (short, long): Headers, count: usize) {
+        if count < 16 { self.out.push(short | count as u8) } else { self.put_long(long, count) }
+    }
+
+    #[inline(always)]
+    fn node(&self, slot: Slot) -> Option<SocketAddr> {
+        self.stack.push_slot(slot);
+        let address = self.stack.node(-1);
+        self.stack.pop(1);
+        address
+    }
+
+    #[inline(always)]
+    fn value(&mut self, slot: Slot, depth: usize) -> Result<(), EncodeError> {
+        if let Some(number) = slot.number() {
+            self.number(number);
+        // SAFETY: see the type.
+        } else if let Some(bytes) = unsafe { slot.bytes() } {
+            self.string(bytes);
+        } else if let Some(table) = slot.table() {
+            return self.table(table, depth);
+        } else {
+            match slot.kind() {
+                LuaType::Nil => self.out.push(0xc0),
+                LuaType::Boolean => self.out.push(if slot.boolean() == Some(true) { 0xc3 } else { 0xc2 }),
+                LuaType::LightUserdata => {
+                    self.address(self.node(slot).ok_or(EncodeError::Unsupported("userdata"))?)
+                }
+                LuaType::Function => return Err(EncodeError::Unsupported("function")),
+                LuaType::Thread => return Err(EncodeError::Unsupported("thread")),
+                LuaType::Userdata => return Err(EncodeError::Unsupported("userdata")),
+                _ => return Err(EncodeError::Unsupported("cdata")),
+            }
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn number(&mut self, number: f64) {
+        // The bits differ for fractions, and for -0.
+        let whole = Some(number as i64).filter(|whole| (*whole as f64).to_bits() == number.to_bits());
+        match whole {
+            Some(small @ -32..=127) => self.out.push(small as u8),
+            Some(positive @ 128..=0xffff_ffff) => self.put_unsigned(0xcc, positive as usize),
+            Some(negative @ -0x80..0) => self.put(0xd0, (negative as i8).to_be_bytes()),
+            Some(negative @ -0x8000..0) => self.put(0xd1, (negative as i16).to_be_bytes()),
+            Some(negative @ -0x8000_0000..0) => self.put(0xd2, (negative as i32).to_be_bytes()),
+            _ => self.put(0xcb, number.to_be_bytes()),
+        }
+    }
+
+    #[inline(always)]
+    fn string(&mut self, bytes: &[u8]) {
+        if !bytes.is_ascii() && std::str::from_utf8(bytes).is_err() {
+            self.put_unsigned(0xc4, bytes.len());
+        } else if bytes.len() < 32 {
+            self.out.push(0xa0 | bytes.len() as u8);
+        } else {
+            self.put_unsigned(0xd9, bytes.len());
+        }
+        // The size is checked afterwards. Bytes beyond the limit would be copied in vain.
+        self.out
+            .extend_from_slice(&bytes[..bytes.len().min(self.max_bytes.saturating_sub(self.out.len()) + 1)]);
+    }
+
+    #[inline(always)]
+    fn address(&mut self, address: SocketAddr) {
+        let [high, low] = address.port().to_be_bytes();
+        match address.ip() {
+            IpAddr::V4(ip) => {
+                let [a, b, c, d] = ip.octets();
+                self.out.extend_from_slice(&[0xc7, 6, NODE_EXTENSION, a, b, c, d, high, low]);
+            }
+            IpAddr::V6(ip) => {
+                self.out.extend([0xc7, 18, NODE_EXTENSION].into_iter().chain(ip.octets()).chain([high, low]))
+            }
+        }
+    }
+
+    fn table(&mut self, table: *const Table, depth: usize) -> Result<(), EncodeError> {
+        if depth >= MAX_DEPTH {
+            return Err(EncodeError::TooDeep);
+        }
+        // A table can be in others many times.
+        self.check_size()?;
+        // SAFETY: see the type.
+        let (elements, array_part, nodes) =
+            unsafe { (elements(table), (*table).array_part(), (*table).nodes()) };
+        if let Some(elements) = elements {
+            self.table_header(ARRAY, elements.len());
+            return elements.iter().try_for_each(|element| self.value(*element, depth + 1));
+        }
+        let mut entries = SmallVec::<[(Slot, Slot); 8]>::new();
+        for (index, value) in (0..).zip(array_part).filter(|(_, value)| !value.is_nil()) {
+            entries.push((Slot::of_index(index), *value));
+        }
+        for node in nodes.iter().filter(|node| !node.value.is_nil()) {
+            entries.push((node.key, node.value));
+        }
+        entries.sort_unstable_by(|one, other| self.compare_keys(one.0, other.0));
+        let is_array = (1_u32..).zip(&entries).all(|(index, (key, _))| key.number() == Some(index.into()));
+        self.table_header(if is_array { ARRAY } else { MAP }, entries.len());
+        for (key, value) in entries {
+            if !is_array {
+                self.value(key, depth + 1)?;
+            }
+            self.value(value, depth + 1)?;
+        }
+        Ok(())
+    }
+
+    /// Numbers, then strings, booleans, nodes and tables. Each kind is in ascending order, strings by length first.
+    #[inline(always)]
+    fn compare_keys(&self, one: Slot, other: Slot) -> Ordering {
+        // SAFETY: see the type.
+        if let Some((one, other)) = unsafe { one.bytes().zip(other.bytes()) } {
+            return one.len().cmp(&other.len()).then_with(|| one.cmp(other));
+        }
+        if let Some((one, other)) = one.number().zip(other.number()) {
+            return one.total_cmp(&other);
+        }
+        let kinds =
+            [LuaType::Number, LuaType::String, LuaType::Boolean, LuaType::LightUserdata, LuaType::Table];
+        let rank =
+            |key: Slot| (kinds.iter().position(|kind| *kind == key.kind()), key.boolean(), self.node(key));
+        rank(one).cmp(&rank(other))
+    }
+}

@@ -1,0 +1,44 @@
+//! The data that many instances of a worker have in common: their program, and the connections to their worker.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::counters::WorkerTotals;
+use super::loans::Loans;
+use crate::driver::Driver;
+use crate::host::{InstanceConfig, InstanceMode, Report};
+use crate::program::Program;
+
+/// The parts of an [`InstanceConfig`] that do not depend on the position, and those of the worker.
+pub struct Setup {
+    pub(crate) program: Arc<Program>,
+    pub(crate) arguments: Vec<String>,
+    pub(super) mode: InstanceMode,
+    /// Keeps garbage low, and collects it when the instance first idles.
+    pub(super) compact: bool,
+    pub(super) driver: Rc<RefCell<Box<dyn Driver>>>,
+    pub(super) sink: Rc<RefCell<dyn FnMut(Report)>>,
+    pub(super) totals: Rc<WorkerTotals>,
+    /// The libraries that instances in a shared state need no copies of.
+    pub(super) loans: Loans,
+}
+
+impl Setup {
+    pub fn new(
+        config: &InstanceConfig,
+        driver: Rc<RefCell<Box<dyn Driver>>>,
+        sink: Rc<RefCell<dyn FnMut(Report)>>,
+        totals: Rc<WorkerTotals>,
+    ) -> Setup {
+        let InstanceConfig { program, arguments, mode, compact, .. } = config.clone();
+        Setup { program, arguments, mode, compact, driver, sink, totals, loans: Loans::default() }
+    }
+
+    /// Whether another instance can have this setup too.
+    pub fn fits(&self, config: &InstanceConfig) -> bool {
+        matches!((&self.mode, &config.mode), (InstanceMode::Hosted, InstanceMode::Hosted))
+            && Arc::ptr_eq(&self.program, &config.program)
+            && (&self.arguments, self.compact) == (&config.arguments, config.compact)
+    }
+}
