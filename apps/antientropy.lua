@@ -29,7 +29,8 @@ require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel = require "splay.parallel"
 local crypto = require "crypto"
-local rpc = require "splay.rpcq" -- whole databases may be larger than a datagram
+local messages = require "splay.messages"
+local rpc = require "splay.urpc" -- for the check
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -38,7 +39,6 @@ local p = cli.parameters {
   mode = "both", writers = 100, writes = 5, period = math.max(0.25, total / 1000), keep = 60,
   known = 0, crash = 0, stay = false,
 }
-local nodes = require "splay.nodes"
 rpc.settings.default_timeout = 3
 
 -- Protocol ------------------------------------------------------------------------------------
@@ -49,13 +49,13 @@ rpc.settings.default_timeout = 3
 local entries, stamps = {}, {}
 local buried = {} -- when the certificates were written, by the clock of this node
 local dormant = {} -- certificates of this node, which wake up when an obsolete entry returns
-local latest, sum = 0, 0 -- highest stamp seen; checksum of all entries
+local latest, sum, changed = 0, 0, 0 -- highest stamp seen; checksum; time of the last change
 
 -- Equal databases have equal sums, others probably not.
 local function replace(key, entry)
   local old = entries[key]
   sum = (sum + (entry and entry.sum or 0) - (old and old.sum or 0)) % 2 ^ 40
-  entries[key], stamps[key], buried[key] = entry, entry and entry.stamp, nil
+  entries[key], stamps[key], buried[key], changed = entry, entry and entry.stamp, nil, misc.time()
 end
 
 local function accept(key, entry)
@@ -108,24 +108,33 @@ local function entries_of(keys)
   return some
 end
 
--- Whether our database is equal; if not, what is in it.
-function compare(their_sum) return their_sum == sum or stamps end
+-- A database may be larger than a datagram. After a broken link, a later exchange does the work.
+local on, links = messages.on, messages.reliable()
+function links.broken() end
 
--- Takes what is newer there; answers with what is asked for.
-function resolve(news, wanted)
-  for key, entry in pairs(news) do accept(key, entry) end
-  return entries_of(wanted)
+local function transfer(node, kind, ...)
+  links.send(node, kind, ...)
+  links.close(node)
 end
 
 local function exchange()
   forget_the_dead()
-  local partner = nodes.random(1)[1]
-  if not partner then return end -- alone, there is nothing to learn
-  local theirs = rpc.call(partner, { "compare", sum })
-  if not theirs or theirs == true then return end
+  messages.broadcast(messages.nodes(1), "checksum", sum)
+end
+
+function on.checksum(from, theirs)
+  if theirs ~= sum then transfer(from, "stamps", stamps) end
+end
+
+function on.stamps(from, theirs)
   local push = p.mode ~= "pull" and newer(stamps, theirs) or {}
   local pull = p.mode ~= "push" and newer(theirs, stamps) or {}
-  resolve(rpc.call(partner, { "resolve", entries_of(push), pull }) or {}, {})
+  transfer(from, "entries", entries_of(push), pull)
+end
+
+function on.entries(from, news, wanted)
+  for key, entry in pairs(news) do accept(key, entry) end
+  if #wanted > 0 then transfer(from, "entries", entries_of(wanted), {}) end
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -139,7 +148,7 @@ view = {
 
 local writing = 2 * p.writes * p.period
 local crash_time = p.crash > 0 and writing or 0
-local began, changed = misc.time(), 0 -- start; last change of the database
+local began = misc.time()
 -- A restarted node has forgotten its stamps, so it writes under a new name.
 local name = ("%d.%d"):format(job.position, math.random(1e6))
 
@@ -151,13 +160,6 @@ local function write_all()
     if i == 1 and job.position % 2 == 0 then write("temporary " .. name, "soon gone") end
   end
   if job.position % 2 == 0 then delete("temporary " .. name) end
-end
-
-local function watch()
-  local last
-  repeat
-    if sum ~= last then last, changed = sum, misc.time() end
-  until not events.sleep(p.period / 5)
 end
 
 function report() return { position = job.position, name = name, sum = sum, changed = changed } end
@@ -200,9 +202,8 @@ end
 events.run(function()
   assert(rpc.server(job.me.port))
   if p.known > 0 then return sample_rounds() end
-  events.sleep(1 + p.period * math.random())
-  events.periodic(p.period, exchange, true)
-  events.thread(watch)
+  events.sleep(1)
+  messages.every(p.period, exchange)
   if job.position <= p.writers then events.thread(write_all) end
   cli.crash(p.crash, crash_time)
   events.sleep(writing)

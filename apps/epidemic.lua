@@ -14,8 +14,8 @@
 -- Proves: Every node of the job has received the message from an infected node.
 require "splay.base"
 local parallel, proof = require "splay.parallel", require "splay.proof"
-local nodes = require "splay.nodes"
-local rpc = require "splay.urpc"
+local messages = require "splay.messages"
+local rpc = require "splay.urpc" -- for the check
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -28,16 +28,14 @@ local message, round, infector, since -- nil until infected
 
 local function push()
   round = round + 1
-  for _, node in ipairs(nodes.random(p.fanout)) do
-    rpc.acall(node, { "infect", message, round, job.me }, 6)
-  end
+  messages.broadcast(messages.nodes(p.fanout), "infect", message, round)
 end
 
-function infect(text, at_round, from)
+function messages.on.infect(from, text, at_round)
   if message then return end
   message, round, infector, since = text, at_round, from, at_round
   print("infected in round " .. round)
-  events.periodic(period, push)
+  messages.every(period, push, period)
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -67,6 +65,6 @@ end
 
 events.run(function()
   assert(rpc.server(job.me.port))
-  if job.position == 1 then infect("hello", 0) end
+  if job.position == 1 then messages.on.infect(nil, "hello", 0) end
   proof.judge { what = "epidemic", rpc = rpc, property = property }
 end)

@@ -4,11 +4,11 @@
 -- J. Leitao, J. Pereira, L. Rodrigues, "HyParView: a Membership Protocol for Reliable Gossip-Based
 -- Broadcast", DSN 2007. The program implements algorithms 1 to 3 (join, active view, shuffle) and
 -- the repair from the passive view. From "Epidemic Broadcast Trees", SRDS 2007 (Plumtree), by the
--- same authors, it implements eager and lazy push, graft and prune, and tree optimization. A
--- call to a closed port fails at once, as a broken TCP connection does. In every round, neighbours
--- ask each other whether they still are neighbours. Added: a failed node that answers again becomes
--- a neighbour, so the overlay merges after a partition. Left out: voluntary departure, several
--- announcements in one message.
+-- same authors, it implements eager and lazy push, graft and prune, and tree optimization. As in
+-- the paper, a broken TCP connection reveals a failed node. Added: neighbours send each other a
+-- heartbeat in every round, and a node fails after three rounds without one. A failed node that
+-- answers again becomes a neighbour, so the overlay merges after a partition. Left out: voluntary
+-- departure, several announcements in one message.
 --
 -- Run:    splay run apps/hyparview.lua -n 50        (a head list: all nodes join through the first)
 --    or:  splay lua apps/hyparview.lua POSITION TOTAL, once per node
@@ -39,7 +39,8 @@
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"
-local rpc = require "splay.urpc"
+local messages = require "splay.messages"
+local rpc = require "splay.urpc" -- for the check, and to ping failed nodes
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -54,21 +55,20 @@ rpc.settings.detect_closed = true
 
 -- Protocol: HyParView -------------------------------------------------------------------------
 
-local me = { ip = job.me.ip, port = job.me.port }
+local me, on, links = messages.me(), messages.on, messages.reliable()
 local active, passive = {}, {}
-local name, same, pick = nodes.name, nodes.same, misc.random_pick_one
-local neighbour_up, neighbour_down, failed -- below
+local silence = {} -- by node of the active view: rounds since its last heartbeat
+local lazy = {} -- neighbours to which Plumtree sends announcements only; the others are eager
+local pick = misc.random_pick_one
 
--- Sends a message with the address of this node. If that is impossible, the receiver has failed.
-local function send(node, message, ...)
-  local call = { message, me, ... }
-  events.thread(function()
-    if not rpc.acall(node, call) then failed(node) end
-  end)
+-- Only the links to neighbours stay open.
+local function send(node, kind, ...)
+  links.send(node, kind, ...)
+  if not silence[node] then links.close(node) end
 end
 
 local function add_passive(node, replaced)
-  if same(node, me) or nodes.find(active, node) or nodes.find(passive, node) then return end
+  if node == me or silence[node] or nodes.find(passive, node) then return end
   if #passive >= p.passive then
     local old
     repeat old = table.remove(replaced or {}) until not old or nodes.remove(passive, old)
@@ -77,54 +77,55 @@ local function add_passive(node, replaced)
   passive[#passive + 1] = node
 end
 
-local function leave(node)
-  if not nodes.remove(active, node) then return end
-  neighbour_down(node)
-  add_passive(node)
+local function remove_active(node)
+  silence[node], lazy[node] = nil, nil
+  links.close(node)
+  return nodes.remove(active, node)
+end
+
+function on.disconnect(from)
+  if remove_active(from) then add_passive(from) end
 end
 
 local function add_active(node)
-  if same(node, me) or nodes.find(active, node) then return end
+  if node == me or silence[node] then return end
   nodes.remove(passive, node)
-  while #active >= p.active do
+  if #active >= p.active then
     local dropped = pick(active)
     send(dropped, "disconnect")
-    leave(dropped)
+    on.disconnect(dropped)
   end
-  active[#active + 1] = node
-  neighbour_up(node)
+  active[#active + 1], silence[node], lazy[node] = node, 0, nil
 end
 
-function disconnect(from) leave(from) end
-
-function connect(from) add_active(from) end
-
 local function befriend(node)
-  if same(node, me) or nodes.find(active, node) then return end
   add_active(node)
   send(node, "connect")
 end
 
-local suspect = require("splay.suspects").watch(rpc, p.period, befriend)
-
-function join(new)
-  add_active(new)
-  for _, node in ipairs(nodes.without(active, new)) do send(node, "forward_join", new, p.arwl) end
+function on.connect(from)
+  add_active(from)
+  events.fire(from)
 end
 
-function forward_join(from, new, steps)
+function on.join(new)
+  befriend(new)
+  links.broadcast(nodes.without(active, new), "forward_join", new, p.arwl)
+end
+
+function on.forward_join(from, new, steps)
   local next_hop = pick(nodes.without(active, from, new))
   if steps == 0 or not next_hop then return befriend(new) end
   if steps == p.prwl then add_passive(new) end
   send(next_hop, "forward_join", new, steps - 1)
 end
 
--- Handles a request to become a neighbour. A node without neighbours is never refused.
-function neighbour(from, urgent)
-  if not urgent and #active >= p.active and not nodes.find(active, from) then return false end
-  add_active(from)
-  return true
+-- A node without neighbours is never refused.
+function on.neighbour(from, urgent)
+  if urgent or #active < p.active or silence[from] then befriend(from) else send(from, "refuse") end
 end
+
+function on.refuse(from) events.fire(from) end
 
 local repairing = false
 
@@ -134,134 +135,116 @@ local function repair()
   repairing = true
   for _, node in ipairs(misc.shuffle(passive)) do
     if #active >= p.active then break end
-    local ok, results = rpc.acall(node, { "neighbour", me, #active == 0 })
-    if not ok then failed(node) elseif results[1] then add_active(node) end
+    send(node, "neighbour", #active == 0)
+    events.wait(node, 2) -- until it connects, refuses or fails
   end
   repairing = false
 end
 
-failed = function(node)
+local suspect = require("splay.suspects").watch(rpc, p.period, befriend)
+
+function links.broken(node)
   suspect(node)
   nodes.remove(passive, node)
-  if nodes.remove(active, node) then
-    neighbour_down(node)
-    repair()
-  end
+  events.fire(node)
+  if remove_active(node) then events.thread(repair) end
 end
-
-function is_neighbour(from) return nodes.find(active, from) ~= nil end
 
 -- The neighbour relation is symmetric, or ends.
-local function verify()
-  parallel.each(misc.merge(active), function(node)
-    local ok, results = rpc.acall(node, { "is_neighbour", me })
-    if not ok then failed(node) elseif not results[1] then leave(node) end
-  end)
-end
-
-local function integrate(received, sent)
-  for _, node in ipairs(received) do add_passive(node, sent) end
+function on.heartbeat(from)
+  if silence[from] then silence[from] = 0 else send(from, "disconnect") end
 end
 
 local function shuffle()
-  local target = pick(active)
-  if not target then return end
   local some = misc.merge(misc.random_pick(active, p.ka), misc.random_pick(passive, p.kp), { me })
-  send(target, "shuffle_walk", me, some, p.arwl)
+  links.broadcast(misc.random_pick(active, 1), "shuffle", me, some, p.arwl)
 end
 
-function shuffle_walk(from, origin, received, steps)
+function on.shuffle(from, origin, received, steps)
   local next_hop = pick(nodes.without(active, from, origin))
-  if steps > 1 and next_hop then
-    return send(next_hop, "shuffle_walk", origin, received, steps - 1)
-  end
-  if same(origin, me) then return end
+  if steps > 1 and next_hop then return send(next_hop, "shuffle", origin, received, steps - 1) end
+  if origin == me then return end
   local sent = misc.random_pick(passive, #received)
-  send(origin, "shuffle_reply", sent, received)
-  integrate(received, sent)
+  messages.send(origin, "shuffle_reply", sent, received) -- a datagram saves a connection
+  for _, node in ipairs(received) do add_passive(node, sent) end
 end
 
-function shuffle_reply(_, received, sent) integrate(received, sent) end
+function on.shuffle_reply(_, received, sent)
+  for _, node in ipairs(received) do add_passive(node, sent) end
+end
 
-local function join_through(contact)
-  while not rpc.acall(contact, { "join", me }) do events.sleep(0.1) end
-  add_active(contact)
+local function round()
+  if job.position > 1 and #active + #passive == 0 then send(job.first, "join") end
+  for _, node in ipairs(misc.merge(active)) do
+    silence[node] = silence[node] + 1
+    if silence[node] > 3 then links.broken(node) else send(node, "heartbeat") end
+  end
+  shuffle()
+  repair()
 end
 
 -- Protocol: Plumtree --------------------------------------------------------------------------
 
-local lazy = {} -- names of the neighbours that get announcements only; the others are eager
 local got = {} -- by message: { payload, hops }
 local announced = {} -- by message that is missing: array of { node, hops }
-local copies = 0 -- payloads that came in
-
-neighbour_up = function(node) lazy[name(node)] = nil end
-neighbour_down = neighbour_up
-
-local function push(id, from)
-  for _, node in ipairs(nodes.without(active, from)) do
-    if lazy[name(node)] then send(node, "i_have", id, got[id].hops)
-    else send(node, "gossip", id, got[id].payload, got[id].hops) end
-  end
-end
 
 local function deliver(id, payload, hops, from)
-  got[id] = { payload = payload, hops = hops + 1 }
-  push(id, from)
+  got[id] = { payload = payload, hops = hops }
+  for _, node in ipairs(nodes.without(active, from)) do
+    if lazy[node] then send(node, "i_have", id, hops)
+    else send(node, "gossip", id, payload, hops) end
+  end
 end
 
-function gossip(from, id, payload, hops)
-  copies = copies + 1
+function on.gossip(from, id, payload, hops)
   if got[id] and p.flood then return end
   if got[id] then -- two ways lead here: one is enough
-    if nodes.find(active, from) then lazy[name(from)] = true end
+    on.prune(from)
     return send(from, "prune")
   end
-  lazy[name(from)] = nil
+  lazy[from] = nil
   for _, other in ipairs(announced[id] or {}) do
     if hops - other.hops >= p.threshold then -- a shorter way becomes part of the tree
-      lazy[name(other.node)], lazy[name(from)] = nil, true
+      lazy[other.node], lazy[from] = nil, true
       send(other.node, "graft")
       send(from, "prune")
       break
     end
   end
   announced[id] = nil
-  deliver(id, payload, hops, from)
+  deliver(id, payload, hops + 1, from)
 end
 
-function prune(from)
-  if nodes.find(active, from) then lazy[name(from)] = true end
+function on.prune(from)
+  if silence[from] then lazy[from] = true end
 end
 
-function graft(from, id)
-  lazy[name(from)] = nil
+function on.graft(from, id)
+  lazy[from] = nil
   if id and got[id] then send(from, "gossip", id, got[id].payload, got[id].hops) end
 end
 
-function i_have(from, id, hops)
+function on.i_have(from, id, hops)
   if got[id] then return end
   local list = announced[id] or {}
   list[#list + 1] = { node = from, hops = hops }
   if announced[id] then return end
   announced[id] = list
-  events.thread(function()
-    local wait = p.timeout
-    while events.sleep(wait) and not got[id] and #list > 0 do
-      local first = table.remove(list, 1)
-      lazy[name(first.node)], wait = nil, p.timeout / 2
-      send(first.node, "graft", id)
-    end
-    announced[id] = nil -- one that comes later starts anew
-  end)
+  local wait = p.timeout
+  while events.sleep(wait) and not got[id] and #list > 0 do
+    local first = table.remove(list, 1)
+    lazy[first.node], wait = nil, p.timeout / 2
+    send(first.node, "graft", id)
+  end
+  announced[id] = nil -- one that comes later starts anew
 end
 
 local count = 0
 
 function broadcast(payload)
   count = count + 1
-  local id = name(me) .. "/" .. count
-  deliver(id, payload, -1, me)
+  local id = me .. "/" .. count
+  deliver(id, payload, 0, me)
   return id
 end
 
@@ -274,6 +257,14 @@ function view.status()
   return #active == 0 and "alone" or #active < 3 and "loosely linked" or "well linked"
 end
 
+-- The picture shows the overlay before the judge ends the nodes, which breaks their links.
+local exit = events.exit
+function events.exit()
+  local last = misc.merge(active)
+  function view.links() return last end
+  exit()
+end
+
 -- Check ---------------------------------------------------------------------------------------
 
 -- The overlay doubles in each third of a second. For figures, nodes join one after another.
@@ -282,8 +273,9 @@ local function join_time_of(position)
 end
 local join_time, settling = join_time_of(job.position), join_time_of(total) + 3 * p.period
 local crash_time = p.crash > 0 and 10 * p.period or 0
+local name = nodes.name
 
-function report() return { active = active, copies = copies } end
+function report() return { active = active, copies = messages.counts().gossip.received } end
 
 function lacks(ids)
   local n = 0
@@ -309,7 +301,7 @@ local function sum(list)
 end
 
 local function views_are_right(alive, reports)
-  local has, links = {}, 0
+  local has, degrees = {}, 0
   for i, node in ipairs(alive) do
     has[name(node)] = {}
     for _, other in ipairs(reports[i].active) do has[name(node)][name(other)] = true end
@@ -319,10 +311,10 @@ local function views_are_right(alive, reports)
     for other in pairs(others) do
       if not has[other] then return nil, own .. " has a dead neighbour" end
       if not has[other][own] then return nil, own .. " is not its neighbour's neighbour" end
-      links = links + 1
+      degrees = degrees + 1
     end
   end
-  return links / #alive
+  return degrees / #alive
 end
 
 local meanwhile = "" -- what became of messages sent during the crashes
@@ -356,7 +348,7 @@ end
 function received()
   local hops = {}
   for _, message in pairs(got) do hops[message.payload] = message.hops end
-  return { hops = hops, copies = copies }
+  return { hops = hops, copies = report().copies }
 end
 
 -- Records which survivors each message has reached.
@@ -376,13 +368,12 @@ local function record_messages()
   measure("redundancy", came / needed - 1)
 end
 
-local function sample_messages(upkeep)
+local function sample_messages(stop_rounds)
   events.sleep(job.started + settling + (p.sample + 1) * p.period - misc.time())
-  events.kill(upkeep)
+  stop_rounds()
   local turn = job.position * 7919 % total -- in a random order: exactly the given share fails
   if turn < p.fail * total then os.exit() end
   if turn == total - 1 and p.fail == 0 then assert(require("splay.graph").record()) end
-  verify() -- the connections to nodes that have failed are closed
   for i = 1, p.messages do
     events.sleep(4)
     if turn == total - 1 - i % p.senders then broadcast(i) end
@@ -395,10 +386,8 @@ end
 events.run(function()
   assert(rpc.server(me.port))
   events.sleep(join_time)
-  if job.position > 1 then join_through(job.first) end
-  events.sleep(p.period * math.random())
-  local upkeep = events.periodic(p.period, function() verify() repair() shuffle() end, true)
-  if p.sample > 0 then return sample_messages(upkeep) end
+  local stop_rounds = messages.every(p.period, round, 0)
+  if p.sample > 0 then return sample_messages(stop_rounds) end
   events.sleep(settling - join_time)
   cli.crash(p.crash, crash_time)
   if job.position == 1 and p.crash > 0 then

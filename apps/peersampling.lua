@@ -28,7 +28,7 @@ local cli, proof = require "splay.cli", require "splay.proof"
 local nodes = require "splay.nodes"
 local name = nodes.name
 local parallel, stats = require "splay.parallel", require "splay.stats"
-local rpc = require "splay.urpc"
+local rpc = require "splay.urpc" -- for the check, and to ping partners
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -43,11 +43,9 @@ rpc.settings.default_timeout = 2
 -- Protocol ------------------------------------------------------------------------------------
 
 local sampling = require("splay.peer_sampling").new {
-  me = job.me, rpc = rpc, c = c, H = p.H, S = p.S, pull = p.pull, tail = p.tail, period = p.period,
+  me = job.me, c = c, H = p.H, S = p.S, pull = p.pull, tail = p.tail, period = p.period,
   rejoin = true,
 }
-
-function exchange_views(received) return sampling:answer(received) end
 
 -- Picture -------------------------------------------------------------------------------------
 

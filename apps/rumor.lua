@@ -26,7 +26,8 @@
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, stats = require "splay.parallel", require "splay.stats"
-local rpc = require "splay.urpc"
+local messages = require "splay.messages"
+local rpc = require "splay.urpc" -- for the check
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -35,7 +36,6 @@ local p = cli.parameters {
   mode = "push", feedback = true, counter = true, k = 4, rumors = 10,
   period = math.max(0.25, total / 1000), rounds = false, crash = 0, stay = false,
 }
-local nodes = require "splay.nodes"
 rpc.settings.default_timeout = 2
 require("splay.check").assume_no("partition crash restart", "a rumor that has died never returns")
 
@@ -92,43 +92,38 @@ local function receive(news)
   return needed
 end
 
--- Called by another node with its news, and the names of all it knows if it wants ours.
-function contact(news, known)
-  local needed = receive(news)
-  if not known then return needed end
-  local answer = {}
-  for name, one in pairs(hot_rumors()) do
+-- A node makes one contact at a time: it needs the feedback of the last one.
+local partner, deadline = nil, 0
+
+local function gossip()
+  end_round()
+  if partner and misc.time() < deadline or p.mode == "push" and hot == 0 then return end
+  local known = p.mode ~= "push" and {}
+  for name in pairs(known and rumors or {}) do known[name] = true end
+  partner, deadline = messages.nodes(1)[1], misc.time() + 2
+  messages.send(partner, "contact", p.mode ~= "pull" and hot_rumors() or {}, known)
+end
+
+-- A node pushes its news. To pull ours, it adds the names of all rumors that it knows.
+function messages.on.contact(from, news, known)
+  local needed, answer = receive(news), {}
+  for name, one in pairs(known and hot_rumors() or {}) do
     if not news[name] then
       answer[name], sent = one, sent + 1
       meet(rumors[name], not known[name])
     end
   end
-  return needed, answer
+  messages.send(from, "feedback", needed, answer)
 end
 
-local calling = false -- a node makes one contact at a time: it needs the feedback of the last one
-
-local function gossip()
-  end_round()
-  if calling then return end
-  local pushes, pulls = p.mode ~= "pull", p.mode ~= "push"
-  local news, known = pushes and hot_rumors() or {}, nil
-  if pulls then
-    known = {}
-    for name in pairs(rumors) do known[name] = true end
-  elseif hot == 0 then
-    return
-  end
-  local partner = nodes.random(1)[1]
-  calling = true
-  local needed, answer = rpc.call(partner, { "contact", news, known })
-  calling = false
-  if not needed then return end -- it has not been met
-  for name in pairs(news) do
+function messages.on.feedback(from, needed, answer)
+  receive(answer)
+  if from ~= partner then return end -- late, or a duplicate
+  partner = nil
+  for name, was_needed in pairs(needed) do
     sent = sent + 1
-    meet(rumors[name], needed[name])
+    meet(rumors[name], was_needed)
   end
-  receive(answer or {})
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -161,10 +156,10 @@ local function property()
   if not alive then return nil, reason end
   local reports, answered = parallel.ask(rpc, alive, { "report" })
   if answered < #alive then return nil, #alive - answered .. " nodes do not report" end
-  local messages, missed, delays, last = 0, 0, stats.running(), {}
+  local traffic, missed, delays, last = 0, 0, stats.running(), {}
   for i = 1, #alive do
     if reports[i].hot > 0 then return nil, alive[i].port .. " is still infective" end
-    messages = messages + reports[i].sent
+    traffic = traffic + reports[i].sent
     for name, delay in pairs(reports[i].delays) do
       delays:add(delay / p.period)
       last[name] = math.max(last[name] or 0, delay / p.period)
@@ -173,7 +168,7 @@ local function property()
   end
   local copies, t_last = #alive * p.rumors, stats.running()
   for _, delay in pairs(last) do t_last:add(delay) end
-  local figures = { residue = missed / copies, traffic = messages / copies, t_ave = delays.mean,
+  local figures = { residue = missed / copies, traffic = traffic / copies, t_ave = delays.mean,
     t_last = t_last.mean }
   for name, value in pairs(figures) do require "splay.measure"(name, value) end
   return missed <= 3 * expected * copies + 10 and figures.traffic <= p.k + 3,
@@ -188,8 +183,8 @@ events.run(function()
   if p.rounds then
     events.rounds(p.period, gossip)
   else
-    events.sleep(p.period * (1 + math.random()))
-    events.periodic(p.period, gossip, true)
+    events.sleep(p.period)
+    messages.every(p.period, gossip)
   end
   cli.crash(p.crash, crash_time)
   if job.position == 1 then

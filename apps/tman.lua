@@ -24,7 +24,8 @@
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, peer_sampling = require "splay.parallel", require "splay.peer_sampling"
-local rpc = require "splay.urpc"
+local messages = require "splay.messages"
+local rpc = require "splay.urpc" -- for the check, and to ping silent partners
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -93,9 +94,7 @@ local function merge(...)
   return merged
 end
 
-local sampling = peer_sampling.new { me = me, rpc = rpc, period = p.period, rejoin = true }
-
-function exchange_views(received) return sampling:answer(received) end
+local sampling = peer_sampling.new { me = me, period = p.period, rejoin = true }
 
 local function message_for(partner)
   return best(partner, merge(view, { me }, sampling.view), p.m)
@@ -105,24 +104,22 @@ local function gossip()
   round = round + 1
   for _, node in ipairs(view) do node.age = node.age + 1 end
   local partner = misc.random_pick_one(best(me, view, p.psi)) or sampling:peer()
-  if not (partner and partner.id) then return end
-  local received = rpc.call(partner, { "exchange", me, message_for(partner) })
-  if received then view = best(me, merge(view, received), p.c) end
+  if partner and partner.id then messages.send(partner, "request", me, message_for(partner)) end
 end
 
-function exchange(partner, received)
-  local answer = message_for(partner)
+function messages.on.request(from, partner, received)
+  messages.send(from, "reply", message_for(partner))
   view = best(me, merge(view, received), p.c)
-  return answer
 end
+
+function messages.on.reply(_, received) view = best(me, merge(view, received), p.c) end
 
 local function start()
   local known = require("splay.nodes").random(8)
   -- Their descriptors come with the first views.
   for _, node in ipairs(known) do node.age = p.age end
   sampling:start(known)
-  events.sleep(p.period * (2 + math.random()))
-  events.periodic(p.period, gossip, true) -- ages go on while a dead node is waited for
+  messages.every(p.period, gossip, p.period * (3 + math.random()))
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -181,7 +178,7 @@ end
 
 events.run(function()
   assert(rpc.server(me.port))
-  events.thread(start)
+  start()
   cli.crash(p.crash, crash_time)
   events.sleep(crash_time)
   proof.judge {

@@ -6,6 +6,9 @@
 --- selection, view propagation, healing (H) and swapping (S). The queue of peers that avoids
 --- repeated samples is left out.
 ---
+--- Without the setting `rpc`, nodes exchange [one-way messages](../messages.md), and the program
+--- needs no global function. With `rpc`, an exchange is a remote call:
+---
 --- ```lua
 --- local sampling = peer_sampling.new { me = job.me, rpc = rpc }
 --- function exchange_views(received) return sampling:answer(received) end
@@ -19,12 +22,16 @@ local misc, nodes = require "splay.misc", require "splay.nodes"
 
 local M = {}
 
+-- Pushes of one exchange, so that a lost datagram does not remove a live partner.
+local MAX_PUSHES = 3
+
 ---@class splay.peer_sampling.settings
 ---@field me splay.Node this node; the entries that describe it to other nodes contain its other
 --- fields too
----@field rpc table the module that makes the remote calls
+---@field rpc table the module that makes the remote calls; leave it out for one-way messages
 ---@field call string? name of the global function that passes a call to `answer`, default
---- "exchange_views"
+--- "exchange_views". Without `rpc`, the kind of the pushes; that of the replies adds "_reply"
+---@field timeout number? without `rpc`: seconds after which a partner counts as silent, default 2
 ---@field c integer? size of the view in entries, default 8
 ---@field H integer? healing: number of the oldest entries to remove first, default 1
 ---@field S integer? swapping: number of sent entries to remove next, default c / 2 - H
@@ -32,7 +39,8 @@ local M = {}
 ---@field tail boolean? true: exchange with the oldest entry; false: with a random one; default true
 ---@field period number? seconds between two exchanges, default 1
 ---@field rejoin boolean? true: a partner that was dropped as silent returns to the view when it
---- answers again, so that views merge after a partition; default false
+--- answers again, so that views merge after a partition; default false. Without `rpc`, all nodes
+--- must run a server of `splay.urpc`, which answers the pings
 
 ---@class splay.peer_sampling.entry: splay.Node
 ---@field age number rounds since the node sent this entry about itself
@@ -52,10 +60,12 @@ Sampling.__index = Sampling
 function M.new(settings)
   local s = setmetatable(misc.merge(settings, {
     call = "exchange_views", c = 8, H = 1, pull = true, tail = true, period = 1, view = {},
+    timeout = 2,
   }), Sampling)
   s.S = s.S or math.max(0, math.floor(s.c / 2) - s.H)
   if s.rejoin then
-    s.suspect = require("splay.suspects").watch(s.rpc, s.period, function(node)
+    local rpc = s.rpc or require "splay.urpc"
+    s.suspect = require("splay.suspects").watch(rpc, s.period, function(node)
       s:select({ misc.merge({ age = 0 }, node) }, {})
     end)
   end
@@ -122,7 +132,37 @@ function Sampling:select(received, sent)
   self.view = view
 end
 
---- Fills the view with known nodes, then exchanges entries in every period.
+-- Sets the handlers of the pushes and of their replies.
+local function listen(self)
+  local events, messages = require "splay.events", require "splay.messages"
+  local reply = self.call .. "_reply"
+  messages.on[self.call] = function(from, received)
+    local buffer = self:answer(received)
+    if buffer then messages.send(from, reply, buffer) end
+  end
+  messages.on[reply] = function(from, received) events.fire(self.call .. from, received) end
+end
+
+-- Sends a buffer. Returns false for a silent partner, or true and the entries of its reply.
+local function push(self, partner, buffer)
+  if self.rpc then
+    local ok, results = self.rpc.acall(partner, { self.call, buffer })
+    return ok, ok and self.pull and results[1]
+  end
+  local events, messages = require "splay.events", require "splay.messages"
+  for _ = 1, MAX_PUSHES do
+    messages.send(partner, self.call, buffer)
+    if not self.pull then
+      return not self.rejoin or require("splay.urpc").ping(partner, self.timeout)
+    end
+    local ok, received = events.wait(self.call .. messages.node(partner), self.timeout / MAX_PUSHES)
+    if ok then return true, received end
+  end
+  return false
+end
+
+--- Fills the view with known nodes, then exchanges entries in every period. Without `rpc`, it also
+--- sets the handlers of the messages, so the instance runs until `messages.close`.
 ---
 --- `#sampling.view  --> 2`
 ---@param list splay.Node[] with or without this node
@@ -130,6 +170,7 @@ function Sampling:start(list)
   local known = {}
   for i, node in ipairs(list) do known[i] = misc.merge(node, { age = 0 }) end
   self:select(known, {})
+  if not self.rpc then listen(self) end
   local events = require "splay.events"
   self.ticker = events.thread(function()
     events.sleep(self.period * math.random()) -- spreads the exchanges of nodes that start together
@@ -143,7 +184,8 @@ end
 function Sampling:stop() require("splay.events").kill(self.ticker) end
 
 --- Makes one exchange: the active thread of the paper. The view loses a partner that does not
---- answer.
+--- answer. Without `rpc`, the node sends its push up to three times within `timeout`. Without `rpc`
+--- and `pull`, a push has no reply: only the ping that `rejoin` adds detects a silent partner.
 ---
 --- `sampling:exchange() -- nobody answers: the node is forgotten`
 --- `#sampling.view  --> 1`
@@ -159,18 +201,18 @@ function Sampling:exchange()
     partner = misc.random_pick_one(self.view)
   end
   local buffer, sent = self:buffer()
-  local ok, results = self.rpc.acall(partner, { self.call, buffer })
+  local ok, received = push(self, partner, buffer)
   if not ok then
     nodes.remove(self.view, partner)
     if self.suspect then self.suspect(partner) end
   elseif self.pull then
-    self:select(results[1], sent)
+    self:select(received, sent)
   end
   for _, entry in ipairs(self.view) do entry.age = entry.age + 1 end
 end
 
---- Answers the exchange of another node: the passive thread of the paper. The global function named
---- by `call` must call it.
+--- Answers the exchange of another node: the passive thread of the paper. With `rpc`, the global
+--- function named by `call` must call it.
 ---
 --- ```lua
 --- local node = { ip = "127.0.0.1", port = 20009, age = 0 }

@@ -1,6 +1,7 @@
 -- Tests of splay.peer_sampling.
 local peer_sampling = require "splay.peer_sampling"
-local events = require "splay.events"
+local events, messages = require "splay.events", require "splay.messages"
+local socket, urpc = require "splay.socket", require "splay.urpc"
 local test = require "splay.test"
 local describe, it, expect = test.describe, test.it, test.expect
 
@@ -111,6 +112,86 @@ describe("views", function()
       expect(#service:peer(5)).equal(2)
     end
     expect(network(1)[1]:peer()).is_nil()
+  end)
+end)
+
+describe("messages", function()
+  local on, pushes
+
+  -- The port of this instance is also that of the partner, which the test plays. The service
+  -- describes itself with another address, because a view leaves its owner out.
+  local function start(settings)
+    settings.me, settings.timeout = { ip = "x", port = 1 }, settings.timeout or 3
+    local service = peer_sampling.new(settings)
+    service:start { job.me }
+    service:stop()
+    return service
+  end
+
+  -- The partner replies to the push with this number, and ignores the others.
+  local function reply_to(number)
+    function on.exchange_views(from, received)
+      pushes[#pushes + 1] = received
+      if #pushes == number then
+        messages.send(from, "exchange_views_reply", { { ip = "x", port = 2, age = 5 } })
+      end
+    end
+  end
+
+  test.before_each(function()
+    local server = assert(socket.bind("127.0.0.1", 0))
+    local me = { ip = "127.0.0.1", port = tonumber((select(2, server:getsockname()))) }
+    server:close()
+    _G.job = { me = me, nodes = { me } }
+    on, pushes = messages.on, {}
+  end)
+
+  test.after_each(function() messages.close() end)
+
+  it("repeat a push until its reply comes", function()
+    local service = start {}
+    reply_to(2)
+    service:exchange()
+    expect(#pushes).equal(2)
+    expect(pushes[1][1]).same { ip = "x", port = 1, age = 0 }
+    expect(#service.view).equal(2)
+    expect(service.view[2]).same { ip = "x", port = 2, age = 6 }
+  end)
+
+  it("have a reply only with pull", function()
+    for _, pull in ipairs { true, false } do
+      local service = start { pull = pull, call = "views" }
+      function on.views_reply(_, received) events.fire("replied", received) end
+      messages.send(job.me, "views", { { ip = "x", port = 2, age = 0 } })
+      local replied, received = events.wait("replied", pull and 10 or 0.5)
+      expect(replied).equal(pull)
+      if pull then expect(received[1].port).equal(1) end
+      expect(service.view[2].port).equal(2)
+    end
+  end)
+
+  it("keep the partner of a push without pull", function()
+    local service = start { pull = false }
+    reply_to(nil)
+    service:exchange()
+    events.sleep(0.5)
+    expect(#pushes).equal(1)
+    expect(#service.view).equal(1)
+  end)
+
+  it("lose a silent partner, and take it back when it answers a ping", function()
+    for _, pull in ipairs { true, false } do
+      local service = start { pull = pull, rejoin = true, timeout = 0.3, period = 0.05 }
+      reply_to(nil)
+      service:exchange()
+      expect(#service.view).equal(0)
+      assert(urpc.server(job.me.port))
+      for _ = 1, 1000 do
+        if not service.view[1] then events.sleep(0.01) end
+      end
+      urpc.stop_server(job.me.port)
+      expect(service.view[1].port).equal(job.me.port)
+    end
   end)
 end)
 

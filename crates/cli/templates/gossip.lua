@@ -5,7 +5,7 @@
 -- Test:   splay test gossip_test.lua
 -- Prints: `heard "hello" in round 2` on every instance.
 require "splay.base"
-local rpc = require "splay.urpc" -- datagrams: short messages, no connections
+local messages = require "splay.messages" -- one-way messages in datagrams
 
 local M = {}
 
@@ -19,37 +19,33 @@ M.rumor = nil -- the rumor
 M.round = nil -- the round in which it arrived, then the current one
 M.teller = nil -- the node that sent it
 
--- Receives the rumor from another node. Returns true if it is new.
-function hear(rumor, round, from)
-  if M.rumor then return false end
+-- Handles a message of the kind "rumor". A handler gets the sender, then the arguments.
+function M.hear(from, rumor, round)
+  if M.rumor then return end
   M.rumor, M.round, M.teller = rumor, round, from
   events.fire("heard")
-  return true
 end
 
--- Runs a round: sends the rumor to a few random nodes and waits for no answer.
+-- Runs a round: sends the rumor to a few random nodes.
 function M.push()
   M.round = M.round + 1
-  for _, node in ipairs(misc.random_pick(job.nodes, M.fanout)) do
-    events.thread(function() rpc.acall(node, { "hear", M.rumor, M.round, job.me }, 2) end)
-  end
+  messages.broadcast(messages.nodes(M.fanout), "rumor", M.rumor, M.round)
 end
 
 -- For `splay run --plot tree`: the node that sent the rumor to this one.
 view = { parent = function() return M.rumor ~= nil and M.teller end }
 
 function M.main()
-  assert(rpc.server(job.me))
+  messages.on.rumor = M.hear
   if job.position == 1 then
-    hear("hello", 0)
-  elseif not M.rumor and not events.wait("heard", M.patience) then
+    M.hear(nil, "hello", 0)
+  elseif not events.wait("heard", M.patience) then
     print("heard nothing")
     os.exit(1) -- a status that `splay run` counts as a failure
   end
   print(("heard %q in round %d"):format(M.rumor, M.round))
-  local ticker = events.periodic(M.period, M.push)
+  messages.every(M.period, M.push)
   events.sleep(M.linger)
-  events.kill(ticker)
   events.exit()
 end
 

@@ -1,7 +1,7 @@
 -- Run: splay test gossip_test.lua     (in virtual time, on a simulated network)
 local test = require "splay.test"
 local describe, it, expect = test.describe, test.it, test.expect
-local rpc = require "splay.urpc"
+local messages = require "splay.messages"
 local app = require "gossip"
 
 local nodes = {}
@@ -12,30 +12,27 @@ describe("a rumor", function()
   test.before_each(function() app.rumor, app.round, app.teller = nil, nil, nil end)
 
   it("is news once", function()
-    expect(hear("first", 3)).is_true()
-    expect(hear("second", 1)).is_false()
+    app.hear(nodes[2], "first", 3)
+    app.hear(nodes[3], "second", 1)
     expect(app.rumor).equal("first")
     expect(app.round).equal(3)
   end)
 
-  it("is told to as many different nodes as the fanout says", function()
-    local told = {}
-    local original = rpc.acall
-    rpc.acall = function(node, call) told[node.port] = call end
-    hear("news", 0)
+  it("is sent to as many nodes as the fanout says", function()
+    local before = messages.counts().rumor.sent
+    app.hear(nil, "news", 0)
     app.push()
-    events.sleep(1)
-    rpc.acall = original
-    expect(misc.size(told)).equal(app.fanout)
-    for _, call in pairs(told) do expect(call).same({ "hear", "news", 1, job.me }) end
+    expect(messages.counts().rumor.sent - before).equal(app.fanout)
+    expect(app.round).equal(1)
   end)
 
   it("wakes a node that waits for it", function()
-    assert(rpc.server(nodes[1]))
-    events.thread(function() rpc.acall(nodes[1], { "hear", "over the network", 7 }) end)
+    messages.on.rumor = app.hear
+    messages.send(messages.me(), "rumor", "over the network", 7)
     expect(events.wait("heard", 5)).is_true()
     expect(app.round).equal(7)
-    rpc.stop_server(nodes[1])
+    expect(app.teller).equal(messages.me())
+    messages.close()
   end)
 end)
 

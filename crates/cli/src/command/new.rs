@@ -57,7 +57,7 @@ enum Template {
     Hello,
     /// Instances that call each other's functions.
     Rpc,
-    /// Gossip: a rumor spreads.
+    /// Gossip: a rumor spreads by one-way messages.
     Gossip,
     /// A distributed hash table with replicas.
     Dht,

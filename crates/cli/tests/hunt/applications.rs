@@ -33,10 +33,10 @@ subjects! {
         patched("rings do not merge", "(alone or math.random(total) == 1)", "alone"),
     ]),
     cyclon: application("apps/cyclon.lua", &[
-        patched("a silent partner never returns", "return suspect(q)", "return"),
+        patched("a silent partner never returns", "    suspect(q)\n", ""),
     ]),
     epidemic: application("apps/epidemic.lua", &[
-        patched("a node pushes only once", "events.periodic(period, push)", "events.thread(push)"),
+        patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)"),
     ]),
     etcd_registry: application("apps/etcd_registry.lua", &[
         patched("a leader never resigns", "election:resign()", ""),

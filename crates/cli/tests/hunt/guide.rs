@@ -12,6 +12,7 @@ subjects! {
     leader: program("docs/guide/code/etcd/leader.lua"),
     gossip: program("docs/guide/code/experiment/gossip.lua"),
     death: program("docs/guide/code/failures/death.lua"),
+    average: program("docs/guide/code/gossip/average.lua"),
     rounds: Subject { is_judged: true, ..program("docs/guide/code/gossip/rounds.lua") },
     rumor: program("docs/guide/code/gossip/rumor.lua"),
     hello: program("docs/guide/code/hello/hello.lua"),

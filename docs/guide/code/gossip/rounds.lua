@@ -1,24 +1,22 @@
 -- A rumor that counts its rounds: how many does it take to reach all nodes?
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
-local parallel = require "splay.parallel"
-local rpc = require "splay.urpc"
+local messages, parallel = require "splay.messages", require "splay.parallel"
+local rpc = require "splay.urpc" -- for the judge
 
 local p = cli.parameters { fanout = 2, period = 0.1, patience = 20 }
-local round -- the round in which this node heard it
-rounds = nil -- the same, for the judge
+local round -- the current round; nil until heard
+rounds = nil -- the round in which this node heard it, for the judge
 
 local function tell()
   round = round + 1
-  for _, node in ipairs(misc.random_pick(job.nodes, p.fanout)) do
-    rpc.acall(node, { "hear", round }, 1)
-  end
+  messages.broadcast(messages.nodes(p.fanout), "rumor", round)
 end
 
-function hear(at_round)
+function messages.on.rumor(_, at_round)
   if round then return end
   round, rounds = at_round, at_round
-  events.periodic(p.period, tell)
+  messages.every(p.period, tell, p.period)
 end
 
 -- Whether all nodes have heard it, and the round of the last one.
@@ -35,7 +33,7 @@ end
 events.run(function()
   assert(rpc.server(job.me))
   events.sleep(0.3)
-  if job.position == 1 then hear(0) end
+  if job.position == 1 then messages.on.rumor(nil, 0) end
   proof.judge {
     what = "rumor", rpc = rpc, property = property, limit = p.patience, every = p.period,
   }
