@@ -56,7 +56,7 @@ fn essence(reply: &Reply, address: &str) -> String {
     reported + "\n" + &body
 }
 
-/// One request per line: method, target, body.
+/// One request per line: method, target, body. A key with `ttl=0` comes last, because each server removes it at its next tick.
 const SCRIPT: &str = r#"
 GET /v2/keys
 GET /v2/keys/
@@ -88,7 +88,6 @@ GET /v2/keys/k%20e?recursive=true
 PUT /v2/keys/ttl value=1&ttl=100
 GET /v2/keys/ttl
 PUT /v2/keys/ttl value=2&ttl=
-PUT /v2/keys/ttl value=2&ttl=0
 PUT /v2/keys/ttl value=2&ttl=-1
 PUT /v2/keys/ttl value=2&ttl=x
 PUT /v2/keys/ttl value=2&ttl=1.5
@@ -242,6 +241,7 @@ GET /v2/keys?waitIndex=1&wait=true&recursive=true
 GET /v2/keys/file?waitIndex=5&wait=true
 GET /v2/keys/dir/b/c?waitIndex=20&wait=true
 GET /v2/keys/dirx?waitIndex=20&wait=true
+PUT /v2/keys/ttl value=2&ttl=0
 "#;
 
 #[test]
