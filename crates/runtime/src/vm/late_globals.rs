@@ -22,7 +22,7 @@ pub(super) enum LateGlobal {
 }
 
 impl LateGlobal {
-    /// All of them with their names. Those of `splay.base` follow the first two, and its libraries follow the namespace.
+    /// All of them with their names. The globals of `splay.base` follow the first two, and its libraries follow the namespace.
     pub const ALL: [(LateGlobal, &'static str); 8] = [
         (LateGlobal::Arguments, "arg"),
         (LateGlobal::Job, "job"),

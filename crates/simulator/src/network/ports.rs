@@ -60,7 +60,7 @@ struct Claim {
     binding: Binding,
 }
 
-/// The bindings of a host by transport and port, and then in the order in which they were made. Those of most hosts in a
+/// The bindings of a host by transport and port, and then in the order in which they were made. The bindings of most hosts in a
 /// large simulation fit into one cache line.
 #[derive(Debug, Default)]
 #[repr(align(64))]
