@@ -12,15 +12,11 @@ const IN_MEMORY: &[&str] = &["crash", "restart"];
 const ONE_ORIGINAL: &[&str] = &["crash:1", "restart:1"];
 
 const RAFT_BUGS: &[Bug] = &[
-    patched(
-        "half of the votes",
-        "disk.term == term and votes > #config / 2",
-        "disk.term == term and votes >= #config / 2",
-    ),
+    patched("half of the votes", "is_majority(votes)", "votes >= #config / 2"),
     patched(
         "a repeated command",
-        "if entry.sequence > session.sequence then",
-        "if entry.sequence >= session.sequence then",
+        "is_new_command = entry.sequence > session.sequence",
+        "is_new_command = entry.sequence >= session.sequence",
     ),
 ];
 

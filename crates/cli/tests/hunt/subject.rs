@@ -14,8 +14,8 @@ pub const LONG_RUNS: u64 = 1000;
 /// Greatest number of runs for a bug or a counterexample.
 const MAX_RUNS: u64 = 1500;
 
-/// Applications that others require.
-const MODULES: [&str; 2] = ["pastry.lua", "scribe.lua"];
+/// Files of `apps/` that applications require.
+const MODULES: [&str; 3] = ["pastry.lua", "scribe.lua", "raft/experiment.lua"];
 
 /// A program with the options for its hunts.
 pub struct Subject {
@@ -115,6 +115,7 @@ impl Subject {
             source = source.replace(from, to);
         }
         let workspace = Workspace::with(&source);
+        std::fs::create_dir(workspace.path().join("raft")).expect("the temporary folder is writable");
         MODULES.iter().for_each(|module| workspace.write(module, &read(&format!("apps/{module}"))));
         workspace
     }

@@ -1,0 +1,242 @@
+-- The experiment around raft.lua: clients, a fault driver, checks, and the time of elections.
+-- It reaches a server only by remote calls and by the functions that `run` receives.
+local rpc = require "splay.urpc"
+local nodes = require "splay.nodes"
+local cli = require "splay.cli"
+local check = require "splay.check"
+local parallel = require "splay.parallel"
+local proof = require "splay.proof"
+
+local M = {}
+
+local REPEATED_FRACTION = 0.2 -- of the commands, which a client sends twice
+local LEADER_UP_SECONDS, LEADER_DOWN_SECONDS = 1, 2 -- with `elections`
+
+local p, raft -- the arguments of `run`
+local run_time -- seconds that the clients take
+
+-- Time of elections ---------------------------------------------------------------------------
+
+led_at, failed_at = 0, 0 -- when this server last became the leader, and last failed as the leader
+
+-- The greatest value of a global in all instances of the simulation.
+local function latest(name)
+  local greatest = 0
+  for _, time in pairs(assert(require("splay.observer").look(name))) do
+    greatest = math.max(greatest, time)
+  end
+  return greatest
+end
+
+-- The first leader after a failure records how long there was none. Then it fails, too.
+local function fail_as_leader(term)
+  local last_election, last_failure = latest("led_at"), latest("failed_at")
+  led_at = misc.time()
+  if last_failure > last_election then
+    require("splay.measure")("downtime", led_at - last_failure)
+  end
+  events.sleep(LEADER_UP_SECONDS + p.period * math.random()) -- anywhere between two heartbeats
+  if not raft.leads(term) then return end
+  failed_at = misc.time()
+  raft.stop()
+  events.sleep(LEADER_DOWN_SECONDS)
+  raft.start()
+end
+
+-- Safety --------------------------------------------------------------------------------------
+
+local digests = {} -- by index: the digest of all entries up to it
+local leaders = {} -- by term
+local snapshots_installed = 0
+local elected = check.history("leaders", "map")
+local answers = check.history("answers", "map")
+
+-- State machine safety: an applied entry never changes.
+function M.saw_entry(index, digest)
+  local is_replaced = digests[index] and digests[index] ~= digest
+  if is_replaced then check.unreachable("an entry replaced", index) end
+  digests[index] = digest
+end
+
+function M.saw_snapshot(index, digest)
+  snapshots_installed = snapshots_installed + 1
+  M.saw_entry(index, digest)
+end
+
+-- Election safety: a term has at most one leader.
+function M.saw_leader(term, server)
+  local has_other_leader = leaders[term] and leaders[term] ~= server
+  if has_other_leader then check.unreachable("two leaders", "term " .. term) end
+  leaders[term] = server
+end
+
+function M.won_election(term)
+  M.saw_leader(term, job.position)
+  elected:invoke("cas", term, nil, job.position):ok(true)
+  if p.elections then events.thread(function() fail_as_leader(term) end) end
+end
+
+-- Clients -------------------------------------------------------------------------------------
+
+-- In a round, all clients increment one `counter`. This client has `acked` answers, and is
+-- `finished` after the last.
+local round = { acked = 0 }
+local presumed_leader
+
+-- Calls the presumed leader, and other servers, until the leader answers.
+local function ask(...)
+  while true do
+    local ok, reply = rpc.acall(nodes.at(presumed_leader), { ... }, 3 * raft.timeout)
+    if ok and reply[1] then return reply[2] end
+    presumed_leader = ok and reply[2] or math.random(raft.server_count)
+    events.sleep(p.period * (1 + math.random()))
+  end
+end
+
+local function run_client(own_round)
+  local session = ask("register_client")
+  local increment = { "add", own_round.counter, 1 }
+  for sequence = 1, p.requests do
+    local value = ask("execute", session, sequence, increment)
+    own_round.acked = sequence
+    -- No two increments return the same value.
+    local answer = own_round.counter .. " = " .. tostring(value)
+    answers:invoke("cas", answer, nil, job.position):ok(true)
+    local repeats = math.random() < REPEATED_FRACTION
+    if repeats and ask("execute", session, sequence, increment) ~= value then
+      check.unreachable("a second answer", "to client " .. job.position)
+    end
+    events.sleep(math.random() * 2 * run_time / p.requests)
+  end
+  own_round.finished = true
+end
+
+function begin(counter)
+  local own_round = { counter = counter, acked = 0 }
+  round = own_round
+  events.thread(function() run_client(own_round) end)
+end
+
+-- Starts all clients on a new counter, because the files may contain an earlier one.
+local function begin_round()
+  begin("count " .. misc.time())
+  parallel.ask(rpc, nodes.without(job.nodes, job.me), { "begin", round.counter })
+end
+
+-- Fault driver --------------------------------------------------------------------------------
+
+local is_failing = false
+local crashed, faults_are_over = 0, false -- of the first node, which injects the faults
+
+function fail_for(seconds)
+  if is_failing then return false end
+  is_failing = true
+  events.thread(function()
+    events.sleep(p.period) -- so that the answer leaves
+    raft.stop()
+    events.sleep(seconds)
+    raft.start()
+    is_failing = false
+  end)
+  return true
+end
+
+-- A committed entry proves that the server which answered is the leader.
+local function find_leader()
+  ask("register_client")
+  return presumed_leader
+end
+
+-- Crashes the leader and as many other servers as leave a majority.
+local function crash_minority()
+  find_leader()
+  local servers = { unpack(job.nodes, 1, raft.server_count) }
+  local alive = misc.shuffle(proof.alive(rpc, 1, servers))
+  local majority = math.floor(raft.server_count / 2) + 1
+  for _, node in ipairs(misc.merge({ job.nodes[presumed_leader] }, alive)) do
+    if crashed >= #alive - majority then break end
+    if rpc.call(node, { "fail_for", 4 * raft.timeout }, raft.timeout) then crashed = crashed + 1 end
+  end
+end
+
+local function remove_and_add_leader()
+  local leader = find_leader()
+  ask("change_config", leader, false)
+  events.sleep(2 * raft.timeout)
+  ask("change_config", leader, true)
+end
+
+local function inject_faults()
+  events.sleep(2 * raft.timeout)
+  begin_round()
+  events.sleep(run_time / 4)
+  local newcomer = raft.server_count
+  if rpc.ping(job.nodes[newcomer], raft.timeout) then ask("change_config", newcomer, true) end
+  events.sleep(run_time / 4)
+  crash_minority()
+  events.sleep(6 * raft.timeout + raft.spread)
+  remove_and_add_leader()
+  if proof.after_faults() then -- the faults of a hunt may have left servers outside
+    for server = 1, raft.server_count do ask("change_config", server, true) end
+  end
+  faults_are_over = true
+end
+
+-- Verdict -------------------------------------------------------------------------------------
+
+function report()
+  local machine = raft.machine() or { data = {} } -- a node that is only a client has none
+  return {
+    round = round,
+    leaders = leaders,
+    installed = snapshots_installed,
+    index = machine.index,
+    digest = machine.digest,
+    value = machine.data[round.counter or ""],
+  }
+end
+
+local function property()
+  if not faults_are_over then
+    return nil, "the servers have not been through all crashes and changes"
+  end
+  local reports, live_count = parallel.ask(rpc, job.nodes, "report")
+  local own = report()
+  local acked, snapshots = 0, 0
+  for position, other in pairs(reports) do
+    -- A client that has restarted has lost its count.
+    if other.round.counter ~= round.counter then begin_round() end
+    if other.round.counter ~= round.counter or not other.round.finished then
+      return nil, ("client %d lacks answers"):format(position)
+    end
+    local has_same_log = other.index == own.index and other.digest == own.digest
+    if position <= raft.server_count and not has_same_log then
+      return nil, ("server %d has not applied what others have"):format(position)
+    end
+    for term, server in pairs(other.leaders) do M.saw_leader(term, server) end
+    acked = acked + other.round.acked
+    snapshots = snapshots + other.installed
+  end
+  -- Clients that have crashed cannot tell how many increments they made.
+  local silent = #job.nodes - live_count
+  if own.value < acked or own.value > acked + silent * p.requests then
+    return nil, ("%d increments, but the counter is %s"):format(acked, tostring(own.value))
+  end
+  local summary = "%d nodes, %d requests, %d crashes, %d leaders, %d snapshots sent"
+  return true, summary:format(live_count, acked, silent + crashed, misc.size(leaders), snapshots)
+end
+
+-- Runs the experiment in this instance. `server` has the numbers `server_count`, `timeout` and
+-- `spread`, and the functions `start`, `stop`, `leads` and `machine` of raft.lua.
+function M.run(parameters, server)
+  p, raft = parameters, server
+  run_time = 100 * p.period + (job.total or #job.nodes) / 20
+  presumed_leader = (job.position - 1) % raft.server_count + 1
+  if p.elections then return end
+  cli.crash(p.crash, run_time / 4)
+  if job.position == 1 then events.thread(inject_faults) end
+  local limit = 4 * run_time + 60 * raft.timeout + 4 * raft.spread
+  proof.judge { what = "log", rpc = rpc, property = property, stay = p.stay, limit = limit }
+end
+
+return M
