@@ -13,11 +13,11 @@
 --             writes=5     writes of each of them to its own entry
 --             period=0.25  seconds between two exchanges; more for over 250 nodes
 --             keep=60      lifetime of a death certificate in seconds
---             known=0      if above 0, no check: this share of the nodes begins with an entry
+--             known=0      if above 0, no check: this fraction of the nodes begins with an entry
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: with `known`, `missing`: 1 for each node without the entry after a number of rounds
---    (the key), else 0. All nodes begin a round at the same moment, as the paper assumes.
+--    (the key), else 0. All nodes begin a round at the same time, as the paper assumes.
 -- Prints: `copies correct: 50 nodes, 76 entries, equal after 5.1 s` or `copies wrong: reason`,
 --    once, on the first node. Then all nodes end. The number of entries includes death
 --    certificates.
@@ -43,15 +43,15 @@ rpc.settings.default_timeout = 3
 
 -- Protocol ------------------------------------------------------------------------------------
 
--- By key: { value, stamp, sum }. A stamp is a version, which counts up past all that were seen, and
--- the writer, which decides between writes that did not know of each other. A death certificate has
--- no value; it has an age instead.
+-- By key: { value, stamp, sum }. A stamp is a version, higher than all that the writer has seen,
+-- and the writer, which orders concurrent writes. A death certificate has no value;
+-- it has an age instead.
 local entries, stamps = {}, {}
 local buried = {} -- when the certificates were written, by the clock of this node
 local dormant = {} -- certificates of this node, which wake up when an obsolete entry returns
 local latest, sum, changed = 0, 0, 0 -- highest stamp seen; checksum; time of the last change
 
--- Equal databases have equal sums, others probably not.
+-- Equal databases have equal checksums; different ones collide rarely.
 local function replace(key, entry)
   local old = entries[key]
   sum = (sum + (entry and entry.sum or 0) - (old and old.sum or 0)) % 2 ^ 40
@@ -89,7 +89,7 @@ local function forget_the_dead()
   end
 end
 
--- The keys of which one side has something newer than the other.
+-- The keys for which one side has a newer entry than the other.
 local function newer(ours, theirs)
   local keys = {}
   for key, stamp in pairs(ours) do
@@ -185,7 +185,7 @@ local function property()
     #alive, misc.size(entries), last - began)
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 local function sample_rounds()
   local measure = require "splay.measure"

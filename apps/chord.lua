@@ -15,8 +15,8 @@
 --             timeout=6    seconds after which a silent node counts as failed
 --             r=8          length of the successor list
 --             period=0.25  seconds between two rounds of maintenance; more for over 600 nodes
---             lookups=0    if above 0, no check: each node looks up so many random keys
---             during=10    seconds from `after` on in which it does
+--             lookups=0    if above 0, no check: each node looks up N random keys
+--             during=10    seconds that these lookups take, from `after` on
 --             stay         keep the ring running after the verdict
 -- Measures: `hops` of each lookup, `timeouts` (silent nodes on its way), `failed`: 1 if the result
 --    is not the successor of the key, else 0, and `lost`: 1 if it is another node than at the start
@@ -68,8 +68,8 @@ function step(id, silent)
   return closest_preceding_node(id, silent)
 end
 
--- The asking node makes all steps. If a node is silent, the one before it names the next best.
--- Returns the successor of id, the number of hops, and that of silent nodes.
+-- An iterative lookup. If a node is silent, the one before it names the next best.
+-- Returns the successor of id, the number of hops, and the number of silent nodes.
 function find_successor(id, first)
   local path, silent = { first or n }, {}
   while path[1] do
@@ -133,7 +133,7 @@ local function check_predecessor()
 end
 
 -- If the first node is in another ring, the lookup finds a successor there, and stabilization zips
--- both rings together. The first node gets about one lookup in a round, and those of lonely nodes.
+-- both rings together. The first node gets about one lookup a round, and those of isolated nodes.
 local function check_ring()
   local alone = successors[1].id == n.id
   if job.position > 1 and (alone or math.random(total) == 1) then
@@ -143,7 +143,7 @@ end
 
 -- Picture -------------------------------------------------------------------------------------
 
--- For `--plot ring` and the page of a run.
+-- For `--plot ring` and the trace viewer.
 view = { id = n.id, size = 2 ^ m, links = function()
   return {
     { to = successors[1], kind = "successor" }, { to = predecessor, kind = "predecessor" },
@@ -189,7 +189,7 @@ end
 
 local function property()
   local ring, live = proof.explore(rpc, n, "state", p.timeout), job.get_live_nodes()
-  local there = live == job.nodes and total or #live -- under churn not all are
+  local there = live == job.nodes and total or #live -- under churn, not all nodes are live
   if #ring ~= there then return nil, ("%d of %d nodes"):format(#ring, there) end
   table.sort(ring, function(a, b) return a.id < b.id end)
   local ok, reason = closed(ring)
@@ -199,7 +199,7 @@ local function property()
   return true, #ring .. " nodes", ring
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 -- The successor of a key among some nodes.
 local function owner(key, list)
@@ -211,8 +211,8 @@ local function owner(key, list)
   return best
 end
 
--- Looks up a random key after some seconds. Both the nodes that live then and those that lived a
--- little before are right, because a join takes a moment.
+-- Looks up a random key after some seconds. A join takes some time, so the result may be the
+-- successor among the live nodes at the end of the lookup, or a little earlier.
 local function sample(measure, seconds)
   events.sleep(seconds - 5)
   local before = job.get_live_nodes()

@@ -2,7 +2,7 @@
 --
 -- All nodes except the first register in the key store of the job. Their keys have a lifetime,
 -- which the nodes renew. The registry is therefore a failure detector. Some nodes are also
--- candidates in an election. Each candidate waits for the one before it in a queue, where its place
+-- candidates in an election. Each candidate waits for the one before it in a queue, where its entry
 -- is a key with a lifetime. The leader marks its work with its term (a fencing token). A resource
 -- on the first node refuses a term that is older than one it has seen.
 --
@@ -20,7 +20,7 @@
 --             term=3         seconds after which a leader steps down
 --             candidates=20  number of candidates, from the second node on
 --             seconds=20     duration of the run
---             crash=0        share of the nodes that crash for good at a random time
+--             crash=0        fraction of the nodes that crash permanently at a random time
 --             etcd=          URL of a server
 --             stay           keep all nodes running after the verdict
 -- Prints: `service correct: 20 nodes, 7 terms, ...` or `service wrong: reason`. Then all nodes end.
@@ -39,11 +39,11 @@ local total = job.total or #job.nodes
 local p = cli.parameters { ttl = math.max(2, math.ceil(total / 100)), work = 0.5, term = 3,
   candidates = 20, seconds = 20, crash = 0, etcd = "", stay = false }
 local me = job.position
-local place
+local store_address
 if p.etcd == "" and not job.etcd then
-  -- Beside the node's own port, which remote calls use.
-  place = { ip = job.first.ip, port = job.first.port + 5000 }
-  p.etcd = ("http://%s:%d"):format(place.ip, place.port)
+  -- Remote calls use the node's own port, so the store needs another.
+  store_address = { ip = job.first.ip, port = job.first.port + 5000 }
+  p.etcd = ("http://%s:%d"):format(store_address.ip, store_address.port)
 end
 local client = assert(etcd.new {
   host = p.etcd ~= "" and p.etcd or nil,
@@ -137,7 +137,7 @@ assert(total > 1, "etcd_registry needs two nodes: the first one serves the other
 events.run(function()
   assert(rpc.server(job.me.port))
   if me == 1 then
-    if place then assert(etcd.serve(place)) end
+    if store_address then assert(etcd.serve(store_address)) end
     watch()
     if proof.after_faults() then seen.gap, seen.last, seen.terms = 0, misc.time(), 0 end
     events.sleep(p.seconds)

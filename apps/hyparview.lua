@@ -23,18 +23,19 @@
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes
 --             flood=false  send messages to all neighbours, as HyParView does without Plumtree
---             sample=0     if above 0, no check: figures after so many rounds, in a simulation
---             fail=0       share of the nodes that fail together before that
+--             sample=0     if above 0, no check: measure after N rounds, in a simulation
+--             fail=0       fraction of the nodes that fail together before that
 --             senders=10   nodes that send the messages of `sample` in turn
 --             stay         keep all nodes running after the verdict
--- Measures: with `sample`, for each message (the key) its `reliability`, the share of survivors
---    that it reaches, and `last_hop`, the longest way. `redundancy` is the number of extra copies
+-- Measures: with `sample`, for each message (the key) its `reliability`, the fraction of survivors
+--    that it reaches, and `last_hop`, the longest path. `redundancy` is the number of extra copies
 --    for each needed one. Without failures also the properties of the overlay, as apps/cyclon.lua.
 -- Prints: `broadcast correct: 50 nodes, 10 messages, redundancy 0.00, ...` or `broadcast wrong:
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Active views are symmetric, contain only live nodes and respect their size limit.
 --    Messages that random nodes send after the crashes reach every live node. The output also has
---    the redundancy: the number of extra copies for each needed one. It also shows which share of
+--    the redundancy: the number of extra copies for each needed one. It also shows which fraction
+--    of
 --    the first node's messages arrived during the crashes.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
@@ -150,7 +151,7 @@ function links.broken(node)
   if remove_active(node) then events.thread(repair) end
 end
 
--- The neighbour relation is symmetric, or ends.
+-- Keeps the neighbour relation symmetric.
 function on.heartbeat(from)
   if silence[from] then silence[from] = 0 else send(from, "disconnect") end
 end
@@ -198,13 +199,13 @@ end
 
 function on.gossip(from, id, payload, hops)
   if got[id] and p.flood then return end
-  if got[id] then -- two ways lead here: one is enough
+  if got[id] then -- a duplicate: prune the second path
     on.prune(from)
     return send(from, "prune")
   end
   lazy[from] = nil
   for _, other in ipairs(announced[id] or {}) do
-    if hops - other.hops >= p.threshold then -- a shorter way becomes part of the tree
+    if hops - other.hops >= p.threshold then -- a shorter path becomes part of the tree
       lazy[other.node], lazy[from] = nil, true
       send(other.node, "graft")
       send(from, "prune")
@@ -267,7 +268,7 @@ end
 
 -- Check ---------------------------------------------------------------------------------------
 
--- The overlay doubles in each third of a second. For figures, nodes join one after another.
+-- The overlay doubles in each third of a second. With `sample`, nodes join one after another.
 local function join_time_of(position)
   return p.sample > 0 and position / 20 or math.log(position) / 2
 end
@@ -317,7 +318,7 @@ local function views_are_right(alive, reports)
   return degrees / #alive
 end
 
-local meanwhile = "" -- what became of messages sent during the crashes
+local meanwhile = "" -- the delivery of messages sent during the crashes
 
 local function reports_of(alive)
   local reports, answered = parallel.ask(rpc, alive, { "report" })
@@ -343,7 +344,7 @@ local function property()
     #alive, #ids, copies_sent / #ids / math.max(1, #alive - 1), degree, meanwhile)
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 function received()
   local hops = {}
@@ -371,7 +372,7 @@ end
 local function sample_messages(stop_rounds)
   events.sleep(job.started + settling + (p.sample + 1) * p.period - misc.time())
   stop_rounds()
-  local turn = job.position * 7919 % total -- in a random order: exactly the given share fails
+  local turn = job.position * 7919 % total -- in a random order: exactly the given fraction fails
   if turn < p.fail * total then os.exit() end
   if turn == total - 1 and p.fail == 0 then assert(require("splay.graph").record()) end
   for i = 1, p.messages do

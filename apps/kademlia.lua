@@ -5,7 +5,7 @@
 -- Metric", IPTPS 2002. The program implements k-buckets with eviction by ping (section 2.2). It
 -- makes parallel lookups, stores values and finds them, with a copy on the closest node that lacked
 -- the value. It refreshes buckets, republishes values and lets them expire (2.3, 2.5). It keeps
--- stale contacts beside the buckets until they answer again (4.1). Left out: splitting of the
+-- stale contacts outside the buckets until they answer again (4.1). Left out: splitting of the
 -- bucket tree beyond one bucket for each distance (2.4), accelerated lookups (4.2), immediate
 -- copies to new nodes (republishing reaches them).
 --
@@ -15,7 +15,7 @@
 --             alpha=3     parallel calls of a lookup
 --             refresh=10  seconds between two refreshes
 --             expire=600  seconds until a value expires
---             lookups=0   if above 0, no check: each node looks up so many random identifiers
+--             lookups=0   if above 0, no check: each node looks up N random identifiers
 --             crash=0     probability that a node crashes
 --             stay        keep all nodes running after the verdict
 -- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one.
@@ -51,7 +51,7 @@ local function position_in(bucket, id)
   end
 end
 
--- A node has been heard of by its own words. Buckets are sorted by last word, oldest first.
+-- Records a message from a node. Buckets are sorted by last contact, least recent first.
 local function update(contact)
   if contact.id == n.id then return end
   local index = index_of(contact.id)
@@ -62,7 +62,7 @@ local function update(contact)
     table.insert(bucket, (table.remove(bucket, at)))
   elseif #bucket < p.k then
     bucket[#bucket + 1] = contact
-  elseif not pinging[index] then -- full: the newcomer takes the place of a dead node only
+  elseif not pinging[index] then -- full: the newcomer replaces only a dead node
     pinging[index] = true
     events.thread(function()
       local oldest = bucket[1]
@@ -86,7 +86,7 @@ local function mark_stale(contact)
   if at then suspect(table.remove(bucket, at)) end
 end
 
--- The bucket that an identifier belongs to has the closest contacts. The buckets behind it follow,
+-- The bucket that an identifier belongs to has the closest contacts. The buckets after it follow,
 -- then each one before it.
 local function closest_known(id)
   local index, known = index_of(id), {}
@@ -122,7 +122,7 @@ function store(from, key, value, lifetime)
   update(from)
   local entry = values[key] or { mine = false }
   entry.value, entry.expires = value, misc.time() + lifetime
-  entry.republish = misc.time() + p.refresh * (1 + math.random()) -- one of k will be first
+  entry.republish = misc.time() + p.refresh * (1 + math.random()) -- jitter: one of k is first
   values[key] = entry
 end
 
@@ -136,9 +136,9 @@ end
 -- these nodes, nil and the steps to each; or, looking for a value, nil and the value.
 local function lookup(id, name)
   local state, heard = { [n.id] = "self" }, {} -- "known", "asked", "answered" ...; all nodes
-  local asking, value, place = 0, nil, nil
-  local steps = { [n.id] = 0 } -- nodes that have named another in turn until this one was known
-  local changed = {} -- the event that there may be somebody to ask
+  local asking, value, cache_at = 0, nil, nil
+  local steps = { [n.id] = 0 } -- length of the chain of referrals that led to a node
+  local changed = {} -- an event: there may be a new node to ask
   looked_up[index_of(id)] = misc.time()
 
   local function learn(contacts, from)
@@ -180,9 +180,9 @@ local function lookup(id, name)
     until value or (not contact and asking == 0)
   end)
   for _, contact in ipairs(heard) do -- the closest one that did not have it gets a copy
-    place = place or state[contact.id] == "answered" and contact
+    cache_at = cache_at or state[contact.id] == "answered" and contact
   end
-  if value and place then call(place, "store", id, value, p.expire) end
+  if value and cache_at then call(cache_at, "store", id, value, p.expire) end
   if value then return nil, value end
   return dht.closest(misc.merge(heard, { n }), id, p.k), nil, steps
 end
@@ -207,7 +207,7 @@ function get(key)
   return value
 end
 
--- An identifier that has exactly so many bits in common with n.id.
+-- An identifier that has a prefix of exactly this length in common with n.id.
 local function random_id_at(index)
   local digits, id = math.floor(index / 4), nil
   repeat id = n.id:sub(1, digits) .. dht.random_id(4) until dht.common_bits(n.id, id) == index
@@ -264,7 +264,7 @@ local function key_of(position) return dht.hex_id("key " .. position) end
 
 function locate(id) return lookup(id, "find_node") end
 
--- Whether a node finds the k living nodes closest to an identifier.
+-- Whether a node finds the k live nodes closest to an identifier.
 local function finds(node, id, alive)
   local found = rpc.call(node, { "locate", id }, 20) or {}
   for i, right in ipairs(dht.closest(alive, id, p.k)) do
@@ -293,7 +293,7 @@ local function property()
   return true, ("%d nodes, %d values, 20 lookups"):format(#alive, total)
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 local function sample_lookups()
   events.sleep(joined_all + 2 * p.refresh - join_time)

@@ -19,8 +19,8 @@
 --             period=0.5  seconds between two rounds of handoff and anti-entropy
 --             timeout=2   seconds for a call
 --             rounds=5    rounds of each node's client
---             reads=0     if above 0, no check: each node writes so many keys, and reads each
---             crash=0     share of the nodes that crash for good at a random time
+--             reads=0     if above 0, no check: each node writes N keys, and reads each
+--             crash=0     fraction of the nodes that crash permanently at a random time
 --             stay        keep all nodes running after the verdict
 -- Measures: with `reads`, `stale`: 1 if a read misses the write that was acknowledged just before,
 --    else 0.
@@ -46,19 +46,19 @@ require("splay.check").assume_no("crash restart", "replicas keep their versions 
 
 -- Protocol ------------------------------------------------------------------------------------
 
--- Nodes go by their position in the job.
-local store = {} -- by key: versions of which none has seen another
+-- Nodes are identified by their position in the job.
+local store = {} -- by key: concurrent versions
 local hinted = {} -- by node: the keys it has missed
-local suspected = {} -- by node: whether it did not answer and has not done so since
+local suspected = {} -- by node: whether it is suspected to have failed
 local clock = 0 -- number of the last version made here
 local count = { hints = 0, repairs = 0, exchanges = 0 }
 
--- The first nodes met from a key on, each once.
+-- The preference list: the first distinct nodes on the ring from a key on.
 local positions = {}
 for position = 1, total do positions[position] = position end
 local preference_list = dht.ring(positions, p.tokens)
 
--- The nodes that ought to hold a key now as far as this one knows.
+-- The nodes that should hold a key, given the failures that this node suspects.
 local function replicas(key)
   local list = {}
   for _, position in ipairs(preference_list(key, 3 * p.n)) do
@@ -133,7 +133,7 @@ local function hint(key, position)
   hinted[position][key] = true
 end
 
--- Keeps versions, perhaps in place of a node that has missed them.
+-- Stores versions, perhaps with a hint for a node that has missed them.
 function keep(key, versions, missed_by)
   local home = preference_list(key, p.n)
   store[key] = merge(fetch(key), versions)
@@ -178,7 +178,7 @@ local function is_sloppy(answers, enough)
   return own < math.min(enough, #answers)
 end
 
--- Once all have answered, those that lack a version get it.
+-- Read repair: after all answers, nodes that lack a version get it.
 local function repair(key, answers)
   while answers.pending > 0 do events.wait(answers) end
   local versions = {}
@@ -229,7 +229,7 @@ function put(key, value, context)
   return false
 end
 
--- Gives nodes that are back what they have missed, and forgets it if others hold it.
+-- Hinted handoff: sends recovered nodes the keys that they missed, and drops surplus copies.
 local function hand_off()
   for _, position in ipairs(misc.table_keyset(hinted)) do
     for _, key in ipairs(misc.table_keyset(hinted[position])) do
@@ -246,7 +246,7 @@ local function hand_off()
   end
 end
 
--- The versions of those keys of which this node has others.
+-- Returns this node's versions of the keys whose digests differ.
 function differing(digests)
   local result = {}
   for key, theirs in pairs(digests) do
@@ -255,7 +255,7 @@ function differing(digests)
   return result
 end
 
--- Makes the keys shared with a random other replica the same.
+-- Anti-entropy: reconciles the common keys with a random other replica.
 local function anti_entropy()
   local shared = {}
   for key, versions in pairs(store) do
@@ -341,8 +341,8 @@ function fall_silent(seconds)
   return true
 end
 
--- Every tenth node, and no more than ten, one after another: a quorum outlives less than R of its
--- nodes.
+-- Every tenth node, and no more than ten, one after another: a quorum survives the failure of
+-- fewer than R of its nodes.
 local silenced, settled = 0, false
 local function disturb()
   events.sleep(3)
@@ -400,7 +400,7 @@ local function property()
     sum.repairs, sum.exchanges)
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 local function sample_reads()
   events.sleep(1)

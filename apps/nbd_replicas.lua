@@ -7,17 +7,17 @@
 -- after a crash without their data. Such replicas would vote on writes that they have lost.
 --
 -- Run:    splay run apps/nbd_replicas.lua -n 5      (a head list of all nodes)
---    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and beside it nbdinfo nbd://localhost:PORT
+--    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and then nbdinfo nbd://localhost:PORT
 -- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
 -- Parameters: size=4194304  size of the disk in bytes
 --             port=0        port of the front end; 0: port of the first node plus number of nodes
 --             timeout=2     seconds for the answer of a replica
 --             writes=60     writes of the client in the program
 --             kill=0        replicas that crash during these writes
---             crash=0       share of the nodes that also crash at a random time
+--             crash=0       fraction of the nodes that also crash at a random time
 --             serve         serve other clients, without the client and the verdict of the program
 -- Prints: `disk at nbd://...`, then `disk correct: 5 replicas ...` or `disk wrong: reason`.
--- Proves: A client writes to random places of the disk over NBD. It always reads its last write,
+-- Proves: A client writes to random offsets of the disk over NBD. It always reads its last write,
 --    while a minority of the replicas crashes. In the end, a majority holds the newest write of
 --    each block.
 require "splay.base"
@@ -37,7 +37,7 @@ require("splay.check").assume_no("crash restart", "replicas keep their blocks in
 
 local numbers, blocks = {}, {} -- by block: the number of its last write, its bytes
 
--- Whole blocks; one that has a later write already keeps it.
+-- Stores whole blocks, unless a block already has a later write.
 function put(number, first, data)
   for i = 0, #data / BLOCK - 1 do
     if number > (numbers[first + i] or 0) then
@@ -120,7 +120,7 @@ function disk.pread(_, count, offset)
   return read_blocks(first, last - first + 1):sub(start + 1, start + count)
 end
 
--- A write that failed may have reached some: the next one has a higher number all the same.
+-- A failed write may have reached some replicas, so the next one gets a higher number too.
 function disk.pwrite(_, data, offset)
   local first = math.floor(offset / BLOCK)
   local before, rest = offset - first * BLOCK, -(offset + #data) % BLOCK
@@ -204,7 +204,7 @@ local function property()
     for _, found in pairs(replies) do
       if found[block] == newest_one then holders = holders + 1 end
     end
-    -- The dead may have been among those that acknowledged it.
+    -- Crashed replicas may have been part of the majority that acknowledged it.
     if holders < majority - (total - alive) then return nil, "block " .. block .. " is too rare" end
   end
   return true, ("%d replicas, %d of them alive, %d writes, %d late answers"):format(total, alive,

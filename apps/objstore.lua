@@ -15,7 +15,7 @@
 --             pause=0.3  seconds between two rounds
 --             timeout=2  seconds for a call
 --             shared=4   objects that all clients use; more for many nodes
---             crash=0    share of the nodes that crash for good at a random time
+--             crash=0    fraction of the nodes that crash permanently at a random time
 --             stay       keep all nodes running after the verdict
 -- Prints: `objects correct: 50 nodes ...` or `objects wrong: reason`. Then all nodes end.
 -- Proves: The client of each node increments counters by a handler, in an object of its own and in
@@ -136,9 +136,9 @@ end
 
 -- Clients -------------------------------------------------------------------------------------
 
-local suspected = {} -- by node: until when it is not asked first
+local suspected = {} -- by node: the time until which other replicas are asked first
 
--- Runs a handler at the object's primary. What fails before it has begun is tried again.
+-- Runs a handler at the object's primary. Retries a call that failed before the handler began.
 local function exec(oid, class, handler, input, again)
   local answer
   for attempt = 1, 12 do
@@ -191,10 +191,10 @@ function digest(oid) return (store:map_get_val(oid, "count")) or "0" end
 local function property()
   local alive, reason = proof.alive(rpc, p.crash)
   if not alive then return nil, reason end
-  local living = {}
+  local live = {}
   for _, node in ipairs(alive) do
     for position, other in ipairs(job.nodes) do
-      if node.ip == other.ip and node.port == other.port then living[position] = true end
+      if node.ip == other.ip and node.port == other.port then live[position] = true end
     end
   end
   local reports, answered = parallel.ask(rpc, alive, { "report" })
@@ -211,7 +211,7 @@ local function property()
   parallel.each(oids, function(oid)
     local there = {}
     for _, position in ipairs(group(oid)) do
-      if living[position] then there[#there + 1] = position end
+      if live[position] then there[#there + 1] = position end
     end
     if #there < majority then
       lost = lost + 1

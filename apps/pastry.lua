@@ -14,15 +14,15 @@
 --             period=0.5      seconds between two rounds of keep-alives; more in large rings
 --             timeout=3       seconds after which a silent node counts as failed
 --             proximity=true  whether near nodes replace distant ones in the table
---             crash=0         share of the nodes that crash within 15 seconds
---             lookups=0       if above 0, no check: each node looks up so many random keys
---             after=40        seconds after the start when it does
+--             crash=0         fraction of the nodes that crash within 15 seconds
+--             lookups=0       if above 0, no check: each node looks up N random keys
+--             after=40        seconds until these lookups begin
 --             warmup=0        unmeasured lookups in the 40 seconds before, which repair tables
 --             stay            keep the ring running after the verdict
 -- Measures: the `hops` of each lookup.
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
 -- Proves: The leaf set of each live node holds exactly its nearest live nodes on both sides. Every
---    entry of a routing table has the prefix of its place. Lookups of random keys from random nodes
+--    entry of a routing table has the prefix of its slot. Lookups of random keys from random nodes
 --    find the live node closest to the key, in at most log16(n) + 2 hops on average. All this holds
 --    again after crashes.
 --
@@ -46,7 +46,7 @@ local M = {}
 pastry = M -- the other nodes call functions by name
 
 local bits = 128 -- of an identifier: 32 digits of 4
-local max_hops = 40 -- a message that has come so far is lost: the ring was out of order
+local max_hops = 40 -- a message is dropped after this many hops: the ring was inconsistent
 local settings = { leafs = 16, timeout = 3, proximity = true }
 settings.period = math.max(0.5, (job.total or #job.nodes) / 2000)
 
@@ -54,7 +54,7 @@ local me = { ip = job.me.ip, port = job.me.port, id = dht.hex_id(job.me, bits) }
 local sides = { {}, {} } -- the leaf set: nodes above and below this one, nearest first
 local rows = {} -- rows[p + 1][d]: a node that shares p digits with this one, then has digit d
 local leafs, is_leaf = {}, {} -- the same nodes as an array, and by identifier
-local silent = {} -- identifiers of nodes that did not answer: until when others' word is not taken
+local silent = {} -- by identifier of a silent node: until when gossip about it is ignored
 local joined = false
 M.me = me
 
@@ -88,16 +88,16 @@ function M.row(number)
   return entries
 end
 
--- The entry of a place of the routing table.
+-- The entry in a slot of the routing table.
 function M.entry(number, d) return rows[number] and rows[number][d] end
 
--- The place of a node in the routing table: row and digit.
-local function place(node)
+-- The slot of a node in the routing table: row and digit.
+local function slot_of(node)
   local p = dht.common_digits(me.id, node.id)
   return p + 1, dht.digit(node.id, p + 1)
 end
 
--- Whether a node took a place on a side of the leaf set. Most are beyond its last one.
+-- Adds a node to one side of the leaf set; whether it did. Most nodes are too far away.
 local function insert(number, node)
   local side, i = sides[number], #sides[number]
   while i > 0 and side[i].id ~= node.id do
@@ -114,23 +114,23 @@ end
 
 local exchange, forget
 
--- Tells a node of this one, which learns whether it is alive.
+-- Announces this node to another, and so learns whether the other is alive.
 local function call_on(node)
   events.thread(function()
     if not rpc.acall(node, { "pastry.greet", me }, settings.timeout) then forget(node) end
   end)
 end
 
--- Gives a node the places that are open for it; whether the leaf set has changed.
+-- Adds a node to the free slots that it fits; returns whether the leaf set has changed.
 local function keep(node)
-  local number, d = place(node)
+  local number, d = slot_of(node)
   rows[number] = rows[number] or {}
   rows[number][d] = rows[number][d] or node
   local above, below = insert(1, node), insert(2, node)
   return above or below
 end
 
--- Takes note of nodes that others know, except those that failed to answer a short time ago.
+-- Adds nodes that others know, except those that failed to answer a short time ago.
 local function learn_all(nodes, present)
   local now, changed = misc.time(), false
   for _, node in ipairs(nodes) do
@@ -148,13 +148,13 @@ end
 
 local function learn(node, present) learn_all({ node }, present) end
 
--- A node that calls is alive, whatever was thought of it.
+-- A call proves that its sender is alive, even a suspected one.
 function M.greet(node)
   silent[node.id] = nil
   learn(node, true)
 end
 
--- Repair: what a failed node leaves open is asked from others ---
+-- Repair: other nodes name replacements for a failed one ---
 
 local function repair_entry(number, d)
   for from = number, number + 1 do
@@ -174,7 +174,7 @@ end)
 function forget(node)
   suspect(node)
   silent[node.id] = misc.time() + 20 * settings.timeout
-  local number, d = place(node)
+  local number, d = slot_of(node)
   local entry = M.entry(number, d)
   if entry and entry.id == node.id then rows[number][d] = nil end
   if is_leaf[node.id] then
@@ -197,7 +197,7 @@ end
 
 local meeting = {} -- identifiers of nodes whose answer to `meet` is awaited
 
--- Tells a node of this one and its leafs, and learns its leafs.
+-- Exchanges leaf sets with a node.
 function exchange(node)
   if meeting[node.id] then return end
   meeting[node.id] = true
@@ -263,7 +263,7 @@ local function deliver(key, message, hops)
 end
 
 -- Sends a message towards the node closest to a key; returns when it has left this node. Each
--- hop answers at once: one that does not is forgotten, and the message takes another way.
+-- hop answers at once: a silent one is dropped, and the message takes another route.
 function M.route(key, message, hops)
   hops = hops or 0
   local asked = type(message) == "table" and message.asker
@@ -304,7 +304,7 @@ function M.admit(newcomer, row)
   if not joined then return false end
   local hop = next_hop(newcomer.id)
   local last = hop == me or hop.id == newcomer.id
-  local nodes, shared = { me }, place(newcomer)
+  local nodes, shared = { me }, slot_of(newcomer)
   for number = row, shared do nodes = misc.merge(nodes, M.row(number)) end
   if last then nodes = misc.merge(nodes, leafs) end
   events.thread(function()
@@ -372,7 +372,7 @@ local function refresh_row()
   if not ok then return forget(entry) end
   for _, node in ipairs(result[1]) do
     learn(node)
-    local row, d = place(node)
+    local row, d = slot_of(node)
     local present = M.entry(row, d)
     if settings.proximity and node.id ~= me.id and present and present.id ~= node.id then
       if distance(node) < distance(present) and rows[row][d] == present then rows[row][d] = node end
@@ -384,7 +384,7 @@ end
 function M.join_time(position) return 2 * settings.period * math.log(position) end
 
 -- Serves the other nodes, joins through one of the job's and keeps the state in order. The ring
--- grows exponentially: not all come at once to the first node.
+-- grows exponentially, so that the first node is not overloaded.
 function M.start(changes)
   for name, value in pairs(changes or {}) do settings[name] = value end
   assert(rpc.server(me.port))

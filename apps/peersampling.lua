@@ -12,12 +12,12 @@
 --             pull=true    whether the partner returns entries
 --             tail=true    choose the oldest entry as partner; false: a random one
 --             period=0.25  seconds between two exchanges; more for over 250 nodes
---             sample=0     if above 0, no check: properties of the overlay after so many rounds
+--             sample=0     if above 0, no check: properties of the overlay after N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: with `sample`, in a simulation, the `indegree` of each node, `clustering`, `path` (mean
---    path length), `diameter`, and `outside`: the share of nodes outside the largest connected part
---    after a number of percent, the key, has been removed.
+--    path length), `diameter`, and `outside`: the fraction of nodes outside the largest connected
+--    component after removing a percentage of them (the key).
 -- Prints: `views correct: 50 nodes, in-degree 4 to 13, deviation 2.1, ...` or `views wrong:
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Views are full. They contain no node twice, no dead node and not their owner. The graph
@@ -93,7 +93,7 @@ local function property()
     #alive, degrees.min, degrees.max, degrees:deviation())
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 local function sample_overlay()
   events.sleep(p.sample * p.period)
@@ -106,7 +106,7 @@ events.run(function()
   assert(rpc.server(job.me.port))
   sampling:start(nodes.random(c))
   if p.sample > 0 then return sample_overlay() end
-  events.sleep(20 * p.period) -- twenty rounds wipe out the way it started
+  events.sleep(20 * p.period) -- twenty rounds erase the initial topology
   cli.crash(p.crash, crash_time)
   events.sleep(crash_time)
   proof.judge { what = "views", rpc = rpc, property = property, stay = p.stay }

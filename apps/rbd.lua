@@ -21,7 +21,7 @@
 --
 -- Run:    splay run apps/rbd.lua -n 5     (a head list of all nodes; the first one stays)
 --    or:  splay sim apps/rbd.lua -n 7 --seeds 1-20 --faults trouble.txt
---    or:  splay run apps/rbd.lua -n 5 -- serve, and beside it nbdinfo nbd://127.0.0.1:PORT
+--    or:  splay run apps/rbd.lua -n 5 -- serve, and then nbdinfo nbd://127.0.0.1:PORT
 -- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
 -- Parameters: size=4194304  size of the disk in bytes
 --             extent=65536  size of an extent in bytes
@@ -35,7 +35,7 @@
 --             seconds=20    duration of their work
 --             pause=0.1     seconds between two requests of a client
 --             load=0        additional datagrams from each node to the next, in Mbit/s
---             crash=0       share of the nodes that crash for good at a random time
+--             crash=0       fraction of the nodes that crash permanently at a random time
 --             serve         serve other clients, without the clients and the verdict of the program
 -- Prints: `disk at nbd://...`, then `disk correct: 5 nodes, ...` or `disk wrong: reason`.
 -- Proves: Clients of several front ends read and write at the same time over NBD. Their requests
@@ -78,13 +78,13 @@ local function peers(names)
 end
 
 -- Returns the live members.
-local function living(members, there)
+local function live(members, there)
   local list = {}
   for name in pairs(members) do if there[name] then list[#list + 1] = name end end
   return list
 end
 
--- An extent's entry and when it was changed; 0: nobody has it.
+-- Returns an extent's entry and the index of its last change; 0 if it has no entry.
 local function look(extent)
   local answer = client:get("/extents/" .. extent)
   if answer and answer.status == 404 then return { members = {} }, 0 end
@@ -93,7 +93,7 @@ local function look(extent)
   end
 end
 
--- Changes the entry unless somebody else has; when that was.
+-- Changes the entry by compare-and-swap. Returns the index of the change.
 local function change(extent, members, index)
   local key, entry, answer = "/extents/" .. extent, { primary = me, members = members }, nil
   if index == 0 then answer = client:setnx(key, entry) else
@@ -105,7 +105,7 @@ end
 -- Primaries -------------------------------------------------------------------------------------
 
 local store = objstore.open { classes = { extent = [[
-  -- The log has the last write of each front end: what is asked for again is done once.
+  -- The log has the last write of each front end: a retried write is applied once.
   function write(input)
     local front, number, offset, data = input:str():match("^(%S+) (%d+) (%d+) ()")
     local known, last = pcall(cls.map_get_val, front)
@@ -157,7 +157,7 @@ local function take(extent)
   local there = entry and registry:members()
   if not lease or not there then return false end
   if entry.primary and entry.primary ~= me then
-    local first = next(entry.members) == nil -- the last one died before anybody had the extent
+    local first = next(entry.members) == nil -- the last primary died before it stored the extent
     if there[entry.primary] or not (first or entry.members[me]) then return false end
   end
   local lead = { lease = lease, term = index + 1, members = entry.members }
@@ -183,7 +183,7 @@ function serve(extent, handler, input)
   return done, output
 end
 
--- Replaces primaries and members that are gone, though nobody reads or writes.
+-- Replaces primaries and members that have failed, also in extents without requests.
 local function tend()
   local answer, own = client:readdir("/extents"), {}
   if not answer or answer.status ~= 200 then return end
@@ -193,7 +193,7 @@ local function tend()
   local there = own[1] and registry:members()
   for _, node in ipairs(there and own or {}) do
     local extent, members = node.key:match("[^/]+$"), cjson.decode(node.value).members
-    if members[me] and #living(members, there) < math.min(n, misc.size(there)) then
+    if members[me] and #live(members, there) < math.min(n, misc.size(there)) then
       events.synchronize(function()
         local lead = leading(extent)
         if lead then settle(extent, lead) else take(extent) end
@@ -212,7 +212,7 @@ local function find(extent)
   local entry, there = look(extent), registry:members()
   if not entry or not there then return nil end
   if there[entry.primary] then return entry.primary end
-  if next(entry.members) then return misc.random_pick(living(entry.members, there)) end
+  if next(entry.members) then return misc.random_pick(live(entry.members, there)) end
   return dht.keepers(misc.table_keyset(there), extent, 1)[1]
 end
 

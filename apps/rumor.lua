@@ -13,16 +13,16 @@
 --             k=4            see `counter`
 --             rumors=10      number of rumors
 --             period=0.25    seconds between two rounds; more for over 250 nodes
---             rounds=false   all nodes begin a round at the same moment, as the paper simulates it
+--             rounds=false   all nodes begin a round at the same time, as the paper simulates it
 --             crash=0        probability that a node crashes
 --             stay           keep all nodes running after the verdict
--- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages a
+-- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages per
 --    node), `t_ave` and `t_last` (rounds until a rumor arrives, on average and at the last node).
 -- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
 --    reason`, once, on the first node. Then all nodes end.
--- Proves: Every rumor stops spreading. The share of live nodes that it misses is at most three
---    times the share that the paper derives for many nodes, plus ten nodes for all rumors together.
---    Pushing a rumor takes at most k + 3 contacts per node.
+-- Proves: Every rumor stops spreading. The fraction of live nodes that it misses is at most three
+--    times the fraction that the paper derives for many nodes, plus ten nodes for all rumors
+--    together. Pushing a rumor takes at most k + 3 contacts per node.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, stats = require "splay.parallel", require "splay.stats"
@@ -43,7 +43,7 @@ require("splay.check").assume_no("partition crash restart", "a rumor that has di
 
 -- A node that lacks a rumor is susceptible; infective while `hot`; then removed.
 local rumors = {} -- by name: { text, started, delay, round, hot, contacts, met, needed }
-local hot, sent, round = 0, 0, 0 -- rumors that are, messages of one rumor to one node, this round
+local hot, sent, round = 0, 0, 0 -- hot rumors, messages of one rumor to one node, this round
 
 local function hear(name, text, started)
   if rumors[name] then return end
@@ -57,8 +57,8 @@ local function meet(rumor, needed)
   rumor.met, rumor.needed = true, rumor.needed or needed
 end
 
--- Contacts have their effect at the end of a round, all together (footnote of table 3). One of use
--- renews the interest in a rumor.
+-- Contacts have their effect at the end of a round, all together (footnote of table 3). A useful
+-- contact resets the counter.
 local function end_round()
   round = round + 1
   for _, rumor in pairs(hot > 0 and rumors or {}) do
@@ -82,7 +82,7 @@ local function hot_rumors()
   return news
 end
 
--- Takes in news; tells which of it was new in this round.
+-- Stores received rumors. Returns which of them were new in this round.
 local function receive(news)
   local needed = {}
   for name, one in pairs(news) do
@@ -140,7 +140,7 @@ view = {
 local telling = p.rumors * p.period
 local crash_time = p.crash > 0 and telling or 0
 
--- Share of the nodes that a rumor misses: the fixed point of section 1.4, and less with pull.
+-- Fraction of the nodes that a rumor misses: the fixed point of section 1.4, and less with pull.
 local expected = 0
 for _ = 1, 100 do expected = math.exp(-(p.k + (p.feedback and 1 or 0)) * (1 - expected)) end
 if p.mode ~= "push" then expected = expected ^ 2 end
@@ -168,12 +168,12 @@ local function property()
   end
   local copies, t_last = #alive * p.rumors, stats.running()
   for _, delay in pairs(last) do t_last:add(delay) end
-  local figures = { residue = missed / copies, traffic = traffic / copies, t_ave = delays.mean,
+  local metrics = { residue = missed / copies, traffic = traffic / copies, t_ave = delays.mean,
     t_last = t_last.mean }
-  for name, value in pairs(figures) do require "splay.measure"(name, value) end
-  return missed <= 3 * expected * copies + 10 and figures.traffic <= p.k + 3,
+  for name, value in pairs(metrics) do require "splay.measure"(name, value) end
+  return missed <= 3 * expected * copies + 10 and metrics.traffic <= p.k + 3,
     ("%d nodes, residue %.1f %%, %.1f messages a node, delay %.1f rounds, last %.1f")
-    :format(#alive, 100 * figures.residue, figures.traffic, delays.mean, delays.max)
+    :format(#alive, 100 * metrics.residue, metrics.traffic, delays.mean, delays.max)
 end
 
 assert(total > 1, "rumor needs two nodes: there is nobody to tell")

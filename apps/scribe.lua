@@ -4,16 +4,16 @@
 -- M. Castro, P. Druschel, A.-M. Kermarrec, A. Rowstron, "SCRIBE: A large-scale and decentralized
 -- application-level multicast infrastructure", IEEE Journal on Selected Areas in Communications
 -- 20(8), 2002. The program implements creating, joining, leaving and multicasting (sections III-A
--- to III-C) and the repair of the tree (III-D). A member renews its place by a repeated join, where
--- the paper has heartbeats from the parents. Left out: access control, replicas of the root's
+-- to III-C) and the repair of the tree (III-D). A member renews its membership by a repeated join,
+-- where the paper has heartbeats from the parents. Left out: access control, replicas of the root's
 -- state, the bottleneck remover.
 --
 -- Run:    splay run apps/scribe.lua -n 50 [-- groups=4 crash=0.1 ...]
 --    or:  splay lua apps/scribe.lua POSITION TOTAL, once per node
 -- Parameters: groups=4   number of groups
---             renewal=1  seconds between two renewals of a place in a tree
---             messages=0 if above 0, no check: so many messages to each group, from its root
---             crash=0    share of the nodes that crash within 15 seconds
+--             renewal=1  seconds between two repeated joins
+--             messages=0 if above 0, no check: N messages to each group, from its root
+--             crash=0    fraction of the nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
 -- Measures: with `messages`, for each message at each member the `delay` along the tree and the
 --    `direct` one, both in seconds. At the end, the number of `children` of each node.
@@ -72,7 +72,7 @@ local function adopt(id, child)
   enter(id).children[child.id] = { node = child, expires = expires }
 end
 
--- A node that nobody needs in the tree leaves it.
+-- A node leaves the tree when it is no member and has no children.
 local function prune(id)
   local group = groups[id]
   if group and not group.handler and not group.created and not next(group.children) then
@@ -139,7 +139,7 @@ end
 
 function M.children(id) return groups[id] and misc.size(groups[id].children) or 0 end
 
--- Finds the way to the root again, which may be a new one, and forgets children that are silent.
+-- Finds the route to the root again, which may be a new one, and forgets children that are silent.
 local function maintain()
   for id, group in pairs(misc.merge(groups)) do
     for key, child in pairs(misc.merge(group.children)) do
@@ -235,7 +235,7 @@ local function property()
     #nodes, p.groups, members, most), nodes
 end
 
--- Figures -------------------------------------------------------------------------------------
+-- Experiments ---------------------------------------------------------------------------------
 
 local function sample_messages()
   local measure = require "splay.measure"

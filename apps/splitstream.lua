@@ -15,7 +15,7 @@
 --                        copies are temporary files
 --             rate=1024  kilobytes per second at the source; less for over 32 nodes
 --             limit=90   seconds until the file must have arrived; more for many nodes
---             crash=0    share of the nodes that crash within 15 seconds
+--             crash=0    fraction of the nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
 -- Measures: for each node, in how many `trees` it is an inner node.
 -- Prints: `file correct: 50 nodes, 524288 bytes, digest 1f0c..., 12 blocks repaired, nodes are
@@ -38,7 +38,7 @@ local block_size = 4096 -- bytes: a remote call over UDP carries 8 kB at most
 local window = 8 -- requests for lost blocks in flight
 local have, missing = {}, nil -- numbers of the blocks written; how many are not
 local file, active -- where they are written; whether blocks have come lately
-M.info = nil -- what is known of the file: size and digest
+M.info = nil -- size and digest of the file
 M.repaired = 0
 
 local function stripe(name, number)
@@ -64,7 +64,7 @@ function M.block(number)
   return file:read(block_size)
 end
 
--- Asks neighbours for what the trees have not brought, once nothing comes any more.
+-- Asks neighbours for the missing blocks when the trees have stopped delivering.
 local function repair(open)
   local busy, node = active, misc.random_pick_one(pastry.leafs())
   active = false
@@ -166,7 +166,7 @@ end
 
 local digest -- of what is in the file
 
--- The digest, and in how many trees this node is inside.
+-- The digest, and in how many trees this node is an inner node.
 function M.state()
   if not M.finished() then return { digest = "incomplete" } end
   if not digest then
@@ -200,7 +200,7 @@ local function property()
     #nodes, M.info.size, M.info.digest, repaired)
   local shape = ("nodes are inside %.1f of %d trees, at most %d"):format(inside, stripes, most)
   for _, state in ipairs(states) do require "splay.measure"("trees", state.inside) end
-  -- With fewer nodes than stripes, a node has to be inside several.
+  -- With fewer nodes than stripes, a node has to be an inner node of several trees.
   return inside <= math.max(2, 2 * stripes / #nodes), text .. shape, nodes
 end
 
@@ -209,7 +209,7 @@ events.run(function()
   events.thread(function()
     proof.judge { what = "file", rpc = rpc, property = property, limit = p.limit, stay = p.stay }
   end)
-  scribe.start { renewal = 4 } -- of a place in each of 16 trees
+  scribe.start { renewal = 4 } -- each node renews its join in 16 trees
   if job.position > 1 then return M.receive("file", copy) end
   events.sleep(started + start_time - misc.time())
   M.send("file", original(), p.rate * 1024)

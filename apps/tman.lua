@@ -38,7 +38,7 @@ rpc.settings.default_timeout = 2
 
 -- Protocol ------------------------------------------------------------------------------------
 
--- Nodes gossip descriptors: the place of a node in the shape, and the age in rounds.
+-- Nodes gossip descriptors: the position of a node in the shape, and the age in rounds.
 local bits = 40
 local width = math.ceil(math.sqrt(total)) -- of the torus
 while total % width > 0 do width = width + 1 end
@@ -70,7 +70,7 @@ local order = {
   end,
 }
 
--- The best nodes for a node, best first, at most so many; not itself.
+-- The best nodes for a node, best first, up to a given number, without the node itself.
 local function best(base, nodes, count)
   local others = {}
   for _, node in ipairs(nodes) do

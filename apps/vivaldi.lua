@@ -5,7 +5,7 @@
 -- (section 5.4). Left out: other spaces, choice of distant neighbours.
 --
 -- Delays: On one machine, all nodes are equally close, except for the time that they wait for its
---    processor. A hidden map therefore defines the round-trip time of each pair. It is the distance
+--    CPU. A hidden map therefore defines the round-trip time of each pair. It is the distance
 --    in a square of 60 by 60 ms, plus a last mile of 1 to 10 ms at either end, times a random
 --    factor from 0.95 to 1.05. With synthetic=false, nodes measure the delays of the network
 --    itself, of a testbed or of a simulated topology.
@@ -43,7 +43,7 @@ rpc.settings.retry_number = 0 -- an answer to a retransmission would be timed wr
 
 -- Delays --------------------------------------------------------------------------------------
 
--- A node's hidden place, in seconds: on the map, and how far it is to the map.
+-- A node's hidden position in seconds: its point on the map, and its height above the map.
 local function hidden_place(node)
   local digits = dht.hex_id(node)
   local function part(i) return tonumber(digits:sub(4 * i + 1, 4 * i + 4), 16) / 65536 end
@@ -68,7 +68,7 @@ local function distance(a, b)
   return math.sqrt((a.x - b.x) ^ 2 + (a.y - b.y) ^ 2) + a.height + b.height
 end
 
--- The direction from b to a: a unit of distance, heights included; random if they are in one place.
+-- The direction from b to a: a unit of distance, heights included; random if they coincide.
 local function direction(a, b)
   local x, y = a.x - b.x, a.y - b.y
   if x == 0 and y == 0 then x, y = math.random() - 0.5, math.random() - 0.5 end

@@ -1,8 +1,8 @@
 -- A cooperative web cache, which joins the caches of many browsers into one over Pastry.
 --
 -- S. Iyer, A. Rowstron, P. Druschel, "Squirrel: A decentralized peer-to-peer web cache", PODC 2002.
--- The program implements the home-store model (section 4.1). Each node is an HTTP proxy for the
--- browser beside it. If it lacks an object, it requests it by HTTP from the home node of the URL.
+-- The program implements the home-store model (section 4.1). Each node is an HTTP proxy for its
+-- local browser. If it lacks an object, it requests it by HTTP from the home node of the URL.
 -- The home node is the node closest to the digest of the URL. It requests the object from the
 -- origin, conditionally if its own copy is stale. Nodes keep copies for a time, and evict the least
 -- recently used ones. Left out: the directory model, methods other than GET, the origin's own rules
@@ -15,9 +15,9 @@
 --             ttl=5        seconds for which a copy is fresh
 --             requests=20  requests of each node in each of two rounds; fewer for over 250 nodes
 --             objects=100  number of objects; a node requests the n-th with a probability like 1/n
---             crash=0      share of the nodes that crash within 15 seconds
+--             crash=0      fraction of the nodes that crash within 15 seconds
 --             stay         keep all nodes running after the verdict
--- Measures: the `hit_ratio`: the share of the requests for which the origin sends no object.
+-- Measures: the `hit_ratio`: the fraction of the requests for which the origin sends no object.
 -- Prints: `cache correct: 50 nodes, 2000 requests: 21% here, 68% at home, 3% renewed, 8% from the
 --    origin` or `cache wrong: reason`, once, on the first node, which is also the origin.
 -- Proves: All answers equal the objects of the origin byte for byte. This includes a second round,
@@ -103,7 +103,7 @@ function M.get(url)
       if copy then return keep(url, copy, tonumber(fields.age) or 0), fields["x-cache"] end
     end
   end
-  copy = fetch(url) -- the ring is out of order: as without it
+  copy = fetch(url) -- the ring is broken: ask the origin
   return copy or { code = 502, body = "the origin does not answer\n" }, "origin"
 end
 
@@ -161,7 +161,7 @@ local function page(path, number)
   return line:rep(1 + n * 37 % 1000)
 end
 
--- Requests of a browser beside this node.
+-- Requests of this node's local browser.
 function M.browse(origin, number)
   local counts = { here = 0, home = 0, renewed = 0, origin = 0, error = 0, wrong = 0 }
   for _ = 1, p.requests do
@@ -189,7 +189,7 @@ local function property()
   if misc.time() < started + start_time then return nil, "nodes are still joining", "unfinished" end
   local sum, all, nodes, reason = {}, 0, nil, nil
   sent = {}
-  for _ = 1, 2 do -- instances crash while the first is under way
+  for _ = 1, 2 do -- instances crash while the first is in progress
     if version > 1 then events.sleep(math.max(crash_time, p.ttl + 0.5)) end
     nodes, reason = proof.alive(rpc, p.crash)
     if not nodes then return nil, reason end

@@ -1,4 +1,4 @@
--- The share of the nodes that are an inner node of at most one tree.
+-- The fraction of the nodes that are an inner node of at most one tree.
 return function(run)
   local single = 0
   for _, sample in ipairs(run.samples.trees) do
