@@ -1,5 +1,5 @@
--- Figures of a run of gossip.lua. `delivery` is the share of the nodes that a message has reached,
--- of those that were live when it was published.
+-- Metrics of a run of gossip.lua. `delivery` is the fraction of the nodes that a message has
+-- reached, among those that were live when it was published.
 return function(run)
   local live, started, due, reached = {}, {}, 0, 0
   for _, row in ipairs(run.counters.live) do live[row[1]] = row[2] end

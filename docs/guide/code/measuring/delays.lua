@@ -1,4 +1,4 @@
--- Every instance measures how long calls to the others take; the first one gathers the figures.
+-- Every instance measures how long calls to the others take; the first one gathers the results.
 require "splay.base"
 local cli, nodes = require "splay.cli", require "splay.nodes"
 local parallel, stats = require "splay.parallel", require "splay.stats"

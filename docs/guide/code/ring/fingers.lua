@@ -6,14 +6,14 @@ local dht = require "splay.dht"
 local rpc = require "splay.urpc"
 
 local p = cli.parameters { fingers = true, lookups = 100, time = 5 }
-local m = 24 -- bits of an identifier: the ring has 2^24 places
+local m = 24 -- bits of an identifier: the ring has 2^24 of them
 local period = 0.1 -- seconds between two rounds of maintenance
 local n = { ip = job.me.ip, port = job.me.port, id = dht.id(job.me, m) }
 successor = n -- alone, a node is a ring of one
 predecessor = nil
 local finger, next_finger = {}, 1 -- finger[i]: the node responsible for n.id + 2^(i-1)
 
--- The farthest node known that still comes before a place.
+-- The farthest node known that still precedes a key.
 local function closest_preceding_node(id)
   for i = m, 1, -1 do
     if finger[i] and dht.between(finger[i].id, n.id, id) then return finger[i] end
@@ -21,7 +21,7 @@ local function closest_preceding_node(id)
   return successor
 end
 
--- The node responsible for a place, and the number of hops to find it.
+-- The node responsible for a key, and the number of hops to find it.
 function find_successor(id)
   if id == successor.id or dht.between(id, n.id, successor.id) then return successor, 0 end
   local found, hops = rpc.call(closest_preceding_node(id), { "find_successor", id })

@@ -1,13 +1,13 @@
--- A ring, first step: every node joins by asking a node it knows for its place.
+-- A ring, first step: every node joins by asking a node it knows for its successor.
 require "splay.base"
 local dht = require "splay.dht"
 local rpc = require "splay.urpc"
 
-local m = 24 -- bits of an identifier: the ring has 2^24 places
+local m = 24 -- bits of an identifier: the ring has 2^24 of them
 local n = { ip = job.me.ip, port = job.me.port, id = dht.id(job.me, m) }
 successor = n -- alone, a node is a ring of one
 
--- The node responsible for a place: the first one at or after it.
+-- The node responsible for a key: the first one at or after it.
 function find_successor(id)
   if id == successor.id or dht.between(id, n.id, successor.id) then return successor end
   return rpc.call(successor, { "find_successor", id })

@@ -5,14 +5,14 @@ local dht = require "splay.dht"
 local rpc = require "splay.urpc"
 
 local p = cli.parameters {
-  crash = 0, -- the share of nodes that crash
+  crash = 0, -- the fraction of nodes that crash
   successors = 4, -- the length of the list
   period = 0.1, -- seconds between two rounds of maintenance
   timeout = 1, -- seconds without an answer after which a node has failed
   time = 4, -- crashes happen in the second half of these seconds
   patience = 10, -- seconds after that in which the ring may be broken
 }
-local m = 24 -- bits of an identifier: the ring has 2^24 places
+local m = 24 -- bits of an identifier: the ring has 2^24 of them
 local n = { ip = job.me.ip, port = job.me.port, id = dht.id(job.me, m) }
 successors = { n } -- the next ones on the ring, nearest first
 predecessor = nil
@@ -30,7 +30,7 @@ local function closest_preceding_node(id)
   return successors[1]
 end
 
--- The node responsible for a place, or nil and a reason.
+-- The node responsible for a key, or nil and a reason.
 function find_successor(id)
   local successor = successors[1]
   if id == successor.id or dht.between(id, n.id, successor.id) then return successor end
@@ -86,7 +86,7 @@ end
 
 -- Check ---------------------------------------------------------------------------------------
 
--- Whether the living nodes, and they alone, form one ring.
+-- Whether the live nodes, and they alone, form one ring.
 local function closed()
   local alive, reason = proof.alive(rpc, p.crash, nil, p.timeout)
   if not alive then return nil, reason end

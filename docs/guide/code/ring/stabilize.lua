@@ -3,7 +3,7 @@ require "splay.base"
 local dht = require "splay.dht"
 local rpc = require "splay.urpc"
 
-local m = 24 -- bits of an identifier: the ring has 2^24 places
+local m = 24 -- bits of an identifier: the ring has 2^24 of them
 local period = 0.1 -- seconds between two rounds of maintenance
 local n = { ip = job.me.ip, port = job.me.port, id = dht.id(job.me, m) }
 successor = n -- alone, a node is a ring of one

@@ -20,7 +20,7 @@ run()
 
 for thread, counts in ipairs(classes) do
   for class = 0, table.maxn(counts) do
-    print(("thread %d: %d used less than %d us of the processor"):format(thread,
+    print(("thread %d: %d used less than %d us of CPU time"):format(thread,
       counts[class] or 0, 50 * 2 ^ class))
   end
 end
