@@ -1,8 +1,6 @@
 //! Exports the Lua C API of the linked LuaJIT from the command: C modules that a program loads
-//! find it there. Embeds the applications of apps/ with the figures of their papers, and the commit for `splay --version`.
+//! find it there. Embeds the commit for `splay --version`.
 
-use std::fmt::Write as _;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
@@ -14,8 +12,6 @@ fn main() {
     let root = root.canonicalize().expect("the folder of the sources");
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("set by cargo"));
     fs::write(out.join("service_tests.rs"), service_tests(&root.join("crates/services")))
-        .expect("write the generated list");
-    fs::write(out.join("applications.rs"), applications(&root.join("apps")))
         .expect("write the generated list");
     let commit = commit(&root).map_or(String::new(), |commit| format!(" ({commit})"));
     println!(
@@ -65,43 +61,4 @@ fn commit(root: &Path) -> Option<String> {
         }
     }
     git(&["rev-parse", "--short=10", "HEAD"])
-}
-
-/// The lists of applications and of the files of their figures as Rust code, in the order of their names, and a digest of all.
-fn applications(folder: &Path) -> String {
-    println!("cargo:rerun-if-changed={}", folder.display());
-    let entries = fs::read_dir(folder).expect("read the folder apps");
-    let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("directory entry").path()).collect();
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "lua"));
-    files.sort();
-    let mut digest = DefaultHasher::new();
-    let mut names = Vec::new();
-    let mut code = String::from("static APPLICATIONS: &[Application] = &[\n");
-    for file in files {
-        println!("cargo:rerun-if-changed={}", file.display());
-        fs::read(&file).expect("read an application").hash(&mut digest);
-        let name = file.file_stem().expect("has a name").to_string_lossy();
-        names.push(name.clone().into_owned());
-        let path = file.display().to_string();
-        writeln!(code, "    Application {{ name: {name:?}, source: include_str!({path:?}) }},")
-            .expect("to a string");
-    }
-    writeln!(code, "];\nstatic FIGURE_FILES: &[FigureFile] = &[").expect("to a string");
-    for application in &names {
-        let folder = folder.join(application);
-        let Ok(entries) = fs::read_dir(&folder) else { continue };
-        println!("cargo:rerun-if-changed={}", folder.display());
-        let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("directory entry").path()).collect();
-        files.sort();
-        for file in files {
-            println!("cargo:rerun-if-changed={}", file.display());
-            fs::read(&file).expect("read a file of a figure").hash(&mut digest);
-            let name = file.file_name().expect("has a name").to_string_lossy();
-            let (name, path) = (format!("{application}/{name}"), file.display().to_string());
-            writeln!(code, "    FigureFile {{ name: {name:?}, content: include_bytes!({path:?}) }},")
-                .expect("to a string");
-        }
-    }
-    writeln!(code, "];\nconst DIGEST: &str = \"{:016x}\";", digest.finish()).expect("to a string");
-    code
 }

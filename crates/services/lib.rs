@@ -1,5 +1,5 @@
 //! Services that programs and people can use beside SPLAY's own libraries. The runtime knows none of them: a host program
-//! passes [`EXTENSIONS`] to [`splay_runtime::registry::add_libraries`] when it starts.
+//! calls [`init`] when it starts.
 //!
 //! Each service has a folder with its core, the native modules over it, its Lua files in `lua`, its command of `splay`,
 //! and its tests. To remove one, delete its folder and its line below. The build script finds the folders.
@@ -23,6 +23,11 @@ use splay_runtime::registry::Extension;
 pub use failure::{Failure, STATUS_BROKEN, complain};
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));
+
+/// Adds the libraries of all services to the runtime, before its first use. Further calls do nothing.
+pub fn init() {
+    splay_runtime::registry::add_libraries(EXTENSIONS);
+}
 
 /// What the `splay` command needs to know of a service.
 #[derive(Debug)]

@@ -119,7 +119,7 @@ fn main() -> ExitCode {
         Command::Run { join, options } => exit_code(run(join.as_deref(), &options)),
         Command::Jobd { .. } => {
             init_logging();
-            splay_runtime::registry::add_libraries(splay_services::EXTENSIONS);
+            splay_services::init();
             jobd::main()
         }
         Command::Names => exit_code(names::main().map(|()| ExitCode::SUCCESS).map_err(Into::into)),

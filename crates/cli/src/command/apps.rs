@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use splay_engines::failure::Failure;
+use splay_engines::shipped::{Application, all, find, similar_names};
 
 use super::new::write_new;
-use crate::failure::Failure;
-use crate::input::shipped::{Application, all, find, similar_names};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -5,11 +5,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueHint};
-
-use crate::failure::Failure;
-use crate::prompt;
-use crate::prompt::attach::client::RemoteSession;
-use crate::prompt::attach::socket;
+use splay_engines::failure::Failure;
+use splay_engines::prompt;
+use splay_engines::prompt::attach::client::RemoteSession;
+use splay_engines::prompt::attach::socket;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use splay_engines::failure::Failure;
 use splay_protocol::api::AuditEntry;
 
-use crate::failure::Failure;
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;
 use crate::testbed::{ControllerArgs, STATUSES};

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use splay_engines::failure::Failure;
 use splay_protocol::api::Blacklist;
 
-use crate::failure::Failure;
 use crate::testbed::{ControllerArgs, STATUSES};
 
 /// List and change the hosts that no instance may contact.

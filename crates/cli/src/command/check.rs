@@ -1,4 +1,4 @@
-//! `splay check`: reads the files, passes them to [`crate::check`] and prints the findings.
+//! `splay check`: reads the files, passes them to [`splay_lint`] and prints the findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -10,16 +10,16 @@ use std::sync::Arc;
 use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde::Serialize;
+use splay_engines::excerpt::{excerpt, on_one_line};
+use splay_engines::failure::{Failure, complain};
+use splay_engines::shipped::program;
+use splay_lint::{
+    FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
+};
 use splay_runtime::program::ProgramError;
 use splay_services::Scripts;
 
-use crate::check::{
-    FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
-};
 use crate::command::search;
-use crate::failure::{Failure, complain};
-use crate::input::shipped::program;
-use crate::report::excerpt::{excerpt, on_one_line};
 
 const EXAMPLES: &str = "\
 Examples:

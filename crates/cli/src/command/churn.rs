@@ -7,14 +7,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use splay_engines::failure::Failure;
+use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, chart, load, read, table, warn};
+use splay_engines::report::options::shell_line;
 use splay_protocol::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
 use splay_protocol::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptions};
 use splay_protocol::quantity::{duration, positive_duration};
 use splay_protocol::script::seconds_text;
-
-use crate::failure::Failure;
-use crate::input::churn::{ExpandedChurn, Origin, SettingsArgs, chart, load, read, table, warn};
-use crate::report::options::shell_line;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap_complete::Shell;
+use splay_engines::failure::Failure;
+use splay_engines::shipped::all;
 
 use super::definition;
-use crate::failure::Failure;
-use crate::input::shipped::all;
 
 /// Commands whose first argument is a program.
 const WITH_PROGRAM: [&str; 8] = ["run", "sim", "hunt", "check", "test", "submit", "lua", "repl"];

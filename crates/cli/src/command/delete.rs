@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use splay_engines::failure::{Failure, complain};
 
-use crate::failure::{Failure, complain};
 use crate::testbed::client::path_segment;
 use crate::testbed::{ControllerArgs, STATUSES};
 

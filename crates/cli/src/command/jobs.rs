@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use splay_engines::failure::Failure;
+use splay_engines::input::instance_set::InstanceSet;
 use splay_plot::{Overlay, PictureKind};
 use splay_protocol::api::{
     Instance, InstanceState, Job, JobCounters, JobEventKind, JobKey, JobState, JobSummary, Kill, SeatHolder,
@@ -14,8 +16,6 @@ use splay_protocol::api::{
 use splay_protocol::quantity::size_text;
 use splay_protocol::session::Ending;
 
-use crate::failure::Failure;
-use crate::input::instance_set::InstanceSet;
 use crate::testbed::client::path_segment;
 use crate::testbed::outcome::{move_text, state_text};
 use crate::testbed::table::Table;
@@ -437,7 +437,7 @@ pub fn kill(args: KillArgs) -> Result<ExitCode, Failure> {
         match client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(id)), Some(&kill)) {
             Ok(()) => args.target.confirm(&format!("killing {id}"))?,
             Err(failure) if args.ids.len() > 1 && failure.status() == 9 => {
-                crate::failure::complain(&format!("{id}: {failure}"));
+                splay_engines::failure::complain(&format!("{id}: {failure}"));
                 failed = Some(failure.status());
             }
             Err(failure) => return Err(failure),

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
+use splay_engines::failure::Failure;
 use splay_protocol::api::{NativeLib, NewNativeLib};
 use splay_protocol::quantity::size_text;
 
-use crate::failure::Failure;
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;
 use crate::testbed::{ControllerArgs, STATUSES};

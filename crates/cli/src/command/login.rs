@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use clap::Args;
 use serde::Serialize;
+use splay_engines::failure::{Failure, complain};
+use splay_engines::input::password::read_password;
 use splay_protocol::api::{Health, LoggedIn, Login};
 
-use crate::failure::{Failure, complain};
-use crate::input::password::read_password;
 use crate::testbed::client::Client;
 use crate::testbed::sessions::{self, Session, Sessions};
 use crate::testbed::table::Table;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use crossbeam_channel::unbounded;
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::input::instance_set::InstanceSet;
+use splay_engines::interrupt;
 use splay_protocol::api::LogLine;
 
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
-use crate::input::instance_set::InstanceSet;
-use crate::interrupt;
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::lines::LineFormat;

@@ -6,15 +6,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueHint};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::input::inline_code::prepend_code;
+use splay_engines::report::source_errors::ProgramSources;
+use splay_engines::shipped::resolve;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, run_program};
 
 use super::repl;
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
-use crate::input::inline_code::prepend_code;
-use crate::input::shipped::resolve;
-use crate::report::source_errors::ProgramSources;
 
 const EXAMPLES: &str = "\
 Examples:

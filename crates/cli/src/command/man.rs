@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use clap::{Args, Command, ValueHint};
 use clap_mangen::Man;
+use splay_engines::failure::Failure;
 
 use super::definition;
-use crate::failure::Failure;
 
 const EXAMPLES: &str = "\
 Examples:

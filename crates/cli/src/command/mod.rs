@@ -1,4 +1,4 @@
-//! The command line: an index of all commands. Each has a file here, or a folder of its own beside this one.
+//! The command line: an index of all commands. Each has a file here, or a module in another crate.
 
 mod apps;
 mod attach;
@@ -37,9 +37,10 @@ use std::process::ExitCode;
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
-
-use crate::failure::Failure;
-use crate::{experiment, explore, hunt, run, sim};
+use splay_engines::failure::Failure;
+use splay_engines::{replay, run, sim};
+use splay_experiment::{CommandLine, ExperimentArgs};
+use splay_search::{explore, hunt};
 
 const STYLES: Styles = Styles::styled()
     .header(AnsiColor::Yellow.on_default().bold())
@@ -74,8 +75,8 @@ enum Command {
     Sim(Box<sim::args::SimArgs>),
     Hunt(Box<hunt::args::HuntArgs>),
     Explore(Box<explore::args::ExploreArgs>),
-    Experiment(Box<experiment::ExperimentArgs>),
-    Replay(sim::replay::ReplayArgs),
+    Experiment(Box<ExperimentArgs>),
+    Replay(replay::ReplayArgs),
     Lua(lua::LuaArgs),
     Repl(repl::ReplArgs),
     Attach(attach::AttachArgs),
@@ -127,26 +128,29 @@ pub fn parse() -> Result<Cli, Failure> {
     })
 }
 
-/// Parses a command line without running it. The error is one line for people.
-pub fn check_words(words: &[String]) -> Result<Cli, String> {
-    Cli::try_parse_from(words).map_err(|error| usage_errors::one_line(&error, &Cli::command(), words))
-}
+/// Checks the command lines of an experiment's runs.
+struct Commands;
 
-/// Checks the options of an engine's command and the files that they name, without running it.
-pub fn check_files(cli: &Cli) -> Result<(), Failure> {
-    match &cli.command {
-        Command::Run(args) => run::check(args),
-        Command::Sim(args) => sim::check(args),
-        Command::Submit(args) => submit::check(args),
-        _ => Ok(()),
+impl CommandLine for Commands {
+    fn options_of(&self, command: &str) -> Vec<String> {
+        let definition = definition();
+        let command = definition.find_subcommand(command).expect("one of the commands");
+        command.get_arguments().filter_map(|argument| argument.get_long()).map(str::to_owned).collect()
     }
-}
 
-/// The options of a command without their dashes.
-pub fn options_of(command: &str) -> Vec<String> {
-    let definition = definition();
-    let command = definition.find_subcommand(command).expect("one of the commands");
-    command.get_arguments().filter_map(|argument| argument.get_long()).map(str::to_owned).collect()
+    fn check_words(&self, words: &[String]) -> Result<(), String> {
+        let parsed = Cli::try_parse_from(words);
+        parsed.map(drop).map_err(|error| usage_errors::one_line(&error, &Cli::command(), words))
+    }
+
+    fn check_files(&self, words: &[String]) -> Result<(), Failure> {
+        match Cli::try_parse_from(words).map(|cli| cli.command) {
+            Ok(Command::Run(args)) => run::check(&args),
+            Ok(Command::Sim(args)) => sim::check(&args),
+            Ok(Command::Submit(args)) => submit::check(&args),
+            _ => Ok(()),
+        }
+    }
 }
 
 pub fn execute(cli: Cli) -> Result<ExitCode, Failure> {
@@ -155,8 +159,8 @@ pub fn execute(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Sim(args) => sim::execute(*args),
         Command::Hunt(args) => hunt::execute(&args),
         Command::Explore(args) => explore::execute(&args),
-        Command::Experiment(args) => experiment::execute(*args),
-        Command::Replay(args) => sim::replay::execute(args),
+        Command::Experiment(args) => splay_experiment::execute(*args, &Commands),
+        Command::Replay(args) => replay::execute(args),
         Command::Lua(args) => lua::execute(args),
         Command::Repl(args) => repl::execute(args),
         Command::Attach(args) => attach::execute(args),

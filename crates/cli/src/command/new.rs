@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
+use splay_engines::failure::Failure;
+use splay_engines::report::options::shell_line;
 use splay_runtime::registry::sources;
 
 use crate::command::doc::write_stubs;
-use crate::failure::Failure;
-use crate::report::options::shell_line;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -177,6 +177,7 @@ mod tests {
 
     #[test]
     fn names_that_cannot_be_required_are_refused() {
+        splay_services::init();
         for name in ["", "..", "1st", "a b", "a.b", "json", "string", "x_test"] {
             assert!(module_name(Path::new(name)).is_err(), "{name}");
         }

@@ -7,10 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
+use splay_engines::failure::{Failure, complain};
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
 use splay_protocol::quantity::size_text;
 
-use crate::failure::{Failure, complain};
 use crate::testbed::client::{Client, is_temporary, path_segment};
 use crate::testbed::table::Table;
 use crate::testbed::times::{ago, local_time, now, span};

@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
+use splay_engines::failure::Failure;
+use splay_engines::prompt::attach::socket;
+use splay_engines::report::draw::{read, write};
+use splay_engines::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
 use splay_plot::PictureKind;
-
-use crate::failure::Failure;
-use crate::prompt::attach::socket;
-use crate::report::draw::{read, write};
-use crate::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -8,20 +8,19 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use crossbeam_channel::{Receiver, Sender};
+use splay_engines::failure::{Failure, STATUS_BROKEN};
+use splay_engines::input::inline_code::prepend_code;
+use splay_engines::prompt::{self, Session, SessionEvent};
+use splay_engines::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompts};
+use splay_engines::run::input::DispatcherInput;
+use splay_engines::run::preflight;
+use splay_engines::shipped;
 use splay_protocol::{Job, ListType, NodeLists, loopback_nodes};
 use splay_runtime::host::{
     Completion, EndReason, EvaluationReport, InstanceConfig, InstanceMode, OutputStream, WorkerConfig,
 };
 use splay_runtime::program::{Program, ProgramError};
 use splay_runtime::standalone::ProgramReport;
-
-use crate::failure::{Failure, STATUS_BROKEN};
-use crate::input::inline_code::prepend_code;
-use crate::input::shipped;
-use crate::prompt::{self, Session, SessionEvent};
-use crate::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompts};
-use crate::run::input::DispatcherInput;
-use crate::run::preflight;
 
 const EXAMPLES: &str = "\
 Examples:

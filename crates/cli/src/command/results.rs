@@ -6,11 +6,11 @@ use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use splay_engines::failure::{Failure, complain};
+use splay_engines::input::instance_set::InstanceSet;
 use splay_protocol::api::ResultFile;
 use splay_protocol::quantity::size_text;
 
-use crate::failure::{Failure, complain};
-use crate::input::instance_set::InstanceSet;
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;

@@ -4,9 +4,8 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
+use splay_engines::failure::Failure;
 use splay_services::{SERVICES, ServiceCommand};
-
-use crate::failure::Failure;
 
 /// The chosen command and its options.
 #[derive(Debug)]

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use splay_engines::failure::{Failure, complain};
+use splay_engines::shipped::program;
 use splay_protocol::api::{Submit, Submitted};
 use splay_runtime::program::Program;
 
-use crate::failure::{Failure, complain};
-use crate::input::shipped::program;
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::submission::{self, SubmissionFlags};
 use crate::testbed::watch::{WatchOptions, watch};

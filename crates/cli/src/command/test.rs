@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED};
+use splay_engines::report::options::shell_line;
+use splay_engines::report::source_errors::ProgramSources;
+use splay_engines::shipped::{argument_of, program};
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, run_program};
 use splay_simulator::simulate_program;
 
 use crate::command::search;
-use crate::failure::{Failure, STATUS_INTERRUPTED};
-use crate::input::shipped::{argument_of, program};
-use crate::report::options::shell_line;
-use crate::report::source_errors::ProgramSources;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use splay_engines::failure::{Failure, complain};
 use splay_protocol::api::{CreatedJoinToken, CreatedToken, JoinTokenInfo, NewJoinToken, NewToken, Token};
 use splay_protocol::quantity::positive_duration;
 
-use crate::failure::{Failure, complain};
 use crate::testbed::client::path_segment;
 use crate::testbed::table::Table;
 use crate::testbed::times::{ago, local_time, now};

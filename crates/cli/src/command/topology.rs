@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use splay_engines::failure::Failure;
+use splay_engines::input::network_options::load_topology;
 use splay_plot::topology as topology_picture;
 use splay_protocol::quantity::{rate_text, share_text, short_duration_text};
 use splay_protocol::statistics::median;
 use splay_protocol::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
-
-use crate::failure::Failure;
-use crate::input::network_options::load_topology;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -11,10 +11,10 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use splay_engines::failure::{Failure, complain};
+use splay_engines::run::preflight;
+use splay_engines::run::reservation::{Reservation, Reservations};
 
-use crate::failure::{Failure, complain};
-use crate::run::preflight;
-use crate::run::reservation::{Reservation, Reservations};
 use crate::testbed::print;
 use crate::testbed::sessions::{self, Session, Sessions};
 use crate::testbed::up::{Testbed, TestbedPlan, ports_of_all};

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
+use splay_engines::failure::Failure;
 use splay_protocol::api::JobSummary;
 
-use crate::failure::Failure;
 use crate::testbed::table::Table;
 use crate::testbed::times::now;
 use crate::testbed::{ControllerArgs, STATUSES};

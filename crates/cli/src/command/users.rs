@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueEnum};
+use splay_engines::failure::Failure;
+use splay_engines::input::password::read_password;
 use splay_protocol::api::{ChangeUser, NewUser, Role, User};
 
-use crate::failure::Failure;
-use crate::input::password::read_password;
 use crate::testbed::client::path_segment;
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;

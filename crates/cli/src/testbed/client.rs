@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use splay_engines::failure::Failure;
 use splay_protocol::api::{BASE, ErrorBody, ErrorCode, Health};
 use splay_protocol::quantity::size_and_limit_text;
 use ureq::unversioned::resolver::DefaultResolver;
@@ -13,7 +14,6 @@ use ureq::unversioned::transport::{Connector as _, TcpConnector};
 use ureq::{Agent, Body, http};
 
 use super::connector::Tls;
-use crate::failure::Failure;
 
 /// Long enough for a controller on another continent.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

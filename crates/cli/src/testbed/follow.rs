@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
+use splay_engines::failure::Failure;
 use splay_protocol::api::{JobEvent, LogLine};
 
 use super::client::{Client, Stream, is_temporary, path_segment};
 use super::{fetch_job, sse};
-use crate::failure::Failure;
 
 /// First and longest delay before the next attempt; it doubles each time.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));

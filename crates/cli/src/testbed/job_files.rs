@@ -6,10 +6,9 @@ use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use splay_engines::failure::Failure;
+use splay_engines::input::program_files::{ProgramFiles, read_file};
 use splay_protocol::api::SubmitFile;
-
-use crate::failure::Failure;
-use crate::input::program_files::{ProgramFiles, read_file};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobFiles {

@@ -19,11 +19,11 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use clap::Args;
 use serde::Serialize;
+use splay_engines::failure::Failure;
 use splay_protocol::api::Job;
 
 use self::client::{Client, path_segment};
 use self::sessions::Sessions;
-use crate::failure::Failure;
 
 /// Exit statuses of commands that use a controller, for `--help`.
 pub const STATUSES: &str = "\

@@ -7,8 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-
-use crate::failure::Failure;
+use splay_engines::failure::Failure;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Session {

@@ -4,13 +4,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use splay_engines::failure::{Failure, complain};
+use splay_engines::input::churn::{load, read, read_toml_file};
+use splay_engines::input::network_options::{check_places, load_topology};
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 use splay_protocol::topology::Generator;
 use splay_protocol::{Submission, churn};
-
-use crate::failure::{Failure, complain};
-use crate::input::churn::{load, read, read_toml_file};
-use crate::input::network_options::{check_places, load_topology};
 
 /// The keys of a submission that were given as options.
 #[derive(Debug, Clone, Default)]
@@ -123,7 +122,7 @@ pub fn collect_options(
         // Errors are reported here with their line, before the controller would reject the file.
         let settings = churn::ExpandOptions::default();
         let loaded = load(&file, &settings)?;
-        crate::input::churn::warn(&file, &loaded.warnings);
+        splay_engines::input::churn::warn(&file, &loaded.warnings);
         draft.set_churn(text);
     }
     if !arguments.is_empty() {

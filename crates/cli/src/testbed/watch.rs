@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::interrupt;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 
 use super::client::{Client, path_segment};
@@ -13,8 +15,6 @@ use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
 use super::outcome::{exit_status, move_text, state_text, summary_text};
 use super::{coloured, fetch_job, print};
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
-use crate::interrupt;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A job that is queued for longer will not start soon: the command returns.

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use splay_engines::failure::{Failure, complain};
 use splay_protocol::api::{CreatedJoinToken, LoggedIn, Login, NewJoinToken, Splayd, SplaydState};
 
 use self::process::Process;
 use super::client::Client;
-use crate::failure::{Failure, complain};
 
 /// Greater ports are used by the system for outgoing connections.
 const MAX_PORT: u16 = 32_767;

@@ -1,0 +1,10 @@
+//! Values, options and files that several commands read.
+
+pub mod churn;
+pub mod inline_code;
+pub mod instance_set;
+pub mod network_options;
+pub mod password;
+pub mod program_files;
+pub mod run_args;
+pub mod scenario;

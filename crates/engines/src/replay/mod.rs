@@ -1,0 +1,233 @@
+//! `splay replay`: repeats a recorded simulation, compares it with the recording, and opens a prompt at any
+//! moment of it.
+
+mod console;
+mod evaluate;
+mod inspect;
+mod repeat;
+mod rerun;
+mod server;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, ValueHint};
+use splay_protocol::quantity::{duration, duration_text, positive_duration};
+use splay_simulator::recording::difference::Difference;
+use splay_simulator::recording::{EntryKind, Recorder};
+
+use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::input::instance_set::InstanceSet;
+use crate::interrupt::Interrupt;
+use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
+use crate::sim::{listing, recording};
+use crate::viewer::{PageHead, write_page};
+use rerun::{Setup, run_to};
+
+pub use repeat::repeat_run;
+
+const EXAMPLES: &str = "\
+Examples:
+  splay sim chord.lua -n 20 --record chord.rec
+      make a recording
+  splay replay chord.rec
+      run it again: is everything as it was recorded?
+  splay replay chord.rec --until 12.5s
+      stop at that virtual time, and look around at a prompt
+  splay replay chord.rec --until 12.5s --instance 3 -e 'finger[1]' -e ':threads'
+      the same for scripts
+  splay replay chord.rec --page
+      watch it in a browser: ask its nodes, and try what else could have happened
+  splay replay chord.rec --list --instance 3 --from 10s --to 12s
+      what instance 3 sent and wrote in these two seconds
+
+At the prompt virtual time stands still. What is typed is Lua, evaluated in an instance, or one of
+  :instance N   look at instance N from now on
+  :globals      the globals of its application
+  :threads      its threads, what each waits for, where, and with which local variables
+  :exposed      what it shows to global checks (check.expose)
+  :timers       its timers
+  :sockets      its sockets
+  :flight       packets on their way to or from it; `:flight all`: all packets
+  :go TIME      let so much virtual time pass, such as :go 1s
+  :time         the virtual time
+  :help         these commands
+
+Exit status:
+  0    all is as it was recorded (with -e: and all code ran well)
+  1    -e: code failed
+  2    the command line is wrong
+  3    the recording or the application's file is missing or unreadable
+  4    the application's file is not valid Lua
+  9    something is not as it was recorded
+  130  interrupted";
+
+/// Repeat a recorded simulation and look into it.
+#[derive(Debug, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub struct ReplayArgs {
+    /// The recording of `splay sim --record`.
+    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub file: PathBuf,
+    /// Stop at this virtual time and open a prompt.
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, conflicts_with = "list")]
+    pub until: Option<Duration>,
+    /// Code or command to execute instead of opening a prompt. May be given several times.
+    #[arg(short = 'e', value_name = "CODE", requires = "until", allow_hyphen_values = true)]
+    pub code: Vec<String>,
+    /// Show the run on a page that can ask every instance, at every moment. With a file: write the page there instead.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, num_args = 0..=1, require_equals = true)]
+    #[arg(conflicts_with_all = ["until", "list", "instance"])]
+    pub page: Option<Option<PathBuf>>,
+    /// Print the entries of the recording without running anything.
+    #[arg(long)]
+    pub list: bool,
+    /// Also print when each packet arrives and what caused it, and changes of the states that instances show.
+    #[arg(long, requires = "list")]
+    pub notes: bool,
+    /// The instance of the prompt, or the instances whose entries are printed: 3,7 or 1-5,9.
+    #[arg(long, value_name = "LIST")]
+    pub instance: Option<InstanceSet>,
+    /// Print entries from this virtual time on.
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "list")]
+    pub from: Option<Duration>,
+    /// Print entries up to this virtual time.
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "list")]
+    pub to: Option<Duration>,
+}
+
+pub fn execute(args: ReplayArgs) -> Result<ExitCode, Failure> {
+    if args.list {
+        return list(&args);
+    }
+    match &args.page {
+        Some(file) => show_page(&args.file, file.as_deref()),
+        None => replay(&args),
+    }
+}
+
+/// Prints the entries of a recording.
+fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    let (reader, _) = recording::open(&args.file)?;
+    let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let from = args.from.map_or(0, nanoseconds);
+    let to = args.to.map_or(u64::MAX, nanoseconds);
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    // Notes are not in the order of their times in the file.
+    let (mut unsorted, mut packets) = (Vec::new(), 0);
+    for entry in reader {
+        let entry = entry.map_err(|source| Failure::Recording { path: args.file.clone(), source })?;
+        // Samples stand in samples.csv.
+        if entry.is_result() && !(args.notes && entry.is_note()) {
+            continue;
+        }
+        if entry.at > to && !args.notes {
+            break;
+        }
+        let is_packet = entry.kind == EntryKind::Packet as u8;
+        packets += u64::from(is_packet);
+        if !(from..=to).contains(&entry.at)
+            || args.instance.as_ref().is_some_and(|set| !set.contains(entry.instance))
+        {
+            continue;
+        }
+        let line = if is_packet {
+            listing::format_packet_note(&entry, packets)
+        } else {
+            listing::format_whole_entry(&entry)
+        };
+        if args.notes {
+            unsorted.push((entry.at, line));
+        } else {
+            writeln!(out, "{line}").map_err(Failure::Output)?;
+        }
+    }
+    unsorted.sort_by_key(|(at, _)| *at);
+    unsorted.iter().try_for_each(|(_, line)| writeln!(out, "{line}")).map_err(Failure::Output)?;
+    out.flush().map_err(Failure::Output)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Repeats a run for its page, which is written to `file` or served.
+fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure> {
+    // The run's own folder becomes the current one.
+    let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
+    let (setup, header) = Setup::open(recording)?;
+    let (options, program) = setup.run();
+    let head = PageHead { served: file.is_none(), ..PageHead::new(&options) };
+    let run = repeat_run(&head, &program, Recorder::checking(setup.into_reader()))?;
+    if let Some(difference) = run.difference {
+        complain(&header.explain(&difference));
+        return Ok(ExitCode::from(STATUS_DIFFERS));
+    }
+    match file {
+        Some(path) => write_page(&path, &options.name, &run.data)?,
+        None => server::serve(options, program, run.data)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Repeats a run and compares it with the recording.
+fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
+    let instance = args.instance.as_ref().map_or(1, |set| set.last());
+    let (setup, header) = Setup::open(&args.file)?;
+    if instance > header.instances {
+        let text = format!("--instance names instance {instance}, and there are {}", header.instances);
+        return Err(Failure::Usage(text));
+    }
+    if let Some(until) = args.until {
+        return console::open(setup, until, instance, &header, args.code.clone());
+    }
+    let limit = setup.limit();
+    let (mut simulation, scratch) = setup.begin()?;
+    let interrupt = Interrupt::default();
+    let files = scratch.temporary_path();
+    let leave = move || {
+        // Nothing depends on the folder being gone.
+        let _ = files.as_ref().map(std::fs::remove_dir_all);
+        complain("interrupted");
+        std::process::exit(STATUS_INTERRUPTED.into());
+    };
+    interrupt.listen(leave).map_err(Failure::Worker)?;
+    interrupt.set_halt(simulation.worker().halt());
+    run_to(&mut simulation, limit)?;
+    if interrupt.is_requested() && !simulation.differs() {
+        let (entries, at) = (simulation.fingerprint().0, duration_text(simulation.now()));
+        complain(&format!("interrupted; as recorded so far: {entries} entries, {at} of virtual time"));
+        drop(scratch);
+        // To close thousands of instances would take longer than the user waits.
+        std::process::exit(STATUS_INTERRUPTED.into());
+    }
+    simulation.stop();
+    let recorder = simulation.recorder();
+    let mut recorder = recorder.borrow_mut();
+    let entries = recorder.entries();
+    let at = duration_text(simulation.now());
+    Ok(match recorder.end_of_check() {
+        None => {
+            complain(&format!("as recorded: {entries} entries, {at} of virtual time, seed {}", header.seed));
+            ExitCode::SUCCESS
+        }
+        Some(difference) if stopped_early(difference) => {
+            complain(&format!(
+                "as recorded up to where the run was stopped: {} entries",
+                difference.number - 1
+            ));
+            ExitCode::SUCCESS
+        }
+        Some(difference) => {
+            complain(&header.explain(&describe_difference(difference, ["recorded", "now"])));
+            ExitCode::from(STATUS_DIFFERS)
+        }
+    })
+}
+
+/// Whether the difference is only that the user stopped the recorded run.
+fn stopped_early(difference: &Difference) -> bool {
+    let stopped = |entry: &splay_simulator::recording::Entry| {
+        entry.kind == EntryKind::Ended as u8 && entry.bytes == b"stopped"
+    };
+    difference.earlier.as_ref().is_some_and(stopped)
+}

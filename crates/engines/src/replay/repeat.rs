@@ -1,0 +1,123 @@
+//! Repeats a simulation for its page: up to its end, or up to a moment at which instances are asked.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use splay_runtime::host::Report;
+use splay_runtime::program::Program;
+use splay_simulator::recording::Recorder;
+use splay_simulator::simulation::Progress;
+use splay_simulator::{EPOCH, Simulation};
+
+use crate::failure::Failure;
+use crate::report::check_results::Violation;
+use crate::report::event::{Event, EventKind, StopCause};
+use crate::report::options::Options;
+use crate::report::reporter::Reporter;
+use crate::report::run_state::RunState;
+use crate::report::source_errors::ProgramSources;
+use crate::sim::compare::describe_difference;
+use crate::sim::folders::InstanceFolders;
+use crate::sim::options::{configuration, network, scenario};
+use crate::viewer::{PageHead, PageRecorder, watch};
+
+/// Simulation steps between two looks at the reports.
+const STEPS: u32 = 64;
+
+/// A run that has been repeated.
+pub struct RepeatedRun {
+    /// The data of its page, as JSON.
+    pub data: String,
+    /// Describes the first difference from the recording with which it was compared.
+    pub difference: Option<String>,
+}
+
+/// A simulation at its start, with a folder for the files of its instances.
+pub struct StartedRun {
+    pub simulation: Simulation,
+    reports: Rc<RefCell<VecDeque<Report>>>,
+    _files: InstanceFolders,
+}
+
+impl StartedRun {
+    pub fn new(options: &Options, program: &Arc<Program>, recorder: Recorder) -> Result<StartedRun, Failure> {
+        let files = InstanceFolders::temporary("page", true)?;
+        let config = configuration(options, &scenario(options)?, program.clone(), network(options)?, &files)?;
+        let reports = Rc::new(RefCell::new(VecDeque::new()));
+        let added = reports.clone();
+        let simulation =
+            Simulation::new(config, recorder, move |report| added.borrow_mut().push_back(report))?;
+        Ok(StartedRun { simulation, reports, _files: files })
+    }
+
+    /// Advances the run to a time. Returns whether it can continue.
+    pub fn run_to(&mut self, until: Duration) -> Result<bool, Failure> {
+        let mut progress = Progress::Going;
+        while progress == Progress::Going && self.simulation.now() < until {
+            progress = self.simulation.steps(until, STEPS).map_err(Failure::Worker)?;
+        }
+        self.reports.borrow_mut().clear();
+        Ok(progress == Progress::Going)
+    }
+
+    /// Takes the events since the last call, in the order of their times.
+    fn take_events(&mut self, sources: &ProgramSources) -> Vec<Event> {
+        let scenario = self.simulation.take_scenario_reports().into_iter().map(Event::from);
+        let reports =
+            self.reports.take().into_iter().map(|report| Event::from_report(report, EPOCH, sources));
+        let mut events: Vec<Event> = scenario.chain(reports).collect();
+        events.sort_by_key(|event| event.at);
+        events
+    }
+}
+
+/// Runs a simulation to its end, or to the first violated check, and returns the data of its page.
+pub fn repeat_run(
+    head: &PageHead<'_>,
+    program: &Arc<Program>,
+    mut recorder: Recorder,
+) -> Result<RepeatedRun, Failure> {
+    let page = PageRecorder::default();
+    recorder.set_observer(page.observer());
+    let mut run = StartedRun::new(head.options, program, recorder)?;
+    watch(&mut run.simulation, Some(&page));
+    let (sources, mut state) = (ProgramSources::of(program), RunState::simulated(head.options));
+    let mut events = page.events();
+    let mut publish = |event: Event, state: &mut RunState| {
+        state.apply(&event);
+        // The page keeps its events in memory, which cannot fail.
+        let _ = events.on_event(&event);
+        matches!(event.what, EventKind::Violated { .. })
+    };
+    let limit = head.options.time_limit.unwrap_or(Duration::MAX);
+    let mut progress = Progress::Going;
+    let mut violated = false;
+    while progress == Progress::Going && run.simulation.now() < limit && !violated {
+        progress = run.simulation.steps(limit, STEPS).map_err(Failure::Worker)?;
+        for event in run.take_events(&sources) {
+            violated |= publish(event, &mut state);
+        }
+    }
+    let end = run.simulation.now();
+    let cause = if violated { StopCause::Violated } else { StopCause::TimeLimit };
+    if run.simulation.live() > 0 {
+        publish(Event { at: end, what: EventKind::Stopping { cause } }, &mut state);
+    }
+    run.simulation.stop();
+    for event in run.take_events(&sources) {
+        publish(event, &mut state);
+    }
+    // Some checks need the complete run.
+    let found = state.conclude(head.options.check_time).to_vec();
+    for Violation { at, instance, name, message, .. } in found {
+        publish(Event { at, what: EventKind::Violated { instance, name, message } }, &mut state);
+    }
+    let recorder = run.simulation.recorder();
+    let recorder = recorder.borrow();
+    let difference =
+        recorder.difference().map(|difference| describe_difference(difference, ["recorded", "now"]));
+    Ok(RepeatedRun { data: page.data(head, (recorder.hash(), end)), difference })
+}

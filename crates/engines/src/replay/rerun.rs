@@ -1,0 +1,108 @@
+//! Repeats a recorded run and compares it with the recording.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use splay_runtime::program::Program;
+use splay_simulator::Simulation;
+use splay_simulator::recording::{Reader, Recorder};
+use splay_simulator::simulation::Progress;
+
+use crate::failure::{Failure, complain};
+use crate::report::options::Options;
+use crate::sim::args::SimArgs;
+use crate::sim::folders::InstanceFolders;
+use crate::sim::recording::Header;
+use crate::sim::{options, recording, release};
+
+/// Simulation steps between two comparisons.
+const STEPS_PER_COMPARISON: u32 = 64;
+
+/// Everything that is needed to repeat a recorded run, on any OS thread.
+pub(super) struct Setup {
+    reader: Reader,
+    options: Options,
+    program: Arc<Program>,
+    /// Folder for the files of the instances. It is empty, as at the start of the recorded run.
+    files: InstanceFolders,
+    /// Virtual time at which the recorded run was stopped.
+    limit: Duration,
+}
+
+impl Setup {
+    #[allow(clippy::disallowed_methods)] // nothing else is done in this process, and no thread runs yet
+    pub(super) fn open(file: &Path) -> Result<(Setup, Header), Failure> {
+        let (reader, header) = recording::open(file)?;
+        let broken = |text: &str| Failure::Recording {
+            path: file.to_owned(),
+            source: io::Error::new(io::ErrorKind::InvalidData, text.to_owned()),
+        };
+        // Messages use the relative path of the application, and it may read files beside it.
+        if let Some(folder) = &header.working_directory
+            && let Err(source) = std::env::set_current_dir(folder)
+        {
+            return Err(Failure::Folder { path: folder.clone(), source });
+        }
+        let mut words = header.command_line.get(2..).unwrap_or_default().to_vec();
+        let has_earlier_model = release::has_earlier_model(&header.version);
+        // A schedule has ideal connections anyway, and refuses the option.
+        if has_earlier_model
+            && !words.iter().take_while(|word| *word != "--").any(|word| word == "--schedule")
+        {
+            words.insert(0, release::EARLIER_TCP.to_owned());
+        }
+        let sim =
+            SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
+        let program = Arc::new(Program::load(&sim.world.app)?);
+        if recording::fingerprint(&program) != header.application {
+            complain(&format!("{} has changed since it was recorded", sim.world.app.display()));
+        }
+        if has_earlier_model {
+            complain(&format!("it was recorded by release {}, so it runs with --tcp ideal", header.version));
+        } else if recording::build() != header.build {
+            complain("it was recorded by another build of splay");
+        }
+        let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);
+        let files = InstanceFolders::temporary("replay", false)?;
+        Ok((Setup { reader, options, program, files, limit }, header))
+    }
+
+    /// The options and the program of the recorded run.
+    pub(super) fn run(&self) -> (Options, Arc<Program>) {
+        (self.options.clone(), self.program.clone())
+    }
+
+    /// The entries of the recording, to compare another run with.
+    pub(super) fn into_reader(self) -> Reader {
+        self.reader
+    }
+
+    pub(super) fn limit(&self) -> Duration {
+        self.limit
+    }
+
+    /// Creates the simulation at its start.
+    pub(super) fn begin(self) -> Result<(Simulation, InstanceFolders), Failure> {
+        let network = options::network(&self.options)?;
+        let scenario = options::scenario(&self.options)?;
+        let config = options::configuration(&self.options, &scenario, self.program, network, &self.files)?;
+        let simulation = Simulation::new(config, Recorder::checking(self.reader), |_| {})?;
+        Ok((simulation, self.files))
+    }
+}
+
+/// Runs a simulation up to a time, to the first difference from the recording, or until the user interrupts it.
+pub(super) fn run_to(simulation: &mut Simulation, until: Duration) -> Result<(), Failure> {
+    let mut progress = Progress::Going;
+    let halt = simulation.worker().halt();
+    while progress == Progress::Going
+        && simulation.now() < until
+        && !simulation.differs()
+        && !halt.is_requested()
+    {
+        progress = simulation.steps(until, STEPS_PER_COMPARISON).map_err(Failure::Worker)?;
+    }
+    Ok(())
+}

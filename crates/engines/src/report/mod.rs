@@ -1,0 +1,28 @@
+//! Reports on runs: events, the state computed from them, and the reporters that print and store them.
+
+pub mod calls;
+pub mod check_results;
+pub mod counters;
+pub mod draw;
+pub mod event;
+mod event_log;
+mod hints;
+mod kinds;
+mod logs;
+pub mod message;
+pub mod options;
+pub mod payload;
+mod perfetto;
+pub mod profile;
+pub mod progress;
+mod protobuf;
+mod repeats;
+pub mod reporter;
+pub mod results;
+pub mod run_folder;
+pub mod run_state;
+pub mod samples;
+pub mod source_errors;
+mod summary;
+pub mod terminal;
+pub mod views;

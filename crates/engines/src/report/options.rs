@@ -1,0 +1,202 @@
+//! The options of a run with all defaults filled in, as options.json stores them. Their command line repeats
+//! the run.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::Serialize;
+use splay_plot::PictureKind;
+use splay_protocol::ListType;
+use splay_protocol::quantity::duration_text;
+use splay_protocol::submission::PlaceOrder;
+use splay_runtime::host::SandboxConfig;
+
+use crate::failure::Failure;
+use crate::input::instance_set::InstanceSet;
+use crate::input::network_options::NetworkOptions;
+use crate::report::check_results::DEFAULT_CHECK_TIME;
+use crate::report::event::seconds;
+use crate::shipped::argument_of;
+
+/// LuaJIT's compiler is on for up to this many instances. It pays off for long-running code, but its machine
+/// code takes memory in each instance. In the sandbox it is always off: a faulty compiler could break the
+/// isolation.
+pub const MANY_INSTANCES: u32 = 64;
+
+/// Limit for the Lua heap of a sandboxed instance without `--memory`: the default of splayds.
+pub const SANDBOX_MEMORY_BYTES: u64 = 20 << 20;
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Options {
+    pub version: &'static str,
+    /// The command line that repeats the run.
+    pub command_line: Vec<String>,
+    pub working_directory: Option<PathBuf>,
+    pub app: PathBuf,
+    /// The file name of the program without its extension.
+    pub name: String,
+    pub instances: u32,
+    /// Port of the first instance.
+    pub first_port: u16,
+    pub list_type: ListType,
+    /// Greatest length of a node list; `None`: all nodes.
+    pub list_size: Option<u32>,
+    /// Seed of all random choices of the run.
+    pub seed: u64,
+    pub churn: Option<PathBuf>,
+    /// Initial nodes of a churn script; `None`: the script starts all nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub initial_instances: Option<u32>,
+    /// Seed of a churn script; `None`: the file is a trace.
+    pub churn_seed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<PathBuf>,
+    /// Time that an instance has to leave gracefully.
+    #[serde(rename = "grace_seconds", serialize_with = "crate::report::event::seconds")]
+    pub grace: Duration,
+    /// Time after which all instances are stopped.
+    #[serde(rename = "for_seconds")]
+    #[serde(serialize_with = "optional_seconds")]
+    pub time_limit: Option<Duration>,
+    /// Time for the check of each history.
+    #[serde(rename = "check_seconds", serialize_with = "crate::report::event::seconds")]
+    pub check_time: Duration,
+    pub sandbox: bool,
+    /// Emulated network of a run over real sockets.
+    #[serde(rename = "emulated_topology", skip_serializing_if = "Option::is_none")]
+    pub topology: Option<String>,
+    /// How positions are assigned to places of the topology.
+    #[serde(skip_serializing_if = "is_ordered")]
+    pub topology_places: PlaceOrder,
+    pub workers: u32,
+    pub jit: bool,
+    /// Longest time that a thread may run without yielding.
+    #[serde(rename = "slice_seconds")]
+    #[serde(serialize_with = "optional_seconds")]
+    pub slice: Option<Duration>,
+    pub max_memory_bytes: Option<u64>,
+    pub plot: Vec<PictureKind>,
+    pub arguments: Vec<String>,
+    /// Options of a simulation; `None`: a run over real sockets.
+    #[serde(flatten)]
+    pub simulation: Option<Simulated>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Simulated {
+    pub network: NetworkOptions,
+    /// Virtual time that each resumed thread takes on the processor of its instance.
+    #[serde(rename = "resume_cost_seconds")]
+    #[serde(serialize_with = "seconds")]
+    pub resume_cost: Duration,
+    /// See `--garbage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub garbage_percent: Option<u32>,
+    /// See `--judge-after`.
+    #[serde(rename = "judge_after_seconds", serialize_with = "optional_seconds")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub judge_after: Option<Duration>,
+    /// File with the order of messages and timers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<PathBuf>,
+}
+
+impl Options {
+    /// Builds a command line from the options that `run` and `sim` share, and from `own` ones.
+    pub fn words(&self, command: &str, own: Vec<(&str, String)>) -> Vec<String> {
+        let mut words = vec!["splay".to_owned(), command.to_owned(), argument_of(&self.app)];
+        let mut option = |name: &str, value: String| words.extend([name.to_owned(), value]);
+        match &self.churn {
+            Some(churn) => {
+                option("--churn", churn.display().to_string());
+                if let Some(instances) = self.initial_instances {
+                    option("-n", instances.to_string());
+                }
+            }
+            None => option("-n", self.instances.to_string()),
+        }
+        if let Some(seed) = self.churn_seed {
+            option("--churn-seed", seed.to_string());
+        }
+        if let Some(faults) = &self.faults {
+            option("--faults", faults.display().to_string());
+        }
+        if self.churn.is_some() || self.faults.is_some() {
+            option("--grace", duration_text(self.grace));
+        }
+        option("--list-type", self.list_type.name().to_owned());
+        if let Some(size) = self.list_size {
+            option("--list-size", size.to_string());
+        }
+        option("--seed", self.seed.to_string());
+        if let Some(limit) = self.time_limit {
+            option("--for", duration_text(limit));
+        }
+        if self.check_time != DEFAULT_CHECK_TIME {
+            option("--check-time", duration_text(self.check_time));
+        }
+        own.into_iter().for_each(|(name, value)| option(name, value));
+        if let Some(limit) = self.max_memory_bytes {
+            option("--memory", limit.to_string());
+        }
+        for kind in &self.plot {
+            option("--plot", kind.name().to_owned());
+        }
+        if self.sandbox {
+            words.push("--sandbox".to_owned());
+        }
+        if !self.arguments.is_empty() {
+            words.push("--".to_owned());
+            words.extend(self.arguments.iter().cloned());
+        }
+        words
+    }
+}
+
+fn is_ordered(order: &PlaceOrder) -> bool {
+    *order == PlaceOrder::Ordered
+}
+
+/// Rejects `--only` with numbers above the last instance.
+pub fn check_only(only: Option<&InstanceSet>, instances: u32) -> Result<(), Failure> {
+    match only.map(InstanceSet::last).filter(|&last| last > instances) {
+        Some(last) => Err(Failure::Usage(format!("--only names instance {last}, and there are {instances}"))),
+        None => Ok(()),
+    }
+}
+
+/// Quotes words for a shell.
+pub fn shell_line(words: &[String]) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:=@%+".contains(c);
+    let quote = |word: &String| {
+        if word.chars().all(plain) && !word.is_empty() {
+            word.clone()
+        } else {
+            format!("'{}'", word.replace('\'', r"'\''"))
+        }
+    };
+    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}
+
+/// The sandbox of an instance with the default limits of a testbed and a single port.
+pub fn sandbox(directory: PathBuf, port: u16) -> SandboxConfig {
+    SandboxConfig { ports: Some((port, port)), ..SandboxConfig::new(directory) }
+}
+
+fn optional_seconds<S: serde::Serializer>(
+    duration: &Option<Duration>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    duration.map(|duration| duration.as_secs_f64()).serialize(serializer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shell_words_are_quoted() {
+        let words = ["splay", "a b", "it's", ""].map(str::to_owned);
+        assert_eq!(shell_line(&words), r"splay 'a b' 'it'\''s' ''");
+    }
+}

@@ -1,0 +1,62 @@
+//! Begins the results of a run: its folder, with everything that repeats the run, and the reporters that write into it.
+
+use jiff::Timestamp;
+
+use crate::failure::Failure;
+use crate::input::churn::ExpandedChurn;
+use crate::input::program_files::ProgramFiles;
+use crate::input::run_args::{OutputArgs, ResultsArgs};
+use crate::report::options::Options;
+use crate::report::reporter::{OutputStyle, Reporters};
+use crate::report::results::Results;
+use crate::report::terminal::Verbosity;
+
+/// The results folder of a run that begins.
+pub struct RunFolder {
+    /// Identifies the run among those of the same second.
+    pub id: String,
+    pub results: Results,
+    started: Timestamp,
+}
+
+impl RunFolder {
+    /// Creates the folder, and stores options, program and churn.
+    pub fn create(
+        args: &ResultsArgs,
+        options: &Options,
+        churn: Option<&ExpandedChurn>,
+    ) -> Result<RunFolder, Failure> {
+        let started = Timestamp::now();
+        let id = format!("{:04x}", rand::random::<u16>());
+        let results = Results::create(&args.runs, &options.name, started, &id)?;
+        results.write_json("options.json", options)?;
+        keep_program(&ProgramFiles::load(&options.app)?, &results)?;
+        if let Some(churn) = churn {
+            results.write("churn.trace", churn.trace.to_string().as_bytes())?;
+        }
+        Ok(RunFolder { id, results, started })
+    }
+
+    /// Starts the terminal's output and the files of the run.
+    pub fn reporters(
+        &self,
+        args: &ResultsArgs,
+        output: &OutputArgs,
+        options: &Options,
+    ) -> Result<Reporters, Failure> {
+        let style = OutputStyle {
+            verbosity: Verbosity::from_flags(output.quiet, output.verbose),
+            only: output.only.clone(),
+            progress: !args.no_progress,
+        };
+        Reporters::new(style, options, self.started, &self.results)
+    }
+}
+
+/// Copies the program into the results of its run.
+fn keep_program(program: &ProgramFiles, results: &Results) -> Result<(), Failure> {
+    for (path, bytes) in &program.files {
+        results.write_below("program", path, bytes)?;
+    }
+    results.write("program.sha256", program.checksums("program/").as_bytes())
+}

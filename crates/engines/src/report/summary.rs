@@ -1,0 +1,290 @@
+//! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
+//! summary.json with all figures.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use splay_protocol::churn::stats::Distribution;
+use splay_protocol::quantity::size_text;
+use splay_runtime::host::{InstanceNumber, MessageCounts};
+
+use super::reporter::{Reporter, ReporterError};
+use super::terminal::instances;
+use crate::report::event::{Ending, Event, StopCause, UsageFields, rounded_seconds};
+use crate::report::options::{Options, shell_line};
+use crate::report::results::Results;
+use crate::report::run_state::{InstanceState, RunState, first_line};
+use crate::shipped::describe;
+
+/// Greatest number of failures in the terminal's summary; the files have all.
+const MAX_FAILURES: usize = 10;
+
+/// Beyond this number of instances, the files have rows only for those that failed or lost a thread. A row takes 500 bytes.
+const MAX_ROWS: u32 = 100_000;
+
+/// Printed if no instance did anything, probably because the program only defines functions.
+const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begins with `events.run(main)`, and `main` must be \
+                      defined above that line";
+
+fn only_finished(run_state: &RunState) -> bool {
+    run_state.status() == 0
+        && run_state
+            .instances()
+            .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, Ending::Finished))))
+}
+
+/// The instances that have a row in the files.
+fn listed(run_state: &RunState) -> impl Iterator<Item = (InstanceNumber, &InstanceState)> {
+    let lists_all = run_state.total() <= MAX_ROWS;
+    run_state
+        .instances()
+        .filter(move |(_, entry)| lists_all || entry.failure.is_some() || entry.thread_errors > 0)
+}
+
+pub struct SummaryFiles {
+    options: Options,
+    started: Timestamp,
+    results: Results,
+}
+
+impl SummaryFiles {
+    pub fn new(options: Options, started: Timestamp, results: Results) -> SummaryFiles {
+        SummaryFiles { options, started, results }
+    }
+}
+
+impl Reporter for SummaryFiles {
+    fn on_event(&mut self, _event: &Event) -> Result<(), ReporterError> {
+        Ok(())
+    }
+
+    fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+        self.results.write_json("summary.json", &figures(run_state, &self.options, self.started))?;
+        let text = table(run_state, &self.options, self.started);
+        Ok(self.results.write("summary.txt", text.as_bytes())?)
+    }
+}
+
+/// Counts the kinds of ends, most frequent first: `48 finished, 1 error, 1 exit 3`.
+fn endings(run_state: &RunState) -> String {
+    let mut counts: Vec<(String, u32)> = run_state.endings().into_iter().collect();
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    counts.iter().map(|(label, count)| format!("{count} {label}")).collect::<Vec<_>>().join(", ")
+}
+
+/// The summary on the terminal. If `failures_shown`, it leaves out the reasons of failed instances.
+pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) -> String {
+    let mut text = String::new();
+    let cause = run_state.cause().map_or(String::new(), |cause| format!(" ({cause})"));
+    let (total, time) = (instances(run_state.total()), seconds_text(run_state.latest()));
+    let _ = writeln!(text, "splay: {total} in {time}{cause}: {}", endings(run_state));
+    if let Some(line) = churn_line(run_state) {
+        let _ = writeln!(text, "splay: churn: {line}");
+    }
+    let failed = run_state
+        .instances()
+        .filter_map(|(number, entry)| Some((number, one_line(entry.failure.as_deref()?))));
+    list_messages(&mut text, failed.filter(|_| !failures_shown), "failed");
+    let threads = run_state.instances().filter_map(|(number, entry)| {
+        let first = entry.first_thread_error.as_ref()?;
+        let count = entry.thread_errors;
+        let what = match (entry.lived_on, count) {
+            (false, 1) => "a thread died".to_owned(),
+            (false, _) => format!("threads died ({count})"),
+            (true, 1) => "its first thread died and it lived on".to_owned(),
+            (true, _) => format!("threads died ({count}), its first among them, and it lived on"),
+        };
+        Some((number, format!("{what}: {first}")))
+    });
+    list_messages(&mut text, threads, "lost threads");
+    for history in run_state.check_results().undecided() {
+        let _ = writeln!(text, "splay: {history}");
+    }
+    for warning in run_state.kinds().warnings() {
+        let _ = writeln!(text, "splay: {warning}");
+    }
+    let usage = run_state.usage();
+    if run_state.lines() + usage.sent_bytes + usage.received_bytes == 0 && only_finished(run_state) {
+        let _ = writeln!(text, "splay: {NO_OUTPUT_HINT}");
+    }
+    let _ = writeln!(text, "splay: results in {}", folder.display());
+    text
+}
+
+/// Lists the first few messages. Equal messages share a line; the last line counts the rest.
+fn list_messages(text: &mut String, all: impl Iterator<Item = (u32, String)>, what: &str) {
+    let mut alike: Vec<(u32, String, u32)> = Vec::new();
+    let mut more = 0;
+    for (number, line) in all {
+        match alike.iter().position(|(_, said, _)| *said == line) {
+            Some(at) => alike[at].2 += 1,
+            None if alike.len() < MAX_FAILURES => alike.push((number, line, 0)),
+            None => more += 1,
+        }
+    }
+    for (number, line, others) in alike {
+        let others = if others > 0 { format!(" and {others} more:") } else { String::new() };
+        let _ = writeln!(text, "  [{number}]{others} {line}");
+    }
+    if more > 0 {
+        let _ = writeln!(text, "  ... and {more} more that {what} (all in summary.txt)");
+    }
+}
+
+fn one_line(ending: &Ending) -> String {
+    first_line(&ending.to_string()).to_owned()
+}
+
+fn seconds_text(duration: Duration) -> String {
+    match duration.as_secs_f64() {
+        short if short < 10.0 => format!("{short:.2} s"),
+        seconds => format!("{seconds:.1} s"),
+    }
+}
+
+/// Summarizes churn: `62 events, late by 0.2 ms (median), 1.1 ms (p99), 1.4 ms (most)`.
+fn churn_line(run_state: &RunState) -> Option<String> {
+    let delays = run_state.lateness()?;
+    let ms = |seconds: f64| format!("{:.1} ms", seconds * 1e3);
+    let (p50, p99, max) = (ms(delays.p50), ms(delays.p99), ms(delays.max));
+    Some(format!("{} events, late by {p50} (median), {p99} (p99), {max} (most)", delays.count))
+}
+
+/// The text of summary.txt.
+fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String {
+    let mut text = String::new();
+    let mut field = |name: &str, value: String| {
+        let _ = writeln!(text, "{name:<10} {value}");
+    };
+    field("app", describe(&options.app));
+    field("command", shell_line(&options.command_line));
+    field("started", started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string());
+    let cause = run_state.cause().map_or(String::new(), |cause| format!(" ({cause})"));
+    field("duration", format!("{}{cause}", seconds_text(run_state.latest())));
+    field("instances", format!("{}: {}", run_state.total(), endings(run_state)));
+    let usage = run_state.usage();
+    field("cpu", seconds_text(usage.cpu));
+    let (sent, received) = (size_text(usage.sent_bytes), size_text(usage.received_bytes));
+    field("traffic", format!("{sent} sent, {received} received"));
+    field("calls", format!("{} made, {} served", usage.calls_made, usage.calls_served));
+    field("seed", options.seed.to_string());
+    if let Some(line) = churn_line(run_state) {
+        field("churn", line);
+    }
+    text += &run_state.kinds().table();
+    let _ = writeln!(
+        text,
+        "\n{:>8}  {:<13} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
+        "instance",
+        "end",
+        "seconds",
+        "cpu s",
+        "memory",
+        "sent",
+        "received",
+        "calls",
+        "served",
+        "lines",
+        "died"
+    );
+    for (number, entry) in listed(run_state) {
+        let (at, label) = match entry.ended.as_deref() {
+            Some((at, ending)) => (*at, ending.label()),
+            None => (Duration::ZERO, "never started".to_owned()),
+        };
+        let lived = at.saturating_sub(entry.started.unwrap_or(at)).as_secs_f64();
+        let usage = entry.usage();
+        let _ = writeln!(
+            text,
+            "{number:>8}  {label:<13} {lived:>9.3} {:>9.3} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
+            usage.cpu.as_secs_f64(),
+            size_text(usage.memory_bytes),
+            size_text(usage.sent_bytes),
+            size_text(usage.received_bytes),
+            usage.calls_made,
+            usage.calls_served,
+            entry.lines,
+            entry.thread_errors,
+        );
+    }
+    let mut errors = String::new();
+    for (number, entry) in run_state.instances() {
+        if let Some(ending @ Ending::Error { .. }) = entry.failure.as_deref() {
+            let _ = writeln!(errors, "\n[{number}] {ending}");
+        }
+        if let Some(error) = &entry.first_thread_error {
+            let _ = writeln!(errors, "\n[{number}] first thread that died: {error}");
+        }
+    }
+    text + &errors
+}
+
+/// The content of summary.json.
+#[derive(Debug, Serialize)]
+struct Figures<'a> {
+    app: &'a Path,
+    started_at: String,
+    duration_seconds: f64,
+    status: u8,
+    stopped_by: Option<StopCause>,
+    instances: u32,
+    ended_well: u32,
+    failed: u32,
+    never_started: u32,
+    lines: u64,
+    usage: UsageFields,
+    /// By kind.
+    messages: &'a BTreeMap<String, MessageCounts>,
+    /// Delays of churn events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    churn_late_seconds: Option<Distribution>,
+    per_instance: Vec<Row<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Row<'a> {
+    instance: u32,
+    /// `null`: the instance never started.
+    ending: Option<&'a Ending>,
+    started_at: Option<f64>,
+    ended_at: Option<f64>,
+    starts: u32,
+    lines: u64,
+    usage: UsageFields,
+    threads_died: u64,
+    first_thread_error: Option<&'a str>,
+}
+
+fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp) -> Figures<'a> {
+    let row = |(instance, entry): (u32, &'a InstanceState)| Row {
+        instance,
+        ending: entry.ended.as_deref().map(|(_, ending)| ending),
+        started_at: entry.started.map(rounded_seconds),
+        ended_at: entry.ended.as_deref().map(|(at, _)| rounded_seconds(*at)),
+        starts: entry.starts,
+        lines: entry.lines,
+        usage: (&entry.usage()).into(),
+        threads_died: entry.thread_errors,
+        first_thread_error: entry.first_thread_error.as_deref(),
+    };
+    Figures {
+        app: &options.app,
+        started_at: started.to_string(),
+        duration_seconds: rounded_seconds(run_state.latest()),
+        status: run_state.status(),
+        stopped_by: run_state.cause(),
+        instances: run_state.total(),
+        ended_well: run_state.exited(),
+        failed: run_state.failed(),
+        never_started: run_state.never_started(),
+        lines: run_state.lines(),
+        usage: (&run_state.usage()).into(),
+        messages: &run_state.kinds().counts,
+        churn_late_seconds: run_state.lateness(),
+        per_instance: listed(run_state).map(row).collect(),
+    }
+}

@@ -1,0 +1,30 @@
+//! Tells attached prompts that their instance has ended.
+
+use super::prompt_server::PromptServer;
+use crate::report::event::{Event, EventKind};
+use crate::report::reporter::{Reporter, ReporterError};
+use crate::report::run_state::RunState;
+
+pub struct AttachedPrompts {
+    server: PromptServer,
+}
+
+impl AttachedPrompts {
+    pub fn new(server: PromptServer) -> AttachedPrompts {
+        AttachedPrompts { server }
+    }
+}
+
+impl Reporter for AttachedPrompts {
+    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
+        if let EventKind::Ended { instance, ending, .. } = &event.what {
+            self.server.instance_ended(*instance, &ending.to_string());
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
+        self.server.flush();
+        Ok(())
+    }
+}

@@ -1,0 +1,230 @@
+//! `splay run`: runs all instances of an application in this process, over real sockets.
+
+pub mod args;
+mod attached;
+pub mod dispatcher;
+pub mod engine;
+pub mod input;
+mod options;
+pub mod preflight;
+mod prompt_server;
+pub mod reservation;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use splay_protocol::scenario::{FaultPlan, ScenarioConfig};
+use splay_protocol::seed::instance_seed;
+use splay_protocol::submission::PlaceOrder;
+use splay_protocol::topology::placement;
+use splay_protocol::{Job, Node, NodeLists, loopback_nodes};
+use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
+use splay_runtime::host::{InstanceConfig, InstanceMode, WorkerConfig};
+use splay_runtime::profile::{start_profiler, take_profile};
+use splay_runtime::program::Program;
+use splay_services::etcd::job_store;
+
+use crate::failure::Failure;
+use crate::input::churn::ExpandedChurn;
+use crate::input::network_options::{check_places, load_topology};
+use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource};
+use crate::interrupt;
+use crate::report::counters::RunCounters;
+use crate::report::draw::draw;
+use crate::report::options::{MANY_INSTANCES, Options, sandbox};
+use crate::report::profile;
+use crate::report::results::Results;
+use crate::report::run_folder::RunFolder;
+use crate::report::source_errors::ProgramSources;
+use args::RunArgs;
+use attached::AttachedPrompts;
+use dispatcher::{Dispatcher, RunPlan};
+use engine::{Engine, EngineConfig, ScenarioRun};
+use input::DispatcherInput;
+use prompt_server::PromptServer;
+use reservation::Reservation;
+
+pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
+    // 32 random bits are enough to differ, and short enough to retype.
+    let seed = *args.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    let (scenario, mut options, plan) = prepare(&args, seed)?;
+    scenario.warn();
+    let program = Arc::new(Program::load(&options.app)?);
+    preflight::raise_descriptor_limit(options.instances)?;
+    // The ports are reserved until the end of the run.
+    let (nodes, _ports) = reserve_ports(&mut options, args.first_port.is_some())?;
+    if args.output.profile {
+        start_profiler().map_err(Failure::Worker)?;
+    }
+
+    let folder = RunFolder::create(&args.results, &options, scenario.churn.as_ref())?;
+    let results = &folder.results;
+    let traffic = traffic(&options, plan.is_some(), &nodes, results)?;
+    let mut reporters = folder.reporters(&args.results, &args.output, &options)?;
+    if let Some(path) = &args.trace {
+        reporters.add_trace(path, &nodes)?;
+    }
+
+    let (inputs, received) = crossbeam_channel::bounded(DispatcherInput::QUEUE);
+    let interrupts = inputs.clone();
+    interrupt::watch(move || drop(interrupts.send(DispatcherInput::Interrupt))).map_err(Failure::Worker)?;
+    let dispatcher = Dispatcher::new(run_plan(&options, &program));
+    let lists = NodeLists::new(folder.id.clone(), nodes, options.list_type, options.list_size, options.seed)?
+        .with_etcd(&job_store::open()?)
+        .with_start(since_1970());
+    let config = EngineConfig {
+        workers: options.workers,
+        instances: options.instances,
+        worker: WorkerConfig { slice: options.slice },
+        lists,
+        scenario: scenario_run(&scenario, plan, &options),
+        keep: false,
+        trace_calls: args.trace.is_some(),
+        traffic,
+    };
+    let configure = configuration(options.clone(), program, results)?;
+    // If the dispatcher is gone, the process is about to exit.
+    let engine = Engine::start(config, configure, move |input| drop(inputs.send(input)))?;
+    reporters.add(RunCounters::create(results, engine.load())?);
+    if args.attach {
+        let server =
+            PromptServer::start(results.folder(), engine.prompts(), &options.name, options.instances)?;
+        reporters.add(AttachedPrompts::new(server));
+    }
+
+    let run_state = dispatcher.run(&received, &engine, &mut reporters)?;
+    reporters.finish(&run_state)?;
+    if args.output.profile {
+        profile::write(&take_profile(), results)?;
+    }
+    let drawn = draw(results.folder(), &options.plot);
+    Ok(ExitCode::from(if run_state.status() == 0 { drawn } else { run_state.status() }))
+}
+
+/// Reserves a port for each instance: those that the user has `chosen`, or the next free ones.
+fn reserve_ports(options: &mut Options, chosen: bool) -> Result<(Vec<Node>, Reservation), Failure> {
+    let command = "another `splay run`";
+    let nodes = loopback_nodes(options.instances, options.first_port)?;
+    if chosen {
+        return Ok((nodes, preflight::reserve(options.first_port, options.instances, command)?));
+    }
+    let (first, ports) = preflight::reserve_free(options.first_port, options.instances, command)?;
+    options.move_to(first);
+    Ok((loopback_nodes(options.instances, options.first_port)?, ports))
+}
+
+/// What the dispatcher expects of the run.
+fn run_plan(options: &Options, program: &Program) -> RunPlan {
+    RunPlan {
+        start: since_1970(),
+        time_limit: options.time_limit,
+        slice: options.slice,
+        check_time: options.check_time,
+        workers: options.workers,
+        instances: options.instances,
+        sources: ProgramSources::of(program),
+    }
+}
+
+/// Churn and faults; `None`: all instances start at once and stay.
+fn scenario_run(scenario: &Scenario, plan: Option<FaultPlan>, options: &Options) -> Option<ScenarioRun> {
+    (scenario.churn.is_some() || plan.is_some()).then(|| {
+        let config = ScenarioConfig { churn: scenario.schedule(), faults: plan, grace: options.grace };
+        ScenarioRun::new(config)
+    })
+}
+
+/// Reads the files of churn and faults, and fills in the options.
+fn prepare(args: &RunArgs, seed: u64) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
+    let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, .. }, faults } = &args.scenario;
+    let scenario = Scenario::load(&ScenarioSource {
+        churn: churn.as_deref(),
+        faults: faults.as_deref(),
+        churn_seed: *churn_seed,
+        run_seed: seed,
+        initial: args.initial_instances(),
+    })?;
+    scenario.check_real(args.instance.sandbox)?;
+    check_size(scenario.churn.as_ref())?;
+    let options = Options::resolve(args, scenario.churn.as_ref())?;
+    let plan = scenario.fault_plan(options.instances, options.seed)?;
+    Ok((scenario, options, plan))
+}
+
+/// Checks the options and the files that they name. Runs nothing.
+pub fn check(args: &RunArgs) -> Result<(), Failure> {
+    let (_, options, _) = prepare(args, args.seed.unwrap_or_default())?;
+    let Some(name) = &options.topology else { return Ok(()) };
+    check_places(name, &load_topology(name, options.instances, options.seed)?.topology, options.instances)
+}
+
+/// Creates the emulated network and stores its topology in the results.
+fn traffic(
+    options: &Options,
+    faults: bool,
+    nodes: &[Node],
+    results: &Results,
+) -> Result<Option<Arc<JobTraffic>>, Failure> {
+    let Some(name) = &options.topology else {
+        let perfect = || EmulatedNetwork::for_faults(nodes, 1, options.seed);
+        return Ok(faults.then(|| Arc::new(JobTraffic::new(0, 0, Some(perfect())))));
+    };
+    let loaded = load_topology(name, options.instances, options.seed)?;
+    check_places(name, &loaded.topology, options.instances)?;
+    results.write("topology.txt", loaded.text.as_bytes())?;
+    let shuffled = (options.topology_places == PlaceOrder::Shuffled).then_some(options.seed);
+    let places = placement(nodes.len(), loaded.topology.places(), shuffled);
+    let net = EmulatedNetwork::new(Arc::new(loaded.topology), nodes, 1, places, options.seed);
+    let traffic = JobTraffic::new(0, 0, Some(if faults { net.with_faults() } else { net }));
+    let mut table = String::from("position,place\n");
+    for position in 1..=options.instances {
+        let place = traffic.place(position).unwrap_or_default();
+        table.push_str(&format!("{position},\"{}\"\n", place.replace('"', "\"\"")));
+    }
+    results.write("places.csv", table.as_bytes())?;
+    Ok(Some(Arc::new(traffic)))
+}
+
+/// Rejects more nodes than there are ports.
+fn check_size(churn: Option<&ExpandedChurn>) -> Result<(), Failure> {
+    match churn.map(|churn| churn.trace.nodes()).filter(|&nodes| nodes > u32::from(u16::MAX)) {
+        Some(nodes) => Err(Failure::Usage(format!("--churn: {nodes} nodes, and a run has at most 65535"))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the function that configures an instance. Workers call it for each start, so that the node lists
+/// of thousands of instances never exist at the same time.
+fn configuration(
+    options: Options,
+    program: Arc<Program>,
+    results: &Results,
+) -> Result<impl Fn(Job, u32) -> InstanceConfig + Send + Sync + 'static, Failure> {
+    let mut directories = Vec::new();
+    if options.sandbox {
+        directories = (1..=options.instances).map(|n| results.sandbox(n)).collect::<Result<_, _>>()?;
+    }
+    Ok(move |job: Job, starts_before: u32| {
+        let instance = job.position;
+        let mode = match directories.get(instance as usize - 1) {
+            Some(directory) => InstanceMode::Sandboxed(sandbox(directory.clone(), job.me().port)),
+            None => InstanceMode::Hosted,
+        };
+        InstanceConfig {
+            program: program.clone(),
+            arguments: options.arguments.clone(),
+            job: Some(job),
+            mode,
+            jit: options.jit,
+            compact: options.instances > MANY_INSTANCES,
+            // A restarted instance gets other random numbers.
+            seed: Some(instance_seed(options.seed.wrapping_add(u64::from(starts_before) << 32), instance)),
+            max_memory_bytes: options.max_memory_bytes.map(|bytes| bytes as usize),
+        }
+    })
+}
+
+fn since_1970() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+}

@@ -1,0 +1,44 @@
+//! `splay sim`: runs an application in virtual time on a simulated network. `splay replay` and `splay hunt`
+//! use the same parts.
+
+pub mod args;
+pub mod capture;
+pub mod compare;
+pub mod folders;
+pub mod fork;
+pub(crate) mod listing;
+mod memory;
+pub mod notable;
+pub mod options;
+pub mod recording;
+pub mod release;
+pub mod run;
+mod run_reporter;
+pub mod seeds;
+pub mod trunk;
+
+pub use compare::{TemporaryFolder, command, with_arguments};
+
+use std::process::ExitCode;
+
+use crate::failure::Failure;
+use crate::report::options::Options;
+use args::SimArgs;
+
+/// Checks the options and the files that they name. Runs nothing.
+pub fn check(args: &SimArgs) -> Result<(), Failure> {
+    args.world.network.check_units()?;
+    options::network(&Options::simulated(args)?).map(drop)
+}
+
+/// Runs one simulation, one for each seed, or two to compare.
+pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
+    args.world.network.check_units()?;
+    if let Some(list) = args.seeds.clone() {
+        return seeds::run(&args, &list);
+    }
+    if args.verify {
+        return compare::verify(&args);
+    }
+    if args.trunk { trunk::serve(&args) } else { run::run(&args, None) }
+}

@@ -1,0 +1,236 @@
+//! Runs one simulation with the reporters of `splay run`.
+
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use splay_protocol::quantity::duration_text;
+use splay_runtime::profile::{start_profiler, take_profile};
+use splay_runtime::program::Program;
+use splay_simulator::Simulation;
+use splay_simulator::observer::Observer;
+use splay_simulator::recording::{Entry, Recorder};
+use splay_simulator::simulation::{Progress, nodes};
+
+use super::args::SimArgs;
+use super::capture::Capture;
+use super::folders::InstanceFolders;
+use super::listing::{format_entry, notable_entries};
+use super::memory::{self, MemoryForecast};
+use super::run_reporter::{RunReporter, lock, sink};
+use super::trunk::Branch;
+use super::{options, recording};
+use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::interrupt::Interrupt;
+use crate::report::draw::draw;
+use crate::report::event::{Event, EventKind, StopCause};
+use crate::report::options::{Options, shell_line};
+use crate::report::profile;
+use crate::report::run_folder::RunFolder;
+use crate::report::source_errors::ProgramSources;
+use crate::viewer::{PageRecorder, watch};
+
+/// Greatest number of entries of the recording that are printed after a violation.
+const PRINTED_ENTRIES: usize = 20;
+
+/// Number of last entries from which they are chosen.
+const TAIL_ENTRIES: usize = 4096;
+
+/// Name of a run's page in its results.
+const PAGE_FILE: &str = "page.html";
+
+/// Simulation steps between two readings of the real clock.
+pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
+
+/// Makes a run from its start, or from the beginning that it shares with others.
+pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> {
+    let options = Options::simulated(args)?;
+    let program = Arc::new(Program::load(&options.app)?);
+    if options.churn.is_none() {
+        memory::check_least(options.instances)?;
+    }
+    let network = options::network(&options)?;
+    let scenario = options::scenario(&options)?;
+    scenario.warn();
+    let mut recorder = match &args.record {
+        Some(path) => recording::create(path, &options, &program)?,
+        None => Recorder::new(),
+    };
+    let capture = args.pcap.as_deref().map(Capture::create).transpose()?;
+    if let Some(capture) = &capture {
+        recorder.set_observer(Capture::observer(capture));
+    }
+    let page = args.page.as_ref().map(|file| (PageRecorder::default(), file));
+    if let Some((page, _)) = &page {
+        recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
+    }
+    if args.output.profile {
+        start_profiler().map_err(Failure::Worker)?;
+    }
+    let folder = RunFolder::create(&args.world.results, &options, scenario.churn.as_ref())?;
+    let results = &folder.results;
+    let mut reporters = folder.reporters(&args.world.results, &args.output, &options)?;
+    if let Some(path) = &args.trace {
+        reporters.add_trace(path, &nodes(options.instances, options.first_port))?;
+    }
+    if let Some((page, _)) = &page {
+        reporters.add(page.events());
+    }
+    let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), reporters)?;
+    let reporter = Arc::new(Mutex::new(reporter));
+    let interrupt = listen(&reporter)?;
+    let (_files, mut simulation) = match branch {
+        Some(branch) => {
+            let faults = scenario.plan_or_empty(options.instances, options.seed)?;
+            branch.adopt(faults, results.folder(), &mut lock(&reporter))?
+        }
+        None => {
+            let files = InstanceFolders::within(results.folder(), args.own_files)?;
+            let config = options::configuration(&options, &scenario, program, network, &files)?;
+            let reports = lock(&reporter).reports();
+            (files, Simulation::new(config, recorder, sink(&reports))?)
+        }
+    };
+    interrupt.set_halt(simulation.worker().halt());
+    if args.trace.is_some() {
+        simulation.worker().trace_calls();
+    }
+    if page.is_some() || args.record.is_some() {
+        watch(&mut simulation, page.as_ref().map(|(page, _)| page));
+    }
+
+    let cause = simulate(&mut simulation, &reporter, &interrupt, args.time_limit)?;
+    let tail = match cause {
+        Some(StopCause::Violated) => simulation.recorder().borrow().tail(TAIL_ENTRIES),
+        _ => Vec::new(),
+    };
+    // After a signal, the instances may have ended already.
+    let stopped = |cause: &StopCause| simulation.live() > 0 || *cause == StopCause::Interrupted;
+    if let Some(cause) = cause.filter(stopped) {
+        lock(&reporter).publish(Event { at: simulation.now(), what: EventKind::Stopping { cause } });
+    }
+    let mut stopped = 0;
+    simulation.stop_each(|simulation| {
+        stopped += 1;
+        if stopped % STEPS_PER_CLOCK_READING == 0 {
+            lock(&reporter).handle_reports(simulation);
+        }
+    });
+    let mut reporter = lock(&reporter);
+    reporter.finish(&mut simulation, |reporter| {
+        let first = reporter.run_state().check_results().violations().first();
+        first.map_or(String::new(), |first| {
+            let chosen = notable_entries(&tail, &first.concerned, PRINTED_ENTRIES);
+            repeat_message(&options, first.at, &chosen)
+        })
+    })?;
+    if !args.own_files {
+        for (name, path) in simulation.result_files() {
+            std::fs::copy(&path, &name).map_err(|source| Failure::Write { path: name, source })?;
+        }
+    }
+    if let Some(capture) = capture {
+        capture.borrow_mut().finish()?;
+    }
+    if let Some((page, file)) = page {
+        let path = file.clone().unwrap_or_else(|| results.folder().join(PAGE_FILE));
+        page.write(&path, &options, (simulation.fingerprint().1, simulation.now()))?;
+        complain(&format!("the page of the run is {}", path.display()));
+    }
+    if let (Err(source), Some(path)) = (simulation.finish(), &args.record) {
+        return Err(Failure::Write { path: path.clone(), source });
+    }
+    if args.output.profile {
+        profile::write(&take_profile(), results)?;
+    }
+    // All instances have ended. To free their common Lua state takes long, and the process is about to end too.
+    std::mem::forget(simulation);
+    let (status, drawn) = (reporter.run_state().status(), draw(results.folder(), &options.plot));
+    Ok(ExitCode::from(if status == 0 { drawn } else { status }))
+}
+
+/// Returns an observer that passes everything to two.
+fn observe_both(mut first: Observer, second: Option<Observer>) -> Observer {
+    let Some(mut second) = second else { return first };
+    Box::new(move |observation| {
+        first(observation);
+        second(observation);
+    })
+}
+
+/// Stops the run after a signal. Native code and the end of thousands of instances may delay that: then the
+/// results up to this point are written, and the process exits.
+fn listen(reporter: &Arc<Mutex<RunReporter>>) -> Result<Interrupt, Failure> {
+    let (interrupt, reporter) = (Interrupt::default(), reporter.clone());
+    let conclude = move || {
+        // The lock is taken while the results are written.
+        if let Ok(mut reporter) = reporter.try_lock()
+            && reporter.write_partial()
+        {
+            std::process::exit(STATUS_INTERRUPTED.into());
+        }
+    };
+    interrupt.listen(conclude).map_err(Failure::Worker)?;
+    Ok(interrupt)
+}
+
+/// Starts the instances and runs them. Returns why the run was ended, if it did not end by itself.
+fn simulate(
+    simulation: &mut Simulation,
+    reporter: &Mutex<RunReporter>,
+    interrupt: &Interrupt,
+    limit: Duration,
+) -> Result<Option<StopCause>, Failure> {
+    let handle_reports = |simulation: &mut Simulation| {
+        let cause = lock(reporter).handle_reports(simulation);
+        if interrupt.is_requested() { Some(StopCause::Interrupted) } else { cause }
+    };
+    let mut cause = None;
+    let mut forecast = MemoryForecast::new(simulation.unstarted());
+    while simulation.unstarted() > 0 && cause.is_none() {
+        simulation.start_next();
+        cause = handle_reports(simulation);
+        forecast.update(simulation.unstarted())?;
+    }
+    // The instances take most of their memory when their main chunks run.
+    let mut forecast = MemoryForecast::new(simulation.live() as u32);
+    let mut is_starting = true;
+    while cause.is_none() {
+        if is_starting {
+            let waiting = simulation.worker().unbegun() as u32;
+            is_starting = waiting > 0;
+            lock(reporter).set_started();
+            forecast.update(waiting)?;
+        }
+        let progress = simulation.steps(limit, STEPS_PER_CLOCK_READING).map_err(Failure::Worker)?;
+        cause = handle_reports(simulation);
+        match progress {
+            Progress::Going if simulation.now() >= limit => cause = cause.or(Some(StopCause::TimeLimit)),
+            Progress::Going => {}
+            Progress::Ended | Progress::Idle => break,
+        }
+    }
+    Ok(cause)
+}
+
+/// Formats the last entries before a violation, and the command that repeats it.
+fn repeat_message(options: &Options, stopped: Duration, tail: &[&Entry]) -> String {
+    let mut text = String::new();
+    if !tail.is_empty() {
+        text.push_str("splay: what came last:\n");
+        tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_entry(entry))));
+    }
+    let mut words = options.command_line.clone();
+    let recorded = ["--record".to_owned(), format!("{}.rec", options.name)];
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    words.splice(end..end, recorded);
+    text.push_str(&format!(
+        "splay: violated at {} with seed {}; to see it again: {} && splay replay {}.rec --until {}\n",
+        duration_text(stopped),
+        options.seed,
+        shell_line(&words),
+        options.name,
+        duration_text(stopped),
+    ));
+    text
+}

@@ -1,0 +1,99 @@
+//! Watches the instances of a simulation for its page and for the notes of its recording.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use splay_protocol::view::View;
+use splay_runtime::vm::Instance;
+use splay_runtime::worker::StateWatcher;
+use splay_simulator::Simulation;
+use splay_simulator::network::SharedRecorder;
+
+use super::PageRecorder;
+use super::states::{State, difference, plain_json, state_of};
+use crate::failure::complain;
+
+/// Looks of a page that miss no state. Each forks the process, which takes about a millisecond ...
+const EXACT_LOOKS: u32 = 3_000;
+
+/// ... up to this number of instances. Larger runs have fewer looks.
+const CHEAP_INSTANCES: u32 = 100;
+
+/// A recording without a page has so many times fewer.
+const RECORDING_DIVISOR: u32 = 6;
+
+/// Everything that an instance shows at one time.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Shown {
+    state: State,
+    /// The fields of its view that place it on a ring.
+    pub place: Option<View>,
+    /// Kinds of its links, which are fields of the state.
+    pub links: BTreeSet<String>,
+    pub words: Option<Json>,
+}
+
+struct Watcher {
+    page: Option<PageRecorder>,
+    recorder: SharedRecorder,
+    /// By position.
+    last: BTreeMap<u32, State>,
+    has_words: bool,
+}
+
+/// Number of looks at a simulation that miss no state.
+pub fn exact_looks(simulation: &Simulation) -> u32 {
+    EXACT_LOOKS * CHEAP_INSTANCES / simulation.instances().max(CHEAP_INSTANCES)
+}
+
+/// Follows the states and the causes of messages. Called before the instances start.
+pub fn watch(simulation: &mut Simulation, page: Option<&PageRecorder>) {
+    let looks = exact_looks(simulation) / if page.is_some() { 1 } else { RECORDING_DIVISOR };
+    let watcher = Watcher {
+        page: page.cloned(),
+        recorder: simulation.recorder(),
+        last: BTreeMap::new(),
+        has_words: false,
+    };
+    simulation.follow_steps();
+    simulation.worker().watch_states(Box::new(watcher), None, looks);
+}
+
+impl StateWatcher for Watcher {
+    fn read(&mut self, instance: &Instance) -> Vec<u8> {
+        let (view, exposed) = (instance.view(), instance.exposed_state());
+        let words = if self.has_words { None } else { instance.view_words().map(|words| plain_json(&words)) };
+        if view.is_none() && exposed.is_none() && words.is_none() {
+            return Vec::new();
+        }
+        self.has_words |= words.is_some();
+        let state = state_of(view.as_ref(), exposed.as_deref());
+        let View { id, size, bits, links, .. } = view.unwrap_or_default();
+        let links =
+            links.into_iter().flatten().map(|link| link.kind.unwrap_or_else(|| "links".to_owned())).collect();
+        let place = id.is_some().then(|| View { id, size, bits, ..View::default() });
+        serde_json::to_vec(&Shown { state, place, links, words }).expect("plain data always has a JSON form")
+    }
+
+    fn receive(&mut self, at: Duration, number: u32, state: &[u8]) {
+        let mut shown: Shown = serde_json::from_slice(state).unwrap_or_default();
+        self.has_words |= shown.words.is_some();
+        let last = self.last.entry(number).or_default();
+        let change = difference(last, &shown.state);
+        *last = std::mem::take(&mut shown.state);
+        if !change.is_empty() {
+            let text = serde_json::to_vec(&change).expect("plain data always has a JSON form");
+            self.recorder.borrow_mut().note_state(at.as_nanos() as u64, number, &text);
+        }
+        if let Some(page) = &self.page {
+            page.add_state(at, number, shown, change);
+        }
+    }
+
+    fn fail(&mut self, error: io::Error) {
+        complain(&format!("later states are missing: `view` or `check.expose` cannot be read: {error}"));
+    }
+}

@@ -1,0 +1,206 @@
+//! `splay experiment compare`: two versions of the program under the same runs, paired by seed.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+
+use clap::Args;
+use splay_chart::number;
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+
+use crate::check::CommandLine;
+use crate::figures::Estimate;
+use crate::loaded::Selection;
+use crate::plan::PlannedRun;
+use crate::run::Signals;
+use crate::store::RunRecord;
+use crate::table::aligned;
+use crate::{FileArgs, Loaded, RunOptions, carry_out};
+
+#[derive(Debug, Args)]
+pub struct CompareArgs {
+    #[command(flatten)]
+    file: FileArgs,
+    /// Earlier version of the program: a file, or a revision of its Git repository.
+    #[arg(value_name = "OLD")]
+    old: String,
+    /// Later version [default: the program as it is].
+    #[arg(value_name = "NEW")]
+    new: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    options: RunOptions,
+}
+
+/// Results of a version by combination of levels and seed.
+type Runs = BTreeMap<(Vec<String>, u64), RunRecord>;
+
+pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
+    let signals = Signals::listen()?;
+    let mut versions = Vec::new();
+    for version in [Some(&args.old), args.new.as_ref()] {
+        let mut loaded = Loaded::select(&args.file, &args.selection, cli)?;
+        if let Some(version) = version {
+            let app = program_of(version, &loaded)?;
+            loaded.replace_program(&app)?;
+        }
+        loaded.check_levels()?;
+        let planned: Vec<&PlannedRun> = loaded.planned.iter().collect();
+        if carry_out(&loaded, &planned, &args.options, false, &signals)?.was_interrupted {
+            return Ok(ExitCode::from(STATUS_INTERRUPTED));
+        }
+        let report = loaded.report()?;
+        if let Some((line, message)) = report.unmeasured("no run measures").first().cloned() {
+            return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
+        }
+        let figures: Vec<String> = report.shown_figures().into_iter().map(str::to_owned).collect();
+        let varied: Vec<String> = report.varied().into_iter().map(str::to_owned).collect();
+        let key = |record: &RunRecord| {
+            (varied.iter().map(|name| record.levels[name].clone()).collect(), record.seed)
+        };
+        let runs: Runs = report.records.iter().map(|record| (key(record), record.clone())).collect();
+        // In the order of the file: as texts, 100 would come before 20.
+        let mut combinations: Vec<Vec<String>> = Vec::new();
+        for run in &loaded.planned {
+            let levels = varied.iter().map(|name| run.levels[name].clone()).collect();
+            if !combinations.contains(&levels) {
+                combinations.push(levels);
+            }
+        }
+        versions.push((figures, varied, combinations, runs));
+    }
+    let [(figures, varied, combinations, old), (_, _, _, new)] = &versions[..] else {
+        unreachable!("two versions")
+    };
+    let name = |version: &Option<String>| version.clone().unwrap_or_else(|| "now".to_owned());
+    let (table, compared) = table(figures, varied, combinations, [&args.old, &name(&args.new)], old, new);
+    std::io::stdout().write_all(aligned(&table).as_bytes()).map_err(Failure::Output)?;
+    let pairs = || old.iter().filter_map(|(key, before)| Some((before, new.get(key)?)));
+    let failed = pairs().filter(|(before, after)| !before.succeeded() || !after.succeeded()).count();
+    let same = pairs()
+        .filter(|(before, after)| before.recording.is_some() && before.recording == after.recording)
+        .filter(|(before, after)| before.results == after.results)
+        .count();
+    complain(&format!("{} pairs of runs; {same} with the same recording", pairs().count()));
+    if compared > 1 {
+        complain(&format!(
+            "{compared} rows differ; with a confidence of 95 %, all of their intervals are right"
+        ));
+    }
+    if failed > 0 {
+        complain(&format!("{failed} pairs have a failed run and are in no mean"));
+    }
+    Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
+}
+
+/// A row for each combination and figure: both means, and the mean difference of the pairs with its interval. Returns the
+/// number of rows that have a difference too.
+fn table(
+    figures: &[String],
+    varied: &[String],
+    combinations: &[Vec<String>],
+    names: [&String; 2],
+    old: &Runs,
+    new: &Runs,
+) -> (Vec<Vec<String>>, usize) {
+    let pairs = |levels: &Vec<String>, figure: &String| -> Vec<(f64, f64)> {
+        let before = old.iter().filter(|((of, _), before)| of == levels && before.succeeded());
+        let pair = |(key, before): (&(Vec<String>, u64), &RunRecord)| {
+            let after = new.get(key).filter(|after| after.succeeded())?;
+            Some((*before.figures.get(figure)?, *after.figures.get(figure)?))
+        };
+        before.filter_map(pair).collect()
+    };
+    let rows: Vec<_> = combinations
+        .iter()
+        .flat_map(|levels| figures.iter().map(move |figure| (levels, figure)))
+        .map(|(levels, figure)| (levels, figure, pairs(levels, figure)))
+        .collect();
+    // What a change does not touch is the same to the bit, and cannot seem to have an effect.
+    let compared = rows.iter().filter(|(_, _, pairs)| pairs.iter().any(|(before, after)| before != after));
+    let compared = compared.count();
+    let mut heading = varied.to_vec();
+    heading.extend(["figure".to_owned(), names[0].clone(), names[1].clone(), "difference".to_owned()]);
+    let mut table = vec![heading];
+    for (levels, figure, pairs) in rows {
+        let mean = |of: fn(&(f64, f64)) -> f64| {
+            let values: Vec<f64> = pairs.iter().map(of).collect();
+            Estimate::among(&values, compared)
+        };
+        let text = |estimate: Option<Estimate>| estimate.map_or("-".to_owned(), |one| number(one.mean));
+        let difference = mean(|(before, after)| after - before);
+        let mut row = levels.clone();
+        row.extend([figure.clone(), text(mean(|pair| pair.0)), text(mean(|pair| pair.1))]);
+        row.push(difference.map_or("-".to_owned(), |one| one.to_string()));
+        table.push(row);
+    }
+    (table, compared)
+}
+
+/// The program's file in a version.
+fn program_of(version: &str, loaded: &Loaded) -> Result<PathBuf, Failure> {
+    if Path::new(version).is_file() {
+        return Ok(PathBuf::from(version));
+    }
+    let apps = loaded.experiment.apps();
+    let app = *apps.first().expect("every experiment has a program");
+    let folder = app.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let git = |arguments: &[&str]| {
+        let mut command = Command::new("git");
+        command.arg("-C").arg(folder).args(arguments).stdin(Stdio::null()).output()
+    };
+    // A revision that begins with `-` would be an option.
+    let revision =
+        git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{version}^{{commit}}")]);
+    let revision = revision.ok().filter(|output| output.status.success());
+    let Some(revision) = revision.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    else {
+        return Err(Failure::NotFound(format!(
+            "`{version}` is neither a file nor a Git revision of {}",
+            folder.display()
+        )));
+    };
+    let target = loaded.store.folder().join("versions").join(&revision);
+    let name = app.file_name().unwrap_or_default();
+    if !target.join(name).is_file() {
+        let archive = git(&["archive", "--format=tar", &revision, "."]).map_err(Failure::Worker)?;
+        let unpacked = tar::Archive::new(&archive.stdout[..]).unpack(&target);
+        unpacked.map_err(|source| Failure::Write { path: target.clone(), source })?;
+    }
+    let file = target.join(name);
+    if file.is_file() {
+        Ok(file)
+    } else {
+        Err(Failure::NotFound(format!("{version} has no {}", app.display())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pairs_of_seeds_are_compared() {
+        let record = |seed: u64, value: f64| {
+            let record = serde_json::json!({ "id": "", "seed": seed, "levels": {}, "status": 0, "reason": null,
+                "real_seconds": 1.0, "program": "", "recording": null, "version": "", "command": [],
+                "figures": { "hops": value } });
+            ((vec!["10".to_owned()], seed), serde_json::from_value(record).unwrap())
+        };
+        let old: Runs = [record(1, 2.0), record(2, 4.0), record(3, 6.0)].into();
+        // Every seed is better by one, which the spread between the seeds would hide.
+        let new: Runs = [record(1, 1.0), record(2, 3.0), record(3, 5.0)].into();
+        let texts = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+        let names = [&"v1".to_owned(), &"v2".to_owned()];
+        let table = |new: &Runs| {
+            table(&texts(&["hops"]), &texts(&["instances"]), &[texts(&["10"])], names, &old, new)
+        };
+        let (rows, compared) = table(&new);
+        assert_eq!(rows[0], ["instances", "figure", "v1", "v2", "difference"]);
+        assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "3", "-1 ± 0"])[..], 1));
+        let (rows, compared) = table(&old);
+        assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "4", "0 ± 0"])[..], 0));
+    }
+}

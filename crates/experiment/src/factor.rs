@@ -1,0 +1,186 @@
+//! The keys of an experiment's file that decide its runs: each is a factor with one level or several.
+
+use std::borrow::Cow;
+use std::path::{Component, Path, PathBuf};
+
+use splay_engines::failure::Failure;
+use splay_engines::shipped;
+use toml::Spanned;
+use toml::de::DeValue;
+
+use crate::file::{Engine, Lines, text_of};
+
+/// One key of the file, with one level or several.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Factor {
+    pub name: String,
+    pub line: usize,
+    pub role: Role,
+    pub levels: Vec<Level>,
+}
+
+/// What the levels of a factor change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// An option of the engine's command.
+    Option,
+    /// A parameter of the program.
+    Argument,
+    /// The program itself.
+    App,
+    /// Several of these at once ([`Level::sets`]).
+    Together,
+}
+
+/// A value that a factor takes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Level {
+    /// Name in tables and plots.
+    pub name: String,
+    /// The value as text; the path of a program.
+    pub value: String,
+    /// The file says `true` or `false`.
+    pub is_boolean: bool,
+    /// Keys that change together, each with one level.
+    pub sets: Vec<Factor>,
+}
+
+type Key<'a, 'b> = &'a Spanned<Cow<'b, str>>;
+type Value<'a, 'b> = &'a Spanned<DeValue<'b>>;
+
+/// The entries of a table in the order of the file.
+pub fn in_order<'a, 'b>(table: &'a toml::de::DeTable<'b>) -> Vec<(Key<'a, 'b>, Value<'a, 'b>)> {
+    let mut entries: Vec<_> = table.iter().collect();
+    entries.sort_by_key(|(key, _)| key.span().start);
+    entries
+}
+
+impl Factor {
+    /// The option of the engine's command. A testbed calls the time of a run its longest.
+    pub fn option(&self, engine: Engine) -> String {
+        match (engine, self.name.as_str()) {
+            (Engine::Testbed, "for") => "--max-time".to_owned(),
+            (_, name) => format!("--{}", name.replace('_', "-")),
+        }
+    }
+
+    /// Whether it is the same key as another.
+    pub fn is_key(&self, other: &Factor) -> bool {
+        self.name == other.name && self.role == other.role
+    }
+
+    pub fn read(
+        lines: &Lines<'_>,
+        key: Key<'_, '_>,
+        value: Value<'_, '_>,
+        role: Role,
+    ) -> Result<Factor, Failure> {
+        let (name, line) = (key.get_ref().to_string(), lines.of(key));
+        let level = |level_name: Option<String>, value: &DeValue<'_>| {
+            let text = text_of(value).ok_or_else(|| {
+                lines.error(line, format!("`{name}`: a level is a text, a number, true or false"))
+            })?;
+            let is_boolean = matches!(value, DeValue::Boolean(_));
+            let level_name = level_name.unwrap_or_else(|| text.clone());
+            let value = if role == Role::App { program(lines, line, &text)? } else { text };
+            Ok::<_, Failure>(Level { name: level_name, value, is_boolean, sets: Vec::new() })
+        };
+        let levels = match value.get_ref() {
+            DeValue::Array(items) => {
+                items.iter().map(|item| level(None, item.get_ref())).collect::<Result<Vec<_>, _>>()?
+            }
+            DeValue::Table(named) => in_order(named)
+                .into_iter()
+                .map(|(key, value)| level(Some(key.get_ref().to_string()), value.get_ref()))
+                .collect::<Result<Vec<_>, _>>()?,
+            one => vec![level(None, one)?],
+        };
+        Factor { name, line, role, levels }.checked(lines)
+    }
+
+    /// Reads `[together.NAME]`: levels that are tables of keys.
+    pub fn read_together(
+        lines: &Lines<'_>,
+        key: Key<'_, '_>,
+        value: Value<'_, '_>,
+    ) -> Result<Factor, Failure> {
+        let (name, line) = (key.get_ref().to_string(), lines.of(key));
+        let wrong = |line| {
+            lines
+                .error(line, format!("`{name}`: each level is a table of keys: small = {{ instances = 10 }}"))
+        };
+        let DeValue::Table(named) = value.get_ref() else { return Err(wrong(line)) };
+        let mut levels = Vec::new();
+        for (key, value) in in_order(named) {
+            let DeValue::Table(keys) = value.get_ref() else { return Err(wrong(lines.of(key))) };
+            let mut sets = Vec::new();
+            for (set, value) in in_order(keys) {
+                match (set.get_ref().as_ref(), value.get_ref()) {
+                    ("arguments", DeValue::Table(arguments)) => {
+                        for (argument, value) in in_order(arguments) {
+                            sets.push(Factor::read(lines, argument, value, Role::Argument)?);
+                        }
+                    }
+                    ("app", _) => sets.push(Factor::read(lines, set, value, Role::App)?),
+                    _ => sets.push(Factor::read(lines, set, value, Role::Option)?),
+                }
+            }
+            if let Some(set) = sets.iter().find(|set| set.levels.len() > 1) {
+                let message = format!("`{}` has one value in each level of `{name}`", set.name);
+                return Err(lines.error(set.line, message));
+            }
+            levels.push(Level { name: key.get_ref().to_string(), sets, ..Level::default() });
+        }
+        Factor { name, line, role: Role::Together, levels }.checked(lines)
+    }
+
+    /// Refuses a factor without levels, and leaves out those that are listed twice.
+    fn checked(mut self, lines: &Lines<'_>) -> Result<Factor, Failure> {
+        if self.levels.is_empty() {
+            return Err(lines.error(self.line, format!("`{}` has no level", self.name)));
+        }
+        let mut different: Vec<Level> = Vec::new();
+        for level in std::mem::take(&mut self.levels) {
+            if different.contains(&level) {
+                continue;
+            }
+            if different.iter().any(|earlier| earlier.name == level.name) {
+                let message = format!("`{}`: two levels have the name `{}`", self.name, level.name);
+                return Err(lines.error(self.line, message));
+            }
+            different.push(level);
+        }
+        self.levels = different;
+        Ok(self)
+    }
+}
+
+/// The path without `chord/..`, by which an application is not recognized.
+fn without_parents(path: &Path) -> PathBuf {
+    let mut whole = PathBuf::new();
+    for part in path.components() {
+        if part == Component::ParentDir
+            && matches!(whole.components().next_back(), Some(Component::Normal(_)))
+        {
+            whole.pop();
+        } else {
+            whole.push(part);
+        }
+    }
+    whole
+}
+
+/// The path of a program: a file beside the experiment's, or an application that comes with the command.
+fn program(lines: &Lines<'_>, line: usize, name: &str) -> Result<String, Failure> {
+    let beside = without_parents(&lines.path.parent().unwrap_or(Path::new("")).join(name));
+    let app = if beside.is_file() {
+        beside.clone()
+    } else {
+        shipped::resolve(PathBuf::from(name)).map_err(|error| lines.error(line, error))?
+    };
+    if !app.is_file() {
+        return Err(lines
+            .error(line, format!("no such file: {}{}", beside.display(), shipped::advice(Path::new(name)))));
+    }
+    Ok(app.display().to_string())
+}

@@ -1,0 +1,214 @@
+//! Figures of a run, and their mean over the seeds. Reads what the engine has written; runs nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use splay_chart::number;
+use splay_protocol::statistics::{median, percentile};
+use statrs::distribution::{ContinuousCDF, StudentsT};
+
+use crate::store::RunRecord;
+use crate::tables;
+
+/// A row of samples.csv.
+#[derive(Debug, Clone, PartialEq, Deserialize, Serialize)]
+pub struct Sample {
+    pub seconds: f64,
+    pub instance: u32,
+    #[serde(skip_serializing)]
+    pub measure: String,
+    pub value: f64,
+    pub key: String,
+}
+
+/// The samples of a run.
+pub fn samples(folder: &Path) -> Vec<Sample> {
+    tables::read_part(folder, "samples.csv").into_deserialize().flatten().collect()
+}
+
+/// Counters of the engine over time: name, then seconds and value of each row.
+pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
+    let mut counters: BTreeMap<String, Vec<(f64, f64)>> = BTreeMap::new();
+    let mut reader = tables::read_part(folder, "counters.csv");
+    let names: Vec<String> =
+        reader.headers().map(|row| row.iter().map(str::to_owned).collect()).unwrap_or_default();
+    for row in reader.records().flatten() {
+        // The first column is the run, the second the time.
+        let Some(Ok(at)) = row.get(1).map(str::parse) else { continue };
+        for (name, value) in names.iter().zip(&row).skip(2) {
+            // The value is empty if the engine cannot count it.
+            if let Ok(value) = value.parse() {
+                counters.entry(name.clone()).or_default().push((at, value));
+            }
+        }
+    }
+    counters
+}
+
+/// Figures that every run has. They keep their names if the program measures something of the same name.
+pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
+
+/// Computes the figures of a run from its files: the engine's counters for each instance, and count, mean, median and 99th
+/// percentile of each measure. The mean has the measure's name, or `NAME.mean` if another figure has that.
+pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
+    let json = |name: &str| -> Value {
+        let text = std::fs::read(folder.join(name)).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
+    };
+    let summary = json("summary.json");
+    let instances = summary["instances"].as_f64().unwrap_or(1.0).max(1.0);
+    let mut figures = BTreeMap::new();
+    let mut add = |name: &str, value: Option<f64>| {
+        if let Some(value) = value {
+            figures.insert(name.to_owned(), value);
+        }
+    };
+    add("duration", summary["duration_seconds"].as_f64());
+    let messages = counters(folder).remove("messages");
+    add("messages", messages.map(|rows| rows.iter().map(|row| row.1).sum::<f64>() / instances));
+    add("bytes", summary["usage"]["sent_bytes"].as_f64().map(|all| all / instances));
+    add("calls", summary["usage"]["calls_made"].as_f64().map(|all| all / instances));
+    for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
+        add(&format!("messages:{kind}"), counts["sent"].as_f64().map(|all| all / instances));
+        add(&format!("bytes:{kind}"), counts["bytes"].as_f64().map(|all| all / instances));
+    }
+    let mut measures: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+    for sample in samples(folder) {
+        measures.entry(sample.measure).or_default().push(sample.value);
+    }
+    for (name, values) in &mut measures {
+        values.sort_by(f64::total_cmp);
+        add(&format!("{name}.count"), Some(values.len() as f64));
+        add(&format!("{name}.median"), median(values));
+        add(&format!("{name}.p99"), percentile(values, 0.99));
+    }
+    for (name, values) in measures {
+        let mean = values.iter().sum::<f64>() / values.len() as f64;
+        let is_taken = OF_ENGINE.contains(&name.as_str()) || figures.contains_key(&name);
+        figures.insert(if is_taken { format!("{name}.mean") } else { name }, mean);
+    }
+    figures
+}
+
+/// Gives each run that has succeeded the figures of all kinds of messages, with 0 for kinds that only other runs have sent.
+pub fn complete_kinds(records: &mut [RunRecord]) {
+    let names = records.iter().flat_map(|record| record.figures.keys());
+    let of_kinds: BTreeSet<String> =
+        names.filter(|name| name.starts_with("messages:") || name.starts_with("bytes:")).cloned().collect();
+    for record in records.iter_mut().filter(|record| record.succeeded()) {
+        for name in &of_kinds {
+            record.figures.entry(name.clone()).or_default();
+        }
+    }
+}
+
+/// Mean of some runs, and half the width of its 95 % confidence interval.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Estimate {
+    pub mean: f64,
+    /// `None` for a single run.
+    pub margin: Option<f64>,
+}
+
+impl Estimate {
+    pub fn of(values: &[f64]) -> Option<Estimate> {
+        Estimate::among(values, 1)
+    }
+
+    /// One of several estimates. All of their intervals together have a confidence of 95 % (Bonferroni): of many intervals
+    /// of 95 % each, some would be wrong.
+    pub fn among(values: &[f64], estimates: usize) -> Option<Estimate> {
+        if values.is_empty() {
+            return None;
+        }
+        let count = values.len() as f64;
+        let mean = values.iter().sum::<f64>() / count;
+        let margin = (values.len() > 1).then(|| {
+            let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
+            let students = StudentsT::new(0.0, 1.0, count - 1.0).expect("one degree of freedom or more");
+            students.inverse_cdf(1.0 - 0.025 / estimates.max(1) as f64) * (variance / count).sqrt()
+        });
+        Some(Estimate { mean, margin })
+    }
+}
+
+impl std::fmt::Display for Estimate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&number(self.mean))?;
+        match self.margin {
+            Some(margin) => write!(f, " ± {}", number(margin)),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interval_is_that_of_students_t() {
+        // t = 2.776 for four degrees of freedom; deviation 1.5811.
+        let estimate = Estimate::of(&[1.0, 2.0, 3.0, 4.0, 5.0]).unwrap();
+        assert_eq!(estimate.to_string(), "3 ± 1.963");
+        // One of five: t = 4.604.
+        assert_eq!(Estimate::among(&[1.0, 2.0, 3.0, 4.0, 5.0], 5).unwrap().to_string(), "3 ± 3.256");
+        assert_eq!(Estimate::of(&[7.0]).unwrap().to_string(), "7");
+        assert_eq!(Estimate::of(&[]), None);
+    }
+
+    #[test]
+    fn numbers_keep_four_digits() {
+        for (value, text) in
+            [(0.012_345, "0.01235"), (12_345.6, "12346"), (1.5, "1.5"), (100.0, "100"), (0.0, "0")]
+        {
+            assert_eq!(number(value), text);
+        }
+    }
+
+    #[test]
+    fn each_figure_has_a_name_of_its_own() {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+        write("summary.json", r#"{"instances": 1, "duration_seconds": 2.5}"#);
+        let samples =
+            ["duration,10", "duration,20", "hops,1", "hops.count,7"].map(|sample| format!("1,1,{sample},\n"));
+        write("samples.csv", &format!("seconds,instance,measure,value,key\n{}", samples.concat()));
+        tables::keep_parts(folder.path(), "r1").unwrap();
+        let figures = of_run(folder.path());
+        let value = |name: &str| figures[name];
+        assert_eq!([value("duration"), value("duration.mean"), value("duration.median")], [2.5, 15.0, 15.0]);
+        assert_eq!([value("hops"), value("hops.count"), value("hops.count.mean")], [1.0, 1.0, 7.0]);
+    }
+
+    #[test]
+    fn files_of_a_run_become_figures() {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+        write(
+            "summary.json",
+            r#"{"instances": 4, "duration_seconds": 2.5, "usage": {"sent_bytes": 400, "calls_made": 8}}"#,
+        );
+        write(
+            "samples.csv",
+            "seconds,instance,measure,value,key\n1,1,hops,3,\"two\nlines\"\n1,2,hops,1,a\n2,1,hops,2,\n",
+        );
+        write(
+            "counters.csv",
+            "seconds,live,messages,bytes,calls,drops,cpu_seconds\n0,4,10,0,0,,0.1\n1,4,20,0,0,,0.1\n",
+        );
+        tables::keep_parts(folder.path(), "r1").unwrap();
+        assert_eq!(samples(folder.path())[0].key, "two\nlines");
+        let figures = of_run(folder.path());
+        assert_eq!(figures["bytes"], 100.0);
+        assert_eq!(
+            (figures["hops"], figures["hops.count"], figures["hops.median"], figures["hops.p99"]),
+            (2.0, 3.0, 2.0, 3.0)
+        );
+        assert_eq!(figures["messages"], 7.5);
+        assert_eq!(counters(folder.path())["messages"], [(0.0, 10.0), (1.0, 20.0)]);
+        assert!(!counters(folder.path()).contains_key("drops"));
+    }
+}

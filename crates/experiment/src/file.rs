@@ -1,0 +1,430 @@
+//! The file of an experiment: reads the TOML, and names the line of everything that is wrong. Runs nothing.
+
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use splay_engines::failure::Failure;
+use splay_engines::input::churn::read_toml_file;
+use splay_engines::shipped;
+use splay_engines::sim::args::Seeds;
+use splay_protocol::similarity::most_similar;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::factor::{Factor, Role, in_order};
+use crate::plot::{Plot, PlotKind};
+
+/// An experiment: a program, what varies, and the plots of it.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Experiment {
+    /// The experiment's file.
+    pub path: PathBuf,
+    pub title: Option<String>,
+    pub engine: Engine,
+    /// Every combination of levels runs with each of these.
+    pub seeds: Vec<u64>,
+    /// Programs, options of the engine's command and arguments of the program, in the order of the file.
+    pub factors: Vec<Factor>,
+    pub plots: Vec<Plot>,
+    /// File with own figures, if the experiment names one.
+    pub figures: Option<PathBuf>,
+}
+
+/// The command that carries out the runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Engine {
+    #[default]
+    Sim,
+    Run,
+    Testbed,
+}
+
+impl Engine {
+    /// Name in the experiment's file.
+    pub fn name(self) -> &'static str {
+        match self {
+            Engine::Sim => "sim",
+            Engine::Run => "run",
+            Engine::Testbed => "testbed",
+        }
+    }
+
+    /// Name of the command.
+    pub fn command(self) -> &'static str {
+        match self {
+            Engine::Sim => "sim",
+            Engine::Run => "run",
+            Engine::Testbed => "submit",
+        }
+    }
+}
+
+/// Finds the line of a byte offset.
+pub struct Lines<'a> {
+    pub path: &'a Path,
+    text: &'a str,
+}
+
+impl Lines<'_> {
+    pub fn of<T>(&self, spanned: &Spanned<T>) -> usize {
+        self.at(spanned.span().start)
+    }
+
+    fn at(&self, offset: usize) -> usize {
+        self.text.as_bytes()[..offset.min(self.text.len())].iter().filter(|&&byte| byte == b'\n').count() + 1
+    }
+
+    pub fn error(&self, line: usize, message: impl Into<String>) -> Failure {
+        Failure::Options { path: self.path.to_owned(), line, message: message.into() }
+    }
+}
+
+impl Experiment {
+    pub fn load(path: &Path) -> Result<Experiment, Failure> {
+        Experiment::parse(path, &read_toml_file(path)?, true)
+    }
+
+    /// Reads what decides the runs alone. Release 0.1.0 accepted plots that mix the levels of a factor.
+    pub fn load_without_plots(path: &Path) -> Result<Experiment, Failure> {
+        Experiment::parse(path, &read_toml_file(path)?, false)
+    }
+
+    fn parse(path: &Path, text: &str, has_plots: bool) -> Result<Experiment, Failure> {
+        let lines = Lines { path, text };
+        let table = DeTable::parse(text).map_err(|error| {
+            let line = error.span().map_or(1, |span| lines.at(span.start));
+            lines.error(line, error.message().lines().next().unwrap_or("not TOML"))
+        })?;
+        let mut experiment = Experiment {
+            path: path.to_owned(),
+            title: None,
+            engine: Engine::Sim,
+            seeds: vec![1],
+            factors: Vec::new(),
+            plots: Vec::new(),
+            figures: None,
+        };
+        for (key, value) in in_order(table.get_ref()) {
+            let line = lines.of(key);
+            let table = |example: &str| match value.get_ref() {
+                DeValue::Table(table) => Ok(in_order(table)),
+                _ => Err(lines.error(line, format!("`{}` must be a table: {example}", key.get_ref()))),
+            };
+            let text = || {
+                text_of(value.get_ref())
+                    .ok_or_else(|| lines.error(line, format!("`{}` is no text", key.get_ref())))
+            };
+            match key.get_ref().as_ref() {
+                "title" => experiment.title = Some(text()?),
+                "engine" => {
+                    let engines = [Engine::Sim, Engine::Run, Engine::Testbed];
+                    let wrong = || lines.error(line, "`engine` must be \"sim\", \"run\" or \"testbed\"");
+                    let name = text().map_err(|_| wrong())?;
+                    experiment.engine =
+                        engines.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
+                }
+                "seeds" => experiment.seeds = read_seeds(&lines, line, value.get_ref())?,
+                "figures" => {
+                    let file = path.with_file_name(text()?);
+                    if !file.is_file() {
+                        return Err(lines.error(line, format!("`figures`: no such file: {}", file.display())));
+                    }
+                    experiment.figures = Some(file);
+                }
+                "arguments" => {
+                    for (key, value) in table("[arguments]")? {
+                        experiment.factors.push(Factor::read(&lines, key, value, Role::Argument)?);
+                    }
+                }
+                "together" => {
+                    for (key, value) in table("[together.size]")? {
+                        experiment.factors.push(Factor::read_together(&lines, key, value)?);
+                    }
+                }
+                "plot" if !has_plots => {}
+                "plot" => {
+                    let DeValue::Array(items) = value.get_ref() else {
+                        return Err(lines.error(line, "write each plot as a table of its own: [[plot]]"));
+                    };
+                    for item in items {
+                        experiment.plots.push(Plot::read(&lines, item)?);
+                    }
+                }
+                "app" => experiment.factors.push(Factor::read(&lines, key, value, Role::App)?),
+                _ => experiment.factors.push(Factor::read(&lines, key, value, Role::Option)?),
+            }
+        }
+        experiment.check_factors(&lines)?;
+        experiment.check_plots(&lines)?;
+        Ok(experiment)
+    }
+
+    /// The factor of that name.
+    pub fn factor(&self, name: &str) -> Option<&Factor> {
+        self.factors.iter().find(|factor| factor.name == name)
+    }
+
+    /// Names of the factors, and of the keys that only change together with others. A single program is none.
+    pub fn names(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = Vec::new();
+        for factor in &self.factors {
+            let sets = factor.levels.iter().flat_map(|level| &level.sets).map(|set| set.name.as_str());
+            let own = (factor.role != Role::App || factor.levels.len() > 1).then_some(factor.name.as_str());
+            for name in own.into_iter().chain(sets) {
+                if !names.contains(&name) {
+                    names.push(name);
+                }
+            }
+        }
+        names
+    }
+
+    /// Every program of the runs.
+    pub fn apps(&self) -> Vec<&Path> {
+        let sets = self.factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
+        let apps = self.factors.iter().chain(sets).filter(|factor| factor.role == Role::App);
+        let mut paths: Vec<&Path> = Vec::new();
+        for path in apps.flat_map(|app| &app.levels).map(|level| Path::new(&level.value)) {
+            if !paths.contains(&path) {
+                paths.push(path);
+            }
+        }
+        paths
+    }
+
+    /// The file that defines own figures, if there is one: that of the key `figures`, or figures.lua beside the program.
+    pub fn figures_file(&self) -> Option<PathBuf> {
+        let beside =
+            || self.apps().first().map(|app| app.with_file_name("figures.lua")).filter(|file| file.is_file());
+        self.figures.clone().or_else(beside)
+    }
+
+    /// Each key has one meaning, and every run a program.
+    fn check_factors(&self, lines: &Lines<'_>) -> Result<(), Failure> {
+        for (at, factor) in self.factors.iter().enumerate() {
+            if self.factors[..at].iter().any(|earlier| earlier.name == factor.name) {
+                let message = format!("`{}` has two meanings, which cannot be told apart", factor.name);
+                return Err(lines.error(factor.line, message));
+            }
+            for set in factor.levels.iter().flat_map(|level| &level.sets) {
+                let elsewhere = |other: &&Factor| match other.role {
+                    Role::Together if other.name != factor.name => {
+                        other.levels.iter().flat_map(|level| &level.sets).any(|other| other.is_key(set))
+                    }
+                    Role::Together => false,
+                    _ => other.name == set.name && (other.levels.len() > 1 || !other.is_key(set)),
+                };
+                if let Some(other) = self.factors.iter().find(elsewhere) {
+                    let message = format!(
+                        "`{}` changes with `{}`, and line {} gives it levels too",
+                        set.name, factor.name, other.line
+                    );
+                    return Err(lines.error(set.line, message));
+                }
+            }
+        }
+        let gives_app = |factor: &Factor| {
+            factor.role == Role::App
+                || factor.levels.iter().all(|level| level.sets.iter().any(|set| set.role == Role::App))
+        };
+        if !self.factors.iter().any(gives_app) {
+            return Err(lines.error(1, "`app` is missing: the program's file, or the name of an application"));
+        }
+        Ok(())
+    }
+
+    /// Factors and levels that plots name have to exist.
+    fn check_plots(&self, lines: &Lines<'_>) -> Result<(), Failure> {
+        let names = || self.factors.iter().map(|factor| factor.name.as_str());
+        let known = |plot: &Plot, name: &str| {
+            self.factor(name).ok_or_else(|| {
+                let hint = most_similar(name, names())
+                    .map(|near| format!("; did you mean `{near}`?"))
+                    .unwrap_or_default();
+                lines.error(plot.line, format!("the plot names `{name}`, which is no key of this file{hint}"))
+            })
+        };
+        for plot in &self.plots {
+            if let PlotKind::Figure { x, .. } = &plot.kind {
+                known(plot, x)?;
+            }
+            for name in [&plot.by, &plot.panels].into_iter().flatten() {
+                known(plot, name)?;
+            }
+            for (name, level) in &plot.only {
+                let factor = known(plot, name)?;
+                if !factor.levels.iter().any(|known| known.name == *level) {
+                    let levels: Vec<&str> = factor.levels.iter().map(|level| level.name.as_str()).collect();
+                    let message =
+                        format!("`only` selects nothing: {name} is never {level}, but {}", levels.join(", "));
+                    return Err(lines.error(plot.line, message));
+                }
+            }
+            // The spread between levels would look like that between seeds.
+            let is_mixed = |factor: &&Factor| factor.levels.len() > 1 && !plot.names(&factor.name);
+            if let Some(mixed) = self.factors.iter().find(is_mixed) {
+                let levels: Vec<&str> = mixed.levels.iter().map(|level| level.name.as_str()).collect();
+                let message = format!(
+                    "the plot mixes the levels of `{0}` ({1}): write `{0}` in `by`, `panels` or `only`",
+                    mixed.name,
+                    levels.join(", ")
+                );
+                return Err(lines.error(plot.line, message));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a program is one of those that come with the command.
+pub fn is_shipped(app: &Path) -> bool {
+    shipped::argument_of(app) != app.display().to_string()
+}
+
+/// Seeds as a number, a list, or a text such as `1-20`.
+fn read_seeds(lines: &Lines<'_>, line: usize, value: &DeValue<'_>) -> Result<Vec<u64>, Failure> {
+    let written: Option<Vec<String>> = match value {
+        DeValue::Array(items) => items.iter().map(|item| text_of(item.get_ref())).collect(),
+        one => text_of(one).map(|text| vec![text]),
+    };
+    let seeds = Seeds::from_str(&written.unwrap_or_default().join(","));
+    seeds.map(|seeds| seeds.list().to_vec()).map_err(|error| lines.error(line, format!("`seeds`: {error}")))
+}
+
+/// A value that is neither a list nor a table, as it is written.
+pub fn text_of(value: &DeValue<'_>) -> Option<String> {
+    match value {
+        DeValue::String(text) => Some(text.to_string()),
+        DeValue::Integer(number) => Some(number.to_string()),
+        DeValue::Float(number) => Some(number.to_string()),
+        DeValue::Boolean(truth) => Some(truth.to_string()),
+        DeValue::Datetime(time) => Some(time.to_string()),
+        DeValue::Array(_) | DeValue::Table(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Experiment, String> {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("a.lua"), "").unwrap();
+        let path = folder.path().join("e.toml");
+        Experiment::parse(&path, text, true)
+            .map_err(|failure| failure.to_string().rsplit_once("e.toml:").unwrap().1.to_owned())
+    }
+
+    const WHOLE: &str = r#"app = "a.lua"
+seeds = "1-3"
+instances = [10, 20]
+churn = { none = "", storm = "at 1s leave 10%" }
+for = "40s"
+quiet = true
+
+[arguments]
+protocol = ["push", "pull"]
+
+[[plot]]
+x = "instances"
+y = "delivery"
+by = "protocol"
+only = { churn = "storm" }
+
+[[plot]]
+cdf = "latency"
+by = "protocol"
+only = { instances = 20, churn = "none" }
+"#;
+
+    #[test]
+    fn lists_and_tables_are_factors() {
+        let experiment = parse(WHOLE).unwrap();
+        assert_eq!(experiment.seeds, [1, 2, 3]);
+        let names: Vec<_> =
+            experiment.factors.iter().map(|f| (f.name.as_str(), f.levels.len(), f.line)).collect();
+        assert_eq!(
+            names,
+            [
+                ("app", 1, 1),
+                ("instances", 2, 3),
+                ("churn", 2, 4),
+                ("for", 1, 5),
+                ("quiet", 1, 6),
+                ("protocol", 2, 9)
+            ]
+        );
+        assert_eq!(experiment.names(), ["instances", "churn", "for", "quiet", "protocol"]);
+        let none = &experiment.factors[2].levels[0];
+        assert_eq!((&none.name[..], &none.value[..], none.is_boolean), ("none", "", false));
+        assert!(experiment.factors[4].levels[0].is_boolean);
+        assert_eq!(experiment.plots[1].kind, PlotKind::Distribution { measure: "latency".into() });
+    }
+
+    #[test]
+    fn keys_can_change_together() {
+        let text = "seeds = 7\nfor = \"40s\"\n[together.scenario]\ncalm = { app = \"a.lua\", arguments = { r = 8 } }\n\
+                    storm = { app = \"a.lua\", for = \"80s\" }\n";
+        let experiment = parse(text).unwrap();
+        assert_eq!(experiment.names(), ["for", "scenario", "app", "r"]);
+        assert_eq!((experiment.apps().len(), &experiment.seeds[..]), (1, &[7][..]));
+        let incomplete = parse(&text.replace("app = \"a.lua\", for", "for")).unwrap_err();
+        assert!(incomplete.starts_with("1: `app` is missing"), "{incomplete}");
+    }
+
+    #[test]
+    fn a_level_or_seed_counts_once() {
+        let text = WHOLE.replace("\"1-3\"", "[3, \"1-2\", 3]").replace("[10, 20]", "[10, 20, 10]");
+        let experiment = parse(&text).unwrap();
+        assert_eq!((&experiment.seeds[..], experiment.factors[1].levels.len()), (&[3, 1, 2][..], 2));
+    }
+
+    #[test]
+    fn mistakes_are_named_with_their_line() {
+        for (from, to, error) in [
+            (
+                "only = { churn = \"storm\" }",
+                "only = { churn = \"wind\" }",
+                "11: `only` selects nothing: churn is never wind, but none, storm",
+            ),
+            (
+                "by = \"protocol\"",
+                "by = \"protocoll\"",
+                "11: the plot names `protocoll`, which is no key of this file; did you mean `protocol`?",
+            ),
+            (
+                "only = { instances = 20, churn = \"none\" }",
+                "only = { churn = \"none\" }",
+                "17: the plot mixes the levels of `instances` (10, 20): write `instances` in `by`, `panels` or `only`",
+            ),
+            (
+                "protocol = [\"push\", \"pull\"]",
+                "protocol = [true, \"true\"]",
+                "9: `protocol`: two levels have the name `true`",
+            ),
+            ("seeds = \"1-3\"", "seeds = \"three\"", "2: `seeds`: not a list of seeds such as 3,7 or 1-20"),
+            ("app = \"a.lua\"", "app = \"b.lua\"", "1: no such file: "),
+            ("cdf = ", "curve = ", "18: unknown key `curve` of a plot; "),
+            ("for = \"40s\"", "for = ", "5: "),
+            (
+                "for = \"40s\"",
+                "together = { size = { small = { instances = 5 } } }",
+                "5: `instances` changes with `size`, and line 3 gives it levels too",
+            ),
+            (
+                "for = \"40s\"",
+                "together = { size = { small = 5 } }",
+                "5: `size`: each level is a table of keys",
+            ),
+            ("cdf = ", "bin = 2\ncdf = ", "18: `bin` needs `histogram`"),
+            ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),
+            ("cdf = ", "x_range = [3, 1]\ncdf = ", "18: `x_range` must be two numbers, the least first"),
+            ("cdf = ", "tolerance = 1\ncdf = ", "17: `tolerance` needs a `reference`"),
+            ("cdf = ", "reference = \"a.csv\"\ntolerance = \"x\"\ncdf = ", "19: `tolerance` must be a share"),
+            ("cdf = ", "y_times = 0\ncdf = ", "18: `y_times` must be a number above 0, not `0`"),
+        ] {
+            let failure = parse(&WHOLE.replace(from, to)).unwrap_err();
+            assert!(failure.starts_with(error), "{failure}");
+        }
+    }
+}

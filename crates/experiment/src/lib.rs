@@ -1,0 +1,337 @@
+//! `splay experiment`: runs every combination of a file's levels with every seed, and reports on them.
+
+mod archive;
+mod check;
+mod clean;
+mod compare;
+mod estimate;
+mod factor;
+mod figures;
+mod file;
+mod loaded;
+mod own_figures;
+mod plan;
+mod plot;
+mod reference;
+mod report;
+mod run;
+mod series;
+mod session;
+mod sharing;
+mod store;
+mod table;
+mod tables;
+mod testbed;
+mod trunks;
+mod verify;
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::str::FromStr;
+
+use clap::{Args, Subcommand, ValueHint};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+
+use estimate::RunTimes;
+use loaded::{Loaded, Selection};
+use plan::{PlannedRun, part_of};
+use run::{Carried, Runner, Signals};
+use table::Format;
+
+pub use check::CommandLine;
+
+const EXAMPLES: &str = "\
+Examples:
+  splay experiment run gossip.toml --dry-run    list the runs and an estimate of their time
+  splay experiment run gossip.toml              carry out the runs that are missing
+  splay experiment run gossip.toml --seeds 1 --only loss=5%   a first look at a part of them
+  splay experiment run chord/path-length        a figure that comes with an application, in any folder
+  splay experiment show gossip.toml             print the table, write plots and report.html
+  splay experiment show gossip.toml --format latex   the table for a paper
+  splay experiment compare gossip.toml HEAD~1   the program as it was and as it is, seed by seed
+  splay experiment pack gossip.toml             one archive for reviewers
+  splay experiment verify gossip.tar.gz         repeat some of its runs and compare the recordings
+
+docs/reference/experiment.md has all keys of the file, the guide's chapter \"An experiment\" an example. Results are in runs/experiments/NAME: runs.csv
+with a row for each run, plots as SVG with their data as CSV, and report.html. Ctrl-C and a crash lose only
+the runs that are under way; more seeds or levels extend what is there.
+
+Exit status: 0 done, 1 a run failed or a value is too far from a plot's reference, 2 wrong command line, 3 a file is missing, 4 the experiment's file is
+wrong, 6 results cannot be written, 130 interrupted.";
+
+/// Make the runs of an experiment, and plot them.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct ExperimentArgs {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Carry out the runs that are missing, then report.
+    Run(RunMissingArgs),
+    /// Print the table and write the report of the runs that are there.
+    Show(ShowArgs),
+    /// Compare two versions of the program under the same runs.
+    Compare(compare::CompareArgs),
+    /// Delete runs that the file does not ask for any more.
+    Clean(clean::CleanArgs),
+    /// Put the experiment, its program and its results into an archive.
+    Pack(archive::PackArgs),
+    /// Repeat some runs of an archive and compare their recordings.
+    Verify(verify::VerifyArgs),
+}
+
+#[derive(Debug, Args)]
+struct FileArgs {
+    /// File of the experiment, or the name of one that comes with an application, such as chord/path-length.
+    #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
+    file: PathBuf,
+    /// Folder of all results.
+    #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
+    runs: PathBuf,
+}
+
+#[derive(Debug, Args)]
+struct ShowArgs {
+    #[command(flatten)]
+    file: FileArgs,
+    #[command(flatten)]
+    selection: Selection,
+    /// How the tables are printed.
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
+    format: Format,
+}
+
+#[derive(Debug, Args)]
+struct RunMissingArgs {
+    #[command(flatten)]
+    file: FileArgs,
+    #[command(flatten)]
+    selection: Selection,
+    /// List the missing runs and estimate their time; run nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Carry out part K of N alone, or with `any` the runs that no other process has begun: machines that share
+    /// the folder divide the runs among them. The exit status is that of these runs.
+    #[arg(long, value_name = "K/N")]
+    part: Option<Part>,
+    #[command(flatten)]
+    options: RunOptions,
+}
+
+/// How missing runs are carried out.
+#[derive(Debug, Args)]
+struct RunOptions {
+    /// Most runs at a time [default: the number of cores; 1 on real sockets and on a testbed].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: Option<u16>,
+    /// Repeat failed runs.
+    #[arg(long)]
+    again: bool,
+    /// Make every run from its start, also if others differ only in later faults. The results are the same.
+    #[arg(long)]
+    from_start: bool,
+    /// No progress line (there is none anyway unless standard error is a terminal).
+    #[arg(long)]
+    no_progress: bool,
+}
+
+/// The share of the runs that a process carries out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// Number and count of the parts.
+    Fixed(usize, usize),
+    /// Whatever no other process has begun.
+    Any,
+}
+
+impl FromStr for Part {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Part, String> {
+        if text == "any" {
+            return Ok(Part::Any);
+        }
+        let numbers = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
+        let (number, parts) = numbers
+            .filter(|&(k, n): &(usize, usize)| k >= 1 && k <= n)
+            .ok_or("must be K/N with K from 1 to N, such as 3/40, or any")?;
+        Ok(Part::Fixed(number, parts))
+    }
+}
+
+pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
+    match args.action {
+        Action::Run(args) => run_missing(&args, cli),
+        Action::Show(args) => show(&Loaded::select(&args.file, &args.selection, cli)?, args.format),
+        Action::Compare(args) => compare::compare(&args, cli),
+        Action::Clean(args) => clean::clean(&args, cli),
+        Action::Pack(args) => archive::pack(&args, cli),
+        Action::Verify(args) => verify::verify(&args, cli),
+    }
+}
+
+fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
+    let loaded = Loaded::select(&args.file, &args.selection, cli)?;
+    loaded.check_levels()?;
+    loaded.check_arguments()?;
+    reference::check(&loaded.experiment)?;
+    let own = match args.part {
+        Some(Part::Fixed(number, parts)) => part_of(&loaded.planned, number, parts),
+        Some(Part::Any) | None => loaded.planned.iter().collect(),
+    };
+    if args.dry_run {
+        return list(&loaded, &loaded.missing(&own, &args.options), &args.options);
+    }
+    let signals = Signals::listen()?;
+    let carried = carry_out(&loaded, &own, &args.options, args.part == Some(Part::Any), &signals)?;
+    let failed = match args.part {
+        _ if carried.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
+        None => return show(&loaded, Format::Text),
+        Some(Part::Fixed(..)) => {
+            let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
+            failed.count()
+        }
+        Some(Part::Any) => carried.failed,
+    };
+    complain(&format!("this part: {} runs, {failed} failed", carried.runs));
+    if loaded.records().len() < loaded.planned.len() {
+        complain(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
+    } else if let Err(failure) = show(&loaded, Format::Text) {
+        // Only the runs decide the status of a part.
+        complain(&failure.to_string());
+    }
+    Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
+}
+
+impl Loaded {
+    /// The runs among `of` that have no result yet.
+    fn missing<'a>(&self, of: &[&'a PlannedRun], options: &RunOptions) -> Vec<&'a PlannedRun> {
+        self.store.refresh();
+        let is_missing = |run: &&PlannedRun| {
+            self.store.read(run).is_none_or(|record| options.again && !record.succeeded())
+        };
+        // Two names of a level can mean the same run.
+        let mut seen = BTreeSet::new();
+        of.iter().copied().filter(is_missing).filter(|run| seen.insert(&run.id)).collect()
+    }
+
+    /// Times of the runs that are there.
+    fn times(&self) -> RunTimes {
+        let mut times = RunTimes::default();
+        for record in self.records() {
+            times.add(record.levels.get("instances"), record.real_seconds);
+        }
+        times
+    }
+}
+
+impl RunOptions {
+    fn jobs(&self, loaded: &Loaded) -> usize {
+        self.jobs.map_or_else(|| run::default_jobs(loaded.experiment.engine), usize::from)
+    }
+}
+
+/// Carries out the missing runs of these.
+fn carry_out(
+    loaded: &Loaded,
+    own: &[&PlannedRun],
+    options: &RunOptions,
+    shares: bool,
+    signals: &Signals,
+) -> Result<Carried, Failure> {
+    let missing = loaded.missing(own, options);
+    complain(&format!("{} runs, {} of them missing", own.len(), missing.len()));
+    loaded.warn_of_earlier_model();
+    if options.again {
+        missing.iter().try_for_each(|run| loaded.store.remove(run))?;
+    }
+    if missing.is_empty() {
+        return Ok(Carried::default());
+    }
+    clean::note_file(loaded)?;
+    let jobs = options.jobs(loaded);
+    let runner = Runner {
+        loaded,
+        jobs,
+        shares,
+        from_start: options.from_start,
+        show_progress: !options.no_progress,
+        signals,
+    };
+    // A mistake in a plot or in figures.lua is told after one run, not after all.
+    let carried = runner.carry_out(&missing, || {
+        let report = loaded.report()?;
+        let mistakes =
+            report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous());
+        Ok(mistakes
+            .map(|(line, message)| format!("{}:{line}: {message}", loaded.experiment.path.display()))
+            .collect())
+    })?;
+    if carried.was_interrupted {
+        complain("interrupted; the same command continues");
+    }
+    Ok(carried)
+}
+
+fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Result<ExitCode, Failure> {
+    let mut text = String::new();
+    for run in missing {
+        text += &report::quoted(&loaded.words(run));
+        text.push('\n');
+    }
+    std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
+    let estimate = match loaded.times().estimate(missing.iter().copied(), options.jobs(loaded)) {
+        Some(time) => format!("about {}", run::short(time)),
+        None => "no estimate before a run is there".to_owned(),
+    };
+    complain(&format!("{} runs are missing: {estimate}", missing.len()));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
+    let report = loaded.report()?;
+    if report.records.is_empty() {
+        let message =
+            format!("no run is there yet: splay experiment run {}", loaded.experiment.path.display());
+        return Err(Failure::NotFound(message));
+    }
+    let (page, comparisons) = report.write()?;
+    let mut text = format.print(&report.table());
+    for (plot, compared) in
+        loaded.experiment.plots.iter().zip(&comparisons).filter(|(_, all)| !all.is_empty())
+    {
+        text.push('\n');
+        text += &format.print(&report.comparison(plot, compared));
+    }
+    std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
+    let failed = report.records.iter().filter(|record| !record.succeeded()).count();
+    if failed > 0 {
+        complain(&format!("{failed} runs failed and are in no mean; the report has their commands"));
+    }
+    let mut is_far = false;
+    for (at, compared) in comparisons.iter().enumerate().filter(|(_, compared)| !compared.is_empty()) {
+        let Some(tolerance) = loaded.experiment.plots[at].tolerance else { continue };
+        let all = compared.iter().filter(|one| one.own.is_some()).count();
+        let far = compared.iter().filter(|one| !one.is_near).count();
+        is_far |= far > 0 || all == 0;
+        let name = report.name_of(at);
+        complain(&match (all, far) {
+            (0, _) => format!("{name}: no own value is where the reference has one"),
+            (1, 0) => format!("{name}: the value is within {tolerance} of the reference"),
+            (_, 0) => format!("{name}: {all} values are within {tolerance} of the reference"),
+            _ => format!("{name}: {far} of {all} values are further than {tolerance} from the reference"),
+        });
+    }
+    complain(&format!("report in {}", page.display()));
+    let unmeasured = report.unmeasured("no run measures");
+    if let Some((line, message)) = unmeasured.first().cloned() {
+        // The runs are there, so the mistake in the file costs no time.
+        return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
+    }
+    Ok(ExitCode::from(if failed > 0 || is_far { STATUS_INSTANCE_FAILED } else { 0 }))
+}

@@ -1,0 +1,273 @@
+//! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
+//! runs.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use sha2::{Digest, Sha256};
+use splay_engines::failure::{Failure, complain};
+use splay_engines::input::program_files::ProgramFiles;
+use splay_engines::shipped;
+use splay_engines::sim::args::Seeds;
+use splay_engines::sim::release;
+
+use crate::check::CommandLine;
+use crate::factor::{Factor, Level, Role};
+use crate::file::Experiment;
+use crate::plan::{PlannedRun, Programs, all_runs};
+use crate::reference::is_same_level;
+use crate::report::Report;
+use crate::store::{RunRecord, Store};
+use crate::{FileArgs, check, own_figures};
+
+/// Folder within the store of files that runs read.
+const INPUTS: &str = "inputs/";
+
+/// See the module.
+pub struct Loaded {
+    pub experiment: Experiment,
+    pub store: Store,
+    pub planned: Vec<PlannedRun>,
+    pub inputs: Vec<Input>,
+    pub cli: &'static dyn CommandLine,
+}
+
+/// A file that an option names, or a script of churn or faults in the experiment's file.
+#[derive(Debug)]
+pub struct Input {
+    /// Name of the copy, relative to the folder of the experiment's results.
+    pub name: String,
+    /// The file, relative to the folder of the experiment's file; `None`: a script.
+    pub file: Option<PathBuf>,
+}
+
+/// A part of an experiment, for a first look.
+#[derive(Debug, Clone, Default, Args)]
+pub struct Selection {
+    /// Only these seeds, whatever the file says: 1-5 or 3,7.
+    #[arg(long, value_name = "LIST")]
+    seeds: Option<Seeds>,
+    /// Only these levels of a factor. May be given several times.
+    #[arg(long, value_name = "NAME=LEVEL,...", value_parser = chosen_levels)]
+    only: Vec<(String, Vec<String>)>,
+}
+
+fn chosen_levels(text: &str) -> Result<(String, Vec<String>), String> {
+    let (name, levels) = text.split_once('=').ok_or("must be NAME=LEVEL, such as instances=16,64")?;
+    Ok((name.to_owned(), levels.split(',').map(str::to_owned).collect()))
+}
+
+impl Selection {
+    fn apply(&self, experiment: &mut Experiment) -> Result<(), Failure> {
+        if let Some(seeds) = &self.seeds {
+            experiment.seeds = seeds.list().to_vec();
+        }
+        for (name, chosen) in &self.only {
+            let factor = experiment.factors.iter_mut().find(|factor| factor.name == *name);
+            let factor =
+                factor.ok_or_else(|| Failure::Usage(format!("--only: the experiment has no `{name}`")))?;
+            let is_chosen = |level: &Level| chosen.iter().any(|name| is_same_level(name, &level.name));
+            if let Some(strange) =
+                chosen.iter().find(|name| !factor.levels.iter().any(|level| is_same_level(name, &level.name)))
+            {
+                let levels: Vec<&str> = factor.levels.iter().map(|level| level.name.as_str()).collect();
+                let message = format!("--only: {name} is never {strange}, but {}", levels.join(", "));
+                return Err(Failure::Usage(message));
+            }
+            factor.levels.retain(is_chosen);
+        }
+        Ok(())
+    }
+}
+
+impl Loaded {
+    pub fn open(args: &FileArgs, cli: &'static dyn CommandLine) -> Result<Loaded, Failure> {
+        Loaded::select(args, &Selection::default(), cli)
+    }
+
+    /// Opens a part of the experiment.
+    pub fn select(
+        args: &FileArgs,
+        selection: &Selection,
+        cli: &'static dyn CommandLine,
+    ) -> Result<Loaded, Failure> {
+        let (path, name) = find(&args.file)?;
+        let mut experiment = Experiment::load(&path)?;
+        selection.apply(&mut experiment)?;
+        Loaded::of(experiment, Store::new(&args.runs, &name), cli)
+    }
+
+    /// An experiment that was read in another way.
+    pub fn of(
+        mut experiment: Experiment,
+        store: Store,
+        cli: &'static dyn CommandLine,
+    ) -> Result<Loaded, Failure> {
+        check::check_keys(&experiment, cli)?;
+        let inputs = keep_inputs(&mut experiment, &store)?;
+        let planned = all_runs(&experiment, &programs(&experiment)?);
+        Ok(Loaded { experiment, store, planned, inputs, cli })
+    }
+
+    /// Puts another version of the program in its place.
+    pub fn replace_program(&mut self, app: &Path) -> Result<(), Failure> {
+        if self.experiment.apps().len() > 1 {
+            let message = "the experiment has several programs: choose one with --only app=NAME";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        let replace = |factor: &mut Factor| {
+            if factor.role == Role::App {
+                factor.levels.iter_mut().for_each(|level| level.value = app.display().to_string());
+            }
+        };
+        for factor in &mut self.experiment.factors {
+            replace(factor);
+            factor.levels.iter_mut().flat_map(|level| &mut level.sets).for_each(replace);
+        }
+        self.planned = all_runs(&self.experiment, &programs(&self.experiment)?);
+        Ok(())
+    }
+
+    /// The command that makes a run, without where its results go.
+    pub fn words(&self, run: &PlannedRun) -> Vec<String> {
+        let engine = self.experiment.engine.command().to_owned();
+        let app = shipped::argument_of(&run.app);
+        let mut words = vec!["splay".to_owned(), engine, app, format!("--seed={}", run.seed)];
+        words.extend(run.options.iter().cloned());
+        let mut words = self.with_inputs(words);
+        if !run.arguments.is_empty() {
+            words.push("--".to_owned());
+            words.extend(run.arguments.iter().cloned());
+        }
+        words
+    }
+
+    /// The arguments of the process of a run, with more options.
+    pub fn arguments(&self, run: &PlannedRun, more: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+        let mut words: Vec<OsString> = self.words(run).into_iter().skip(1).map(OsString::from).collect();
+        // A file in this folder can have the name of an application.
+        words[1] = run.app.clone().into();
+        let split = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.splice(split..split, more);
+        words
+    }
+
+    /// Options with the paths of the files that they name.
+    pub fn with_inputs(&self, mut words: Vec<String>) -> Vec<String> {
+        let folder = format!("={}/{INPUTS}", self.store.folder().display());
+        words.iter_mut().for_each(|word| *word = word.replace(&format!("={INPUTS}"), &folder));
+        words
+    }
+
+    /// The runs that are whole.
+    pub fn records(&self) -> Vec<RunRecord> {
+        self.store.refresh();
+        self.planned.iter().filter_map(|run| self.store.read(run)).collect()
+    }
+
+    /// Warns of stored runs that an earlier release has made: they count beside new runs.
+    pub fn warn_of_earlier_model(&self) {
+        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
+        for record in self.records().into_iter().filter(|record| release::has_earlier_model(&record.version))
+        {
+            *runs.entry(record.version).or_default() += 1;
+        }
+        for (version, runs) in runs {
+            complain(&format!(
+                "warning: release {version} made {runs} of these runs, with another model of the network; to run them \
+                 again, choose another folder with --runs"
+            ));
+        }
+    }
+
+    pub fn report(&self) -> Result<Report<'_>, Failure> {
+        let mut records = self.records();
+        let figures = self.experiment.figures_file();
+        super::figures::complete_kinds(&mut records);
+        let undefined = own_figures::add(figures.as_deref(), &self.store, &mut records)?;
+        let Loaded { experiment, store, planned, .. } = self;
+        Ok(Report { experiment, store, records, planned, undefined })
+    }
+}
+
+/// Finds the file of an experiment: a path, with or without its ending, or one that comes with an application. Returns the
+/// name of the folder for its results too.
+fn find(file: &Path) -> Result<(PathBuf, String), Failure> {
+    let name = |path: &Path| path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    if file.is_file() {
+        return Ok((file.to_owned(), name(file)));
+    }
+    let with_ending = file.with_added_extension("toml");
+    if with_ending.is_file() {
+        return Ok((with_ending.clone(), name(&with_ending)));
+    }
+    match shipped::figure(file).map_err(Failure::Usage)? {
+        Some(path) => Ok((path, file.with_extension("").to_string_lossy().replace('/', "-"))),
+        None => {
+            let known = shipped::advice_about_figure(file);
+            Err(Failure::NotFound(format!("no such file: {}{known}", file.display())))
+        }
+    }
+}
+
+fn programs(experiment: &Experiment) -> Result<Programs, Failure> {
+    let hash = |app: &Path| Ok((app.to_owned(), ProgramFiles::load(app)?.hash()));
+    experiment.apps().into_iter().map(hash).collect()
+}
+
+/// Keeps every file that an option names, and scripts of churn and faults that stand in the experiment's file,
+/// under a name made of their content: a change makes other runs.
+fn keep_inputs(experiment: &mut Experiment, store: &Store) -> Result<Vec<Input>, Failure> {
+    let mut inputs = Vec::new();
+    let path = experiment.path.clone();
+    let mut keep = |factor: &mut Factor| {
+        if factor.role == Role::Option {
+            let (name, line) = (&factor.name, factor.line);
+            factor
+                .levels
+                .iter_mut()
+                .try_for_each(|level| keep_input(&path, store, name, line, level, &mut inputs))?;
+        }
+        Ok::<_, Failure>(())
+    };
+    for factor in &mut experiment.factors {
+        keep(factor)?;
+        factor.levels.iter_mut().flat_map(|level| &mut level.sets).try_for_each(&mut keep)?;
+    }
+    Ok(inputs)
+}
+
+fn keep_input(
+    experiment: &Path,
+    store: &Store,
+    option: &str,
+    line: usize,
+    level: &mut Level,
+    inputs: &mut Vec<Input>,
+) -> Result<(), Failure> {
+    if level.is_boolean || level.value.is_empty() {
+        return Ok(());
+    }
+    let is_script = ["churn", "faults"].contains(&option);
+    let file = experiment.with_file_name(&level.value);
+    let (content, ending, file) = if file.is_file() {
+        let content = std::fs::read(&file).map_err(|source| Failure::Read { path: file.clone(), source })?;
+        let ending = file.extension().map(|ending| ending.to_string_lossy().into_owned());
+        (content, ending, Some(PathBuf::from(&level.value)))
+    } else if is_script && level.value.contains(char::is_whitespace) {
+        (format!("{}\n", level.value.trim()).into_bytes(), Some(option.to_owned()), None)
+    } else if is_script {
+        let message = format!("`{option}`: no such file: {}", file.display());
+        return Err(Failure::Options { path: experiment.to_owned(), line, message });
+    } else {
+        return Ok(());
+    };
+    let hash = &hex::encode(Sha256::digest(&content))[..16];
+    let name = format!("{INPUTS}{hash}.{}", ending.unwrap_or_default());
+    store.write(&store.folder().join(&name), &content)?;
+    level.value.clone_from(&name);
+    inputs.push(Input { name, file });
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! Figures that the user defines in `figures.lua` beside the program. They are computed from the files of the runs, so
+//! a new figure needs no new run. Each run keeps its figures until `figures.lua` changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use splay_engines::failure::Failure;
+use splay_engines::input::program_files::read_file;
+
+use crate::figures::{self, Sample};
+use crate::store::{RunRecord, Store};
+
+/// The program that calls the user's function.
+const RUNNER: &str = include_str!("figures.lua");
+
+/// Argument of the user's function.
+#[derive(Serialize)]
+struct Run<'a> {
+    id: &'a str,
+    seed: u64,
+    levels: &'a BTreeMap<String, String>,
+    figures: &'a BTreeMap<String, f64>,
+    samples: BTreeMap<String, Vec<Sample>>,
+    /// Seconds and value of each counter.
+    counters: BTreeMap<String, Vec<(f64, f64)>>,
+}
+
+/// Figures of a run as they are kept, with the hash of the file that defined them.
+#[derive(Serialize, Deserialize)]
+struct Kept {
+    definition: String,
+    #[serde(flatten)]
+    values: Values,
+}
+
+/// What the user's function returned for a run.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Values {
+    #[serde(default, deserialize_with = "list_or_empty_object")]
+    figures: Vec<(String, f64)>,
+    /// Names of those that are no number, such as a share of nothing.
+    #[serde(default, deserialize_with = "list_or_empty_object")]
+    undefined: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Computed {
+    id: String,
+    #[serde(flatten)]
+    values: Values,
+}
+
+/// An empty Lua table is an object in JSON.
+fn list_or_empty_object<'de, D: serde::Deserializer<'de>, T: DeserializeOwned>(
+    from: D,
+) -> Result<Vec<T>, D::Error> {
+    let value = serde_json::Value::deserialize(from)?;
+    if value.is_object() {
+        Ok(Vec::new())
+    } else {
+        serde_json::from_value(value).map_err(serde::de::Error::custom)
+    }
+}
+
+/// Adds the user's figures to the runs that succeeded. Returns the names of those that are no number in some run.
+pub fn add(
+    file: Option<&Path>,
+    store: &Store,
+    records: &mut [RunRecord],
+) -> Result<BTreeSet<String>, Failure> {
+    let mut undefined = BTreeSet::new();
+    let Some(file) = file else { return Ok(undefined) };
+    let definition = read_file(file)?;
+    let definition = hex::encode(Sha256::digest([RUNNER.as_bytes(), &definition].concat()));
+    let kept = |record: &RunRecord| store.run(&record.id).join("figures.json");
+    let mut missing = Vec::new();
+    for record in records.iter_mut().filter(|record| record.succeeded()) {
+        let known =
+            std::fs::read(kept(record)).ok().and_then(|text| serde_json::from_slice::<Kept>(&text).ok());
+        match known.filter(|known| known.definition == definition) {
+            Some(known) => {
+                record.figures.extend(known.values.figures);
+                undefined.extend(known.values.undefined);
+            }
+            None => missing.push(record),
+        }
+    }
+    if missing.is_empty() {
+        return Ok(undefined);
+    }
+    let folder = store.aside("figures")?;
+    let (runner, input) = (folder.join("runner.lua"), folder.join("runs.jsonl"));
+    store.write(&runner, RUNNER.as_bytes())?;
+    let mut lines = Vec::new();
+    for record in &missing {
+        let results = store.run(&record.id);
+        let mut samples: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
+        for sample in figures::samples(&results) {
+            samples.entry(sample.measure.clone()).or_default().push(sample);
+        }
+        let RunRecord { id, seed, levels, figures, .. } = &**record;
+        let run = Run { id, seed: *seed, levels, figures, samples, counters: figures::counters(&results) };
+        serde_json::to_writer(&mut lines, &run).expect("plain data always has a JSON form");
+        lines.push(b'\n');
+    }
+    store.write(&input, &lines)?;
+    let own = std::env::current_exe().map_err(Failure::Worker)?;
+    let output =
+        Command::new(own).arg("lua").arg(&runner).arg(file).arg(&input).output().map_err(Failure::Worker)?;
+    // Made anew each time.
+    let _ = std::fs::remove_dir_all(&folder);
+    if !output.status.success() {
+        let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        return Err(Failure::Usage(format!("{}: {message}", file.display())));
+    }
+    let computed: BTreeMap<String, Values> = String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Computed>(line).ok())
+        .map(|run| (run.id, run.values))
+        .collect();
+    for record in missing {
+        let values = computed.get(&record.id).cloned().unwrap_or_default();
+        let text = serde_json::to_vec(&Kept { definition: definition.clone(), values: values.clone() });
+        store.write(&kept(record), &text.expect("plain data always has a JSON form"))?;
+        record.figures.extend(values.figures);
+        undefined.extend(values.undefined);
+    }
+    Ok(undefined)
+}

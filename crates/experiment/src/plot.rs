@@ -1,0 +1,298 @@
+//! The plots of an experiment's file.
+
+use std::collections::BTreeMap;
+
+use splay_engines::failure::Failure;
+use splay_protocol::similarity::most_similar;
+use toml::Spanned;
+use toml::de::DeValue;
+
+use crate::factor::in_order;
+use crate::file::{Lines, text_of};
+
+/// A plot of the report.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Plot {
+    pub line: usize,
+    pub kind: PlotKind,
+    /// Factor with a line for each of its levels.
+    pub by: Option<String>,
+    /// Factor with a panel for each of its levels.
+    pub panels: Option<String>,
+    /// Level of a factor to which the plot is restricted.
+    pub only: BTreeMap<String, String>,
+    pub title: Option<String>,
+    pub x: Axis,
+    pub y: Axis,
+    pub size: Size,
+    pub references: Vec<Reference>,
+    pub tolerance: Option<Tolerance>,
+}
+
+/// Content of a plot.
+#[derive(Debug, Clone, PartialEq)]
+pub enum PlotKind {
+    /// A figure of each run over the levels of a factor: mean and confidence interval over the seeds.
+    Figure { x: String, y: String },
+    /// A counter of the engine or a measure over time, in intervals of so many seconds.
+    Time { y: String, every: f64 },
+    /// A measure over its key.
+    Key { measure: String },
+    /// Distribution of the samples of a measure, all seeds together.
+    Distribution { measure: String },
+    /// Share of the samples of a measure in intervals of this width, all seeds together.
+    Histogram { measure: String, bin: f64 },
+}
+
+/// How an axis is drawn.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Axis {
+    pub label: Option<String>,
+    pub unit: Option<String>,
+    /// Values are multiplied by this before they are drawn.
+    pub times: f64,
+    pub is_log: bool,
+    pub range: Option<(f64, f64)>,
+}
+
+/// Width of a picture on paper.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Size {
+    /// A column of a page with two.
+    Column,
+    Page,
+}
+
+/// Data that are drawn beside the own ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reference {
+    /// Name in the legend.
+    pub name: String,
+    pub source: ReferenceSource,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReferenceSource {
+    /// A CSV file beside the experiment's.
+    File(String),
+    /// A Lua expression in `x`.
+    Formula(String),
+}
+
+/// How far an own value may be from the reference.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Tolerance {
+    Absolute(f64),
+    /// Share of the reference.
+    Relative(f64),
+}
+
+impl Tolerance {
+    pub fn allows(self, reference: f64, own: f64) -> bool {
+        // The last bit of a difference is no difference.
+        let allowed = match self {
+            Tolerance::Absolute(most) => most,
+            Tolerance::Relative(share) => share * reference.abs(),
+        };
+        (own - reference).abs() <= allowed * (1.0 + 1e-9)
+    }
+}
+
+impl std::fmt::Display for Tolerance {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Tolerance::Absolute(most) => write!(f, "{most}"),
+            Tolerance::Relative(share) => write!(f, "{} %", (share * 1e6).round() / 1e4),
+        }
+    }
+}
+
+/// All keys of a plot.
+const KEYS: [&str; 22] = [
+    "x",
+    "y",
+    "cdf",
+    "histogram",
+    "by",
+    "panels",
+    "only",
+    "title",
+    "x_label",
+    "y_label",
+    "x_unit",
+    "y_unit",
+    "x_times",
+    "y_times",
+    "x_range",
+    "y_range",
+    "log",
+    "every",
+    "bin",
+    "size",
+    "reference",
+    "tolerance",
+];
+
+impl Plot {
+    /// Names of x and y in the data of the plot, and in files with references.
+    pub fn columns(&self) -> [&str; 2] {
+        match &self.kind {
+            PlotKind::Figure { x, y } => [x, y],
+            PlotKind::Time { y, .. } => ["seconds", y],
+            PlotKind::Key { measure } => ["key", measure],
+            PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => [measure, "share"],
+        }
+    }
+
+    /// Whether the plot tells the levels of a factor apart, or has only one of them.
+    pub fn names(&self, factor: &str) -> bool {
+        let is_x = matches!(&self.kind, PlotKind::Figure { x, .. } if x == factor);
+        let lines = [&self.by, &self.panels];
+        is_x || lines.into_iter().flatten().any(|name| name == factor) || self.only.contains_key(factor)
+    }
+
+    pub fn read(lines: &Lines<'_>, item: &Spanned<DeValue<'_>>) -> Result<Plot, Failure> {
+        let line = lines.of(item);
+        let DeValue::Table(table) = item.get_ref() else {
+            return Err(lines.error(line, "a plot is a table: [[plot]]"));
+        };
+        let mut texts: BTreeMap<&str, (usize, String)> = BTreeMap::new();
+        let (mut only, mut references, mut ranges) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
+        for (key, value) in in_order(table) {
+            let at = lines.of(key);
+            match (key.get_ref().as_ref(), value.get_ref()) {
+                ("only", value) => {
+                    let DeValue::Table(levels) = value else {
+                        return Err(lines.error(at, "`only` must be a table: { loss = \"5%\" }"));
+                    };
+                    for (key, value) in levels {
+                        let level = text_of(value.get_ref())
+                            .ok_or_else(|| lines.error(at, "`only` takes one level of each factor"))?;
+                        only.insert(key.get_ref().to_string(), level);
+                    }
+                }
+                ("reference", DeValue::Table(named)) => {
+                    for (name, value) in in_order(named) {
+                        let text = text_of(value.get_ref())
+                            .ok_or_else(|| lines.error(at, "a reference is a CSV file or a formula"))?;
+                        references.push(Reference::of(name.get_ref(), text));
+                    }
+                }
+                (name @ ("x_range" | "y_range"), value) => {
+                    ranges.insert(
+                        &name[..1],
+                        range(value).ok_or_else(|| {
+                            lines
+                                .error(at, format!("`{name}` must be two numbers, the least first: [0, 1.5]"))
+                        })?,
+                    );
+                }
+                (name, value) => {
+                    if !KEYS.contains(&name) {
+                        let near = most_similar(name, KEYS.into_iter());
+                        let hint = near.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
+                        let message =
+                            format!("unknown key `{name}` of a plot; {hint}there are {}", KEYS.join(", "));
+                        return Err(lines.error(at, message));
+                    }
+                    let text =
+                        text_of(value).ok_or_else(|| lines.error(at, format!("`{name}` is not a text")))?;
+                    texts.insert(key.get_ref(), (at, text));
+                }
+            }
+        }
+        if let Some((_, text)) = texts.remove("reference") {
+            let name = if text.ends_with(".csv") { "reference".to_owned() } else { text.clone() };
+            references.push(Reference::of(&name, text));
+        }
+        let widths = [texts.get("every").map(|every| every.0), texts.get("bin").map(|bin| bin.0)];
+        let mut number = |name: &str, default: f64| match texts.remove(name) {
+            None => Ok(default),
+            Some((at, text)) => positive(&text)
+                .ok_or_else(|| lines.error(at, format!("`{name}` must be a number above 0, not `{text}`"))),
+        };
+        let [x_times, y_times] = [number("x_times", 1.0)?, number("y_times", 1.0)?];
+        let (every, bin) = (number("every", 1.0)?, number("bin", 1.0)?);
+        let mut choice = |name: &str, known: &[&str]| match texts.remove(name) {
+            None => Ok(String::new()),
+            Some((_, text)) if known.contains(&text.as_str()) => Ok(text),
+            Some((at, text)) => {
+                let known = known.join("\", \"");
+                Err(lines.error(at, format!("`{name}` must be one of \"{known}\", not \"{text}\"")))
+            }
+        };
+        let log = choice("log", &["x", "y", "xy"])?;
+        let size = if choice("size", &["column", "page"])? == "column" { Size::Column } else { Size::Page };
+        let tolerance = match texts.remove("tolerance") {
+            None => None,
+            Some((at, text)) => Some(tolerance(&text).ok_or_else(|| {
+                lines.error(
+                    at,
+                    format!("`tolerance` must be a share such as \"10%\" or a number, not `{text}`"),
+                )
+            })?),
+        };
+        if let (Some(_), true) = (tolerance, references.is_empty()) {
+            return Err(lines.error(line, "`tolerance` needs a `reference`"));
+        }
+        let mut text = |name: &str| texts.remove(name).map(|(_, text)| text);
+        let mut axis = |name: &str, times: f64| Axis {
+            label: text(&format!("{name}_label")),
+            unit: text(&format!("{name}_unit")),
+            times,
+            is_log: log.contains(name),
+            range: ranges.get(name).copied(),
+        };
+        let (x_axis, y_axis) = (axis("x", x_times), axis("y", y_times));
+        let kind = match (text("x"), text("y"), text("cdf"), text("histogram")) {
+            (None, None, Some(measure), None) => PlotKind::Distribution { measure },
+            (None, None, None, Some(measure)) => PlotKind::Histogram { measure, bin },
+            (Some(x), Some(y), None, None) if x == "time" => PlotKind::Time { y, every },
+            (Some(x), Some(measure), None, None) if x == "key" => PlotKind::Key { measure },
+            (Some(x), Some(y), None, None) => PlotKind::Figure { x, y },
+            _ => return Err(lines.error(line, "a plot has either `x` and `y`, or `cdf`, or `histogram`")),
+        };
+        let needs = [matches!(kind, PlotKind::Time { .. }), matches!(kind, PlotKind::Histogram { .. })];
+        for ((at, needed), message) in
+            widths.into_iter().zip(needs).zip(["`every` needs x = \"time\"", "`bin` needs `histogram`"])
+        {
+            if let (Some(at), false) = (at, needed) {
+                return Err(lines.error(at, message));
+            }
+        }
+        let by = text("by");
+        let (panels, title) = (text("panels"), text("title"));
+        Ok(Plot { line, kind, by, panels, only, title, x: x_axis, y: y_axis, size, references, tolerance })
+    }
+}
+
+impl Reference {
+    fn of(name: &str, text: String) -> Reference {
+        let is_file = text.ends_with(".csv");
+        let source = if is_file { ReferenceSource::File(text) } else { ReferenceSource::Formula(text) };
+        Reference { name: name.to_owned(), source }
+    }
+}
+
+fn positive(text: &str) -> Option<f64> {
+    text.parse().ok().filter(|&number: &f64| number > 0.0 && number.is_finite())
+}
+
+fn tolerance(text: &str) -> Option<Tolerance> {
+    let share = text.strip_suffix('%').map(str::trim_end);
+    match share {
+        Some(share) => positive(share).map(|share| Tolerance::Relative(share / 100.0)),
+        None => {
+            text.parse().ok().filter(|&most: &f64| most >= 0.0 && most.is_finite()).map(Tolerance::Absolute)
+        }
+    }
+}
+
+fn range(value: &DeValue<'_>) -> Option<(f64, f64)> {
+    let DeValue::Array(ends) = value else { return None };
+    let ends: Vec<f64> = ends.iter().filter_map(|end| text_of(end.get_ref())?.parse().ok()).collect();
+    match ends[..] {
+        [first, last] if first < last && (last - first).is_finite() => Some((first, last)),
+        _ => None,
+    }
+}

@@ -1,0 +1,172 @@
+//! Turns what `splay submit --wait --json` prints into the files that a run on this machine leaves.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::Command;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use splay_engines::failure::Failure;
+use splay_engines::report::counters;
+use splay_engines::report::views::VIEW_FILE;
+use splay_plot::Overlay;
+use splay_protocol::api::{Job, JobCounters, JobState, JobSummary, LogLine};
+
+/// File with the output of the command.
+pub const OUTPUT: &str = "output.jsonl";
+
+/// How splayd writes a sample of `splay.measure` into the log.
+const SAMPLE_PREFIX: &str = "measured ";
+
+/// How the controller begins the reason of a job that it has stopped after `max_time`.
+const TIME_LIMIT: &str = "it reached its time limit";
+
+/// Facts about a job that the files do not have.
+#[derive(Debug, Default, PartialEq)]
+pub struct Collected {
+    /// Lines of its log that were lost: samples may have been among them.
+    pub lost: u64,
+    /// How it ended.
+    pub why: String,
+    /// It ran as long as the experiment asks for, and nothing failed: `splay sim --for` ends with status 0 too.
+    pub reached_its_time: bool,
+}
+
+/// Writes samples.csv, counters.csv, view.json and summary.json of the job whose output is in `folder`.
+pub fn collect(folder: &Path) -> Result<Collected, Failure> {
+    let failed = |source: std::io::Error| Failure::Read { path: folder.join(OUTPUT), source };
+    let mut samples: Vec<(u64, u32, String)> = Vec::new();
+    let mut last_number: BTreeMap<u32, u32> = BTreeMap::new();
+    let (mut lost, mut job) = (0, None);
+    for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
+        let Ok(Value::Object(mut entry)) = serde_json::from_str(&line.map_err(failed)?) else { continue };
+        if let Some(line) = entry.remove("line").and_then(|line| serde_json::from_value::<LogLine>(line).ok())
+        {
+            let before = last_number.insert(line.position, line.number).unwrap_or_default();
+            lost += u64::from(line.number.saturating_sub(before + 1));
+            if line.kind == "out"
+                && let Some(sample) = line.text.strip_prefix(SAMPLE_PREFIX)
+            {
+                samples.push((line.at_us, line.position, sample.to_owned()));
+            }
+        } else if let Some(ended) = entry.remove("job") {
+            job = serde_json::from_value::<JobSummary>(ended).ok();
+        }
+    }
+    // Without a job there is nothing to evaluate: the command has said why.
+    let Some(job) = job else { return Ok(Collected { lost, ..Collected::default() }) };
+    let started = job.started_at.unwrap_or(job.submitted_at);
+    write_samples(folder, started, &samples)?;
+    write_counters(folder, &ask::<Vec<JobCounters>>(&job.id, "--counters").unwrap_or_default())?;
+    if let Some(overlay) = ask::<Overlay>(&job.id, "--plot").filter(|overlay| !overlay.nodes.is_empty()) {
+        let path = folder.join(VIEW_FILE);
+        let text = serde_json::to_vec(&overlay).expect("plain data always has a JSON form");
+        fs::write(&path, text).map_err(|source| Failure::Write { path, source })?;
+    }
+    let details: Option<Job> = ask(&job.id, "--instances");
+    let usages = details.into_iter().flat_map(|job| job.members).filter_map(|member| member.usage);
+    let usage: Vec<(u64, u64)> = usages.map(|usage| (usage.sent_bytes, usage.calls_made)).collect();
+    let sum = |of: fn(&(u64, u64)) -> u64| usage.iter().map(of).sum::<u64>();
+    let summary = json!({
+        "instances": job.instances,
+        "duration_seconds": job.ended_at.map(|ended| ended - started),
+        "usage": { "sent_bytes": sum(|one| one.0), "calls_made": sum(|one| one.1) },
+    });
+    let path = folder.join("summary.json");
+    fs::write(&path, summary.to_string()).map_err(|source| Failure::Write { path, source })?;
+    let was_stopped = job.state == JobState::Killed && job.why.starts_with(TIME_LIMIT);
+    let broken = job.failed > 0 || job.thread_errors > 0;
+    let why = if broken {
+        format!("{} instances failed, {} threads died of an error", job.failed, job.thread_errors)
+    } else {
+        job.why
+    };
+    Ok(Collected { lost, why, reached_its_time: was_stopped && !broken })
+}
+
+fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, String)]) -> Result<(), Failure> {
+    if samples.is_empty() {
+        return Ok(());
+    }
+    let path = folder.join("samples.csv");
+    let write = || -> Result<(), csv::Error> {
+        let mut table = csv::Writer::from_path(&path)?;
+        table.write_record(["seconds", "instance", "measure", "value", "key"])?;
+        for (at_us, instance, sample) in samples {
+            let mut words = sample.splitn(3, ' ');
+            let mut next = || words.next().unwrap_or_default();
+            let seconds = *at_us as f64 / 1e6 - started;
+            table.write_record([&format!("{seconds:.6}"), &instance.to_string(), next(), next(), next()])?;
+        }
+        Ok(table.flush()?)
+    };
+    write().map_err(|error| Failure::Write { path: path.clone(), source: error.into() })
+}
+
+/// Writes the work of each second. The controller cannot count lost datagrams.
+fn write_counters(folder: &Path, rows: &[JobCounters]) -> Result<(), Failure> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let path = folder.join(counters::NAME);
+    let write = || -> Result<(), csv::Error> {
+        let mut table = csv::Writer::from_path(&path)?;
+        table.write_record(counters::COLUMNS.split(','))?;
+        for row in rows {
+            let drops: Option<u64> = None;
+            table.serialize((
+                row.seconds,
+                row.live,
+                row.messages,
+                row.bytes,
+                row.calls,
+                drops,
+                row.cpu_seconds,
+            ))?;
+        }
+        Ok(table.flush()?)
+    };
+    write().map_err(|error| Failure::Write { path: path.clone(), source: error.into() })
+}
+
+/// Returns what `splay job` prints about a job. Nothing if the controller does not answer any more, or is of a
+/// release that has no such data.
+fn ask<T: DeserializeOwned>(job: &str, option: &str) -> Option<T> {
+    let own = std::env::current_exe().ok()?;
+    let output = Command::new(own).args(["job", job, option, "--json"]).output().ok()?;
+    serde_json::from_slice(&output.stdout).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_come_from_the_log() {
+        let folder = tempfile::tempdir().unwrap();
+        let line = |number: u32, kind: &str, text: &str| json!({ "line": { "at_us": 12_500_000, "position": 3, "number": number, "kind": kind, "text": text } });
+        let lines = [
+            line(1, "out", "measured hops 2 a key"),
+            line(2, "err", "measured hops 9"),
+            // Number 3 was lost.
+            line(4, "out", "measured hops 4"),
+            json!({ "job": { "id": "", "name": "", "owner": "", "state": "ended", "why": "done", "instances": 3, "running": 0,
+                "finished": 3, "failed": 0, "submitted_at": 9.0, "started_at": 10.0, "ended_at": 14.0 } }),
+        ];
+        fs::write(folder.path().join(OUTPUT), lines.map(|line| line.to_string()).join("\n")).unwrap();
+        assert_eq!(
+            collect(folder.path()).unwrap(),
+            Collected { lost: 1, why: "done".into(), reached_its_time: false }
+        );
+        let table = fs::read_to_string(folder.path().join("samples.csv")).unwrap();
+        assert_eq!(
+            table,
+            "seconds,instance,measure,value,key\n2.500000,3,hops,2,a key\n2.500000,3,hops,4,\n"
+        );
+        let summary: Value =
+            serde_json::from_slice(&fs::read(folder.path().join("summary.json")).unwrap()).unwrap();
+        assert_eq!((&summary["instances"], &summary["duration_seconds"]), (&json!(3), &json!(4.0)));
+    }
+}

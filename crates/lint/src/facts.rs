@@ -1,0 +1,241 @@
+//! Collects the names that one source uses, without asking any library: globals read and assigned, modules
+//! required, members of modules used.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::kinds::Kinds;
+use crate::names::{Meaning, Module, Names, required};
+use crate::tree::{
+    Call, Chunk, Expr, ExprKind, Function, Op, Position, Stat, StatKind, Visitor, walk_block, walk_expr,
+    walk_stat, walk_target,
+};
+use crate::versions::tells_version;
+
+#[derive(Debug, Clone)]
+pub struct Assigned {
+    pub name: String,
+    pub at: Position,
+    pub in_function: bool,
+    pub function: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Facts {
+    /// Globals that are read, with their places.
+    pub reads: Vec<(String, Position)>,
+    /// Globals that the source tests for existence.
+    pub tested: BTreeSet<String>,
+    pub assigned: Vec<Assigned>,
+    /// Modules required by a plain `require "name"`, with the place of the name.
+    pub requires: Vec<(String, Position)>,
+    /// Members of modules that are used, with their places.
+    pub members: Vec<(Module, String, Position)>,
+    /// Places of names that only another version of Lua may need.
+    pub optional: BTreeSet<Position>,
+    /// Members that the source assigns or tests for existence.
+    pub own_members: BTreeSet<(String, String)>,
+    /// The source accesses globals by computed names: nothing is certain about globals.
+    pub dynamic: bool,
+    /// The source changes `package.path` or a loader.
+    pub own_path: bool,
+    /// The source ends with `return`, so another file requires it.
+    pub returns: bool,
+    /// Names of all local variables.
+    pub local_names: BTreeSet<String>,
+    pub kinds: Kinds,
+    /// Calls of library functions: canonical module name, function, places.
+    pub calls: BTreeMap<(String, String), Vec<Position>>,
+}
+
+impl Facts {
+    /// Collects the facts of a source.
+    pub fn of(chunk: &Chunk, names: &Names) -> Facts {
+        let facts = Facts {
+            returns: matches!(chunk.body.last(), Some(Stat { kind: StatKind::Return(values), .. }) if !values.is_empty()),
+            local_names: chunk.locals.iter().map(|local| local.name.clone()).collect(),
+            kinds: Kinds::of(chunk, names),
+            ..Facts::default()
+        };
+        let mut gatherer = Gatherer { names, facts, depth: 0, choices: 0 };
+        walk_block(&mut gatherer, &chunk.body);
+        gatherer.facts
+    }
+
+    pub fn assigns(&self, name: &str) -> bool {
+        self.assigned.iter().any(|assigned| assigned.name == name)
+    }
+
+    /// The first call of a module's function.
+    pub fn first_call(&self, module: &str, function: &str) -> Option<Position> {
+        self.calls.get(&(module.to_owned(), function.to_owned())).and_then(|places| places.first().copied())
+    }
+}
+
+struct Gatherer<'a> {
+    names: &'a Names,
+    facts: Facts,
+    depth: usize,
+    /// Nesting depth of code that depends on the version of Lua.
+    choices: usize,
+}
+
+impl Gatherer<'_> {
+    /// Notes that an expression is tested for existence.
+    fn tests(&mut self, expr: &Expr) {
+        match &expr.bare().kind {
+            ExprKind::Global(name) => {
+                self.facts.tested.insert(name.clone());
+            }
+            ExprKind::Index(..) => {
+                if let Some(Meaning::Member(module, name)) = self.names.meaning(expr) {
+                    self.facts.own_members.insert((module.canonical(), name));
+                }
+            }
+            ExprKind::Not(inner) => self.tests(inner),
+            ExprKind::Binary(Op::Logic, a, b) => {
+                self.tests(a);
+                self.tests(b);
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes the place of a name.
+    fn uses(&mut self, at: Position) {
+        if self.choices > 0 {
+            self.facts.optional.insert(at);
+        }
+    }
+
+    fn is_globals(&self, expr: &Expr) -> bool {
+        self.names.meaning(expr) == Some(Meaning::Module(Module::Global("_G".to_owned())))
+    }
+
+    fn call(&mut self, call: &Call) {
+        if let Some(method) = &call.method {
+            if let Some(Meaning::Module(module)) = self.names.meaning(&call.callee) {
+                self.uses(method.1);
+                self.facts.members.push((module, method.0.clone(), method.1));
+            }
+            return;
+        }
+        if let Some((module, name)) = self.names.member(&call.callee) {
+            let places = self.facts.calls.entry((module.canonical(), name)).or_default();
+            places.push(call.callee.at);
+        }
+        let first = call.arguments.first();
+        match self.names.builtin(&call.callee).as_deref() {
+            Some("setfenv" | "module" | "loadstring" | "load" | "dofile" | "loadfile") => {
+                self.facts.dynamic = true;
+            }
+            Some("setmetatable" | "rawset") if first.is_some_and(|table| self.is_globals(table)) => {
+                self.facts.dynamic = true;
+            }
+            Some("type") => first.into_iter().for_each(|value| self.tests(value)),
+            _ => {}
+        }
+    }
+}
+
+impl Visitor for Gatherer<'_> {
+    fn function(&mut self, function: &Function) {
+        self.depth += 1;
+        walk_block(self, &function.body);
+        self.depth -= 1;
+    }
+
+    fn stat(&mut self, stat: &Stat) {
+        match &stat.kind {
+            StatKind::While(condition, _) | StatKind::Repeat(_, condition) => self.tests(condition),
+            StatKind::If(branches, _) => {
+                branches.iter().for_each(|(condition, _)| self.tests(condition));
+                if branches.iter().any(|(condition, _)| tells_version(self.names, condition)) {
+                    self.choices += 1;
+                    walk_stat(self, stat);
+                    self.choices -= 1;
+                    return;
+                }
+            }
+            StatKind::Assign(targets, values) => {
+                for (index, target) in targets.iter().enumerate() {
+                    if let ExprKind::Global(name) = &target.kind {
+                        let value = values.get(index).map(|value| &value.bare().kind);
+                        self.facts.assigned.push(Assigned {
+                            name: name.clone(),
+                            at: target.at,
+                            in_function: self.depth > 0,
+                            function: matches!(value, Some(ExprKind::Function(_))),
+                        });
+                    }
+                }
+            }
+            _ => {}
+        }
+        walk_stat(self, stat);
+    }
+
+    fn target(&mut self, target: &Expr) {
+        if let ExprKind::Index(object, key) = &target.kind {
+            match (self.is_globals(object), key.text()) {
+                (true, Some(name)) => self.facts.assigned.push(Assigned {
+                    name: name.to_owned(),
+                    at: target.at,
+                    // `_G.name` always means a global.
+                    in_function: false,
+                    function: false,
+                }),
+                (true, None) => self.facts.dynamic = true,
+                (false, _) => {}
+            }
+            if let Some(Meaning::Member(module, name)) = self.names.meaning(target) {
+                self.facts.own_path |= module == Module::Global("package".to_owned());
+                self.facts.own_members.insert((module.canonical(), name));
+            }
+        }
+        walk_target(self, target);
+    }
+
+    fn expr(&mut self, expr: &Expr) {
+        match &expr.kind {
+            ExprKind::Global(name) => {
+                self.uses(expr.at);
+                self.facts.reads.push((name.clone(), expr.at));
+            }
+            ExprKind::Index(object, key) => {
+                if let (Some(Meaning::Module(module)), Some(name)) = (self.names.meaning(object), key.text())
+                    && !self.is_globals(object)
+                {
+                    self.uses(expr.at);
+                    self.facts.members.push((module, name.to_owned(), expr.at));
+                }
+            }
+            ExprKind::Not(inner) => self.tests(inner),
+            ExprKind::Binary(Op::Logic, left, right) => {
+                self.tests(left);
+                if tells_version(self.names, left) {
+                    self.expr(left);
+                    self.choices += 1;
+                    self.expr(right);
+                    self.choices -= 1;
+                    return;
+                }
+            }
+            ExprKind::Binary(Op::Equality, left, right) => {
+                for (value, other) in [(left, right), (right, left)] {
+                    if matches!(other.bare().kind, ExprKind::Nil) {
+                        self.tests(value);
+                    }
+                }
+            }
+            ExprKind::Call(call) => {
+                if let Some(module) = required(expr) {
+                    self.uses(call.arguments[0].at);
+                    self.facts.requires.push((module.to_owned(), call.arguments[0].at));
+                }
+                self.call(call);
+            }
+            _ => {}
+        }
+        walk_expr(self, expr);
+    }
+}

@@ -1,0 +1,263 @@
+//! `splay explore`: tries every order of messages and timers in a small simulation. `search.rs` tries them in processes
+//! that fork at each decision, `shared.rs` has the memory that these share.
+
+pub mod args;
+mod search;
+mod shared;
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, setpgid, waitpid};
+use serde_json::json;
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::interrupt::Interrupt;
+use splay_engines::report::event::rounded_seconds;
+use splay_engines::report::options::{Options, shell_line};
+use splay_engines::report::progress;
+use splay_engines::report::results::Results;
+use splay_engines::sim::folders::InstanceFolders;
+use splay_engines::sim::fork::leave;
+use splay_engines::sim::options;
+use splay_protocol::quantity::duration_text;
+use splay_protocol::script::Script;
+use splay_runtime::program::Program;
+use splay_simulator::SimulationConfig;
+use splay_simulator::simulation::choices::Move;
+
+use crate::hunt::messages::{FoundViolation, RunOutcome};
+use crate::hunt::monitor::observe;
+use crate::hunt::report::last_messages;
+use crate::hunt::{STATUS_UNCHECKED, diagram};
+use args::ExploreArgs;
+use search::{Exploration, fork};
+use shared::Shared;
+
+const SCHEDULE: &str = "found.schedule";
+const PICTURE: &str = "found.svg";
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How an exploration ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum End {
+    Done,
+    BudgetSpent,
+    Interrupted,
+}
+
+pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
+    args.check()?;
+    let options = Options::simulated(&args.simulation(None))?;
+    let program = Arc::new(Program::load(&options.app)?);
+    let files = InstanceFolders::temporary("explore", true)?;
+    let config = configuration(&options, program, &files)?;
+    let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u16);
+    let shared = Shared::create().map_err(Failure::Worker)?;
+    let exploration = Exploration {
+        shared,
+        config: config.clone(),
+        limit: args.time_limit,
+        judgement: args.judgement(),
+        processes: args.jobs.unwrap_or(cores),
+    };
+    let searcher = match fork().map_err(Failure::Worker)? {
+        None => leave(search(&exploration, args.depth.into())),
+        Some(searcher) => searcher,
+    };
+    let id = format!("{:04x}", rand::random::<u16>());
+    let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
+    let end = watch(args, shared, searcher)?;
+    if writes_files(&files.path()) {
+        return Err(Failure::Usage(format!(
+            "{}: the program writes files, which the branches of an exploration would share; use `splay hunt`",
+            options.app.display()
+        )));
+    }
+    let violation = match shared.found() {
+        Some(path) => Some(Violation::repeat(args, &options, &results, config, &path)?),
+        None => None,
+    };
+    report(args, shared, &results, end, violation.as_ref())?;
+    Ok(ExitCode::from(match () {
+        () if violation.is_some() => STATUS_INSTANCE_FAILED,
+        () if end == End::Interrupted => STATUS_INTERRUPTED,
+        () if !shared.has_checks.load(SeqCst) && !args.failures => STATUS_UNCHECKED,
+        () => 0,
+    }))
+}
+
+fn configuration(
+    options: &Options,
+    program: Arc<Program>,
+    files: &InstanceFolders,
+) -> Result<SimulationConfig, Failure> {
+    let (network, scenario) = (options::network(options)?, options::scenario(options)?);
+    let config = options::configuration(options, &scenario, program, network, files)?;
+    // A process with a watching thread could not be copied.
+    Ok(SimulationConfig { slice: None, ..config })
+}
+
+/// The process that searches, with a process group for all its copies.
+fn search(exploration: &Exploration, deepest: u32) -> i32 {
+    let searched = setpgid(None, None).map_err(|error| Failure::Worker(error.into()));
+    match searched.and_then(|()| exploration.run(deepest)) {
+        Ok(()) => 0,
+        Err(failure) => {
+            failure.report();
+            1
+        }
+    }
+}
+
+/// Shows progress until the search ends, its time is over or the user interrupts it.
+fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Failure> {
+    let interrupt = Interrupt::default();
+    interrupt.listen(|| {}).map_err(Failure::Worker)?;
+    let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
+    let begun = Instant::now();
+    let end = loop {
+        match waitpid(Some(searcher), WaitOptions::NOHANG) {
+            Ok(None) => {}
+            Ok(Some((_, status))) if status.exit_status() == Some(0) => break End::Done,
+            _ => return Err(Failure::Worker(io::Error::other("the exploration broke down"))),
+        }
+        let is_over = begun.elapsed() >= args.budget;
+        if is_over || interrupt.is_requested() {
+            // The copies in the group end with their parents.
+            let _ = kill_process_group(searcher, Signal::KILL);
+            let _ = waitpid(Some(searcher), WaitOptions::empty());
+            break if is_over { End::BudgetSpent } else { End::Interrupted };
+        }
+        if let Some(bar) = &bar {
+            let (runs, depth) = (shared.runs.load(SeqCst), shared.depth.load(SeqCst));
+            let rate = runs as f64 / begun.elapsed().as_secs_f64().max(1e-3);
+            bar.set_message(format!("{runs} runs, {rate:.0} runs/s, now the first {depth} decisions"));
+            bar.tick();
+        }
+        std::thread::sleep(PROGRESS_INTERVAL);
+    };
+    if let Some(bar) = &bar {
+        bar.finish_and_clear();
+    }
+    Ok(end)
+}
+
+/// Whether there is a file in the folders of the instances.
+fn writes_files(folder: &Path) -> bool {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).any(|path| path.is_file() || writes_files(&path))
+}
+
+/// A violation, from the run that shows it once more.
+struct Violation {
+    found: FoundViolation,
+    decisions: usize,
+    messages: Vec<String>,
+    picture: PathBuf,
+    command_line: Vec<String>,
+}
+
+impl Violation {
+    fn repeat(
+        args: &ExploreArgs,
+        options: &Options,
+        results: &Results,
+        config: SimulationConfig,
+        path: &[Move],
+    ) -> Result<Violation, Failure> {
+        let lines: String = path.iter().map(|one| format!("{one}\n")).collect();
+        results.write(SCHEDULE, lines.as_bytes())?;
+        let again = Options::simulated(&args.simulation(Some(results.folder().join(SCHEDULE))))?;
+        let config = SimulationConfig { schedule: Some(path.to_vec()), ..config };
+        let outcome = observe(config, args.time_limit, args.judgement(), true, |_| ())?;
+        let RunOutcome { found: Some(found), detail, .. } = outcome else {
+            return Err(Failure::Worker(io::Error::other("a violation did not show again")));
+        };
+        let detail = detail.unwrap_or_default();
+        let picture = diagram::draw(&options.name, options.instances, &Script::default(), &found, &detail);
+        results.write(PICTURE, picture.as_bytes())?;
+        Ok(Violation {
+            found,
+            decisions: path.len(),
+            messages: last_messages(&detail.packets),
+            picture: results.folder().join(PICTURE),
+            command_line: again.command_line,
+        })
+    }
+}
+
+/// Prints what was covered and what was found, and writes explore.json.
+fn report(
+    args: &ExploreArgs,
+    shared: &Shared,
+    results: &Results,
+    end: End,
+    violation: Option<&Violation>,
+) -> Result<(), Failure> {
+    let (runs, states) = (shared.runs.load(SeqCst), shared.states.load(SeqCst));
+    let (covered, is_whole) = (shared.covered.load(SeqCst), shared.is_whole.load(SeqCst));
+    let violated = violation.map(|violation| {
+        let FoundViolation { at, instance, name, message, .. } = &violation.found;
+        json!({
+            "name": name,
+            "message": message,
+            "instance": instance,
+            "at_seconds": rounded_seconds(*at),
+            "decisions": violation.decisions,
+            "messages": violation.messages,
+            "command_line": violation.command_line,
+        })
+    });
+    let all = json!({
+        "runs": runs,
+        "states": states,
+        "covered_decisions": covered,
+        "complete": is_whole,
+        "violation": violated,
+    });
+    results.write_json("explore.json", &all)?;
+    if args.json {
+        let text = format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form"));
+        return io::stdout().write_all(text.as_bytes()).map_err(Failure::Output);
+    }
+    let limit = duration_text(args.time_limit);
+    complain(&match (is_whole, covered) {
+        _ if violation.is_some() => format!("{runs} runs"),
+        (true, _) => format!("every order of messages and timers within {limit} is covered, in {runs} runs"),
+        (false, 0) => format!("{runs} runs; not even the first decisions are covered"),
+        (false, depth) => format!("every order of the first {depth} decisions is covered; {runs} runs"),
+    });
+    if states > 0 && violation.is_none() {
+        complain(&format!("{states} states; those in which programs expose the same were tried once"));
+    }
+    let Some(Violation { found, decisions, messages, picture, command_line }) = violation else {
+        let reason = match end {
+            End::Done => "",
+            End::BudgetSpent => " (--budget was spent)",
+            End::Interrupted => " (interrupted)",
+        };
+        complain(&format!("no violation{reason}"));
+        if !is_whole {
+            complain("not covered: later decisions in another order than that of sending");
+        }
+        if !shared.has_checks.load(SeqCst) && !args.failures {
+            complain(
+                "nothing was checked: see `splay doc splay.check`, or count failures too with --failures",
+            );
+        }
+        return Ok(());
+    };
+    complain(&format!("violated: {}: {}", found.name, found.message));
+    if !messages.is_empty() {
+        complain(&format!("messages before it:\n{}", messages.join("\n")));
+    }
+    complain(&format!("picture: {}", picture.display()));
+    complain(&format!("after {decisions} decisions; to see it again: {}", shell_line(command_line)));
+    Ok(())
+}

@@ -1,0 +1,216 @@
+//! Tries the answers to each decision of a run. The process forks at a decision, and each copy goes on with another
+//! answer, so what came before is never computed again.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, waitpid};
+use splay_engines::failure::Failure;
+use splay_engines::sim::fork::leave;
+use splay_runtime::fork::descriptors::Descriptor;
+use splay_runtime::fork::with_single_thread;
+use splay_simulator::SimulationConfig;
+use splay_simulator::recording::hash;
+use splay_simulator::simulation::choices::{Moment, Move};
+
+use super::shared::Shared;
+use crate::hunt::monitor::{Judgement, observe};
+
+/// Depths grow by this number.
+const STEP: u32 = 2;
+
+/// Data that all runs of an exploration share.
+pub struct Exploration {
+    pub shared: &'static Shared,
+    pub config: SimulationConfig,
+    /// Virtual time of a run.
+    pub limit: Duration,
+    /// What counts as a violation.
+    pub judgement: Judgement,
+    pub processes: u16,
+}
+
+/// Forks this process. The copy has its own positions in the files that it reads. An exploration that is killed leaves no
+/// copy behind.
+pub fn fork() -> io::Result<Option<Pid>> {
+    with_single_thread(|single_thread| {
+        // The original goes on at once, and moves the offsets.
+        let mut inputs = Descriptor::list(single_thread)?;
+        inputs.retain(|descriptor| descriptor.kind.is_file() && descriptor.is_read_only);
+        let copy = splay_engines::sim::fork::fork(single_thread)?;
+        if copy.is_none() {
+            set_parent_process_death_signal(Some(Signal::KILL))?;
+            inputs.iter().try_for_each(Descriptor::reopen_for_reading)?;
+        }
+        Ok(copy)
+    })
+}
+
+/// Waits for a copy. Returns whether it ended well.
+fn wait(copy: Pid) -> bool {
+    matches!(waitpid(Some(copy), WaitOptions::empty()), Ok(Some((_, status))) if status.exit_status() == Some(0))
+}
+
+impl Exploration {
+    /// Tries all decisions up to greater and greater depths, until `deepest`, a violation, or everything is covered.
+    pub fn run(&self, deepest: u32) -> Result<(), Failure> {
+        let mut depth = STEP.min(deepest);
+        loop {
+            self.shared.begin(depth, self.processes.into());
+            match fork().map_err(Failure::Worker)? {
+                None => leave(self.try_all(depth)),
+                Some(copy) if !wait(copy) => {
+                    return Err(Failure::Worker(io::Error::other("a process of the exploration broke down")));
+                }
+                Some(_) => {}
+            }
+            if self.shared.stop.load(SeqCst) {
+                return Ok(());
+            }
+            self.shared.covered.store(depth, SeqCst);
+            if !self.shared.was_cut.load(SeqCst) {
+                self.shared.is_whole.store(true, SeqCst);
+                return Ok(());
+            }
+            if depth == deepest {
+                return Ok(());
+            }
+            depth = (depth + STEP).min(deepest);
+        }
+    }
+
+    /// Makes a run, and copies of it at each decision. Every copy returns its exit status.
+    fn try_all(&self, depth: u32) -> i32 {
+        let explorer = Explorer {
+            shared: self.shared,
+            depth: depth as usize,
+            path: Vec::new(),
+            asleep: Vec::new(),
+            copies: Vec::new(),
+            is_extra: false,
+            ends_at_once: !self.judgement.failures,
+            is_given_up: false,
+            has_failed: false,
+        };
+        let explorer = Rc::new(RefCell::new(explorer));
+        let chooser = explorer.clone();
+        let outcome = observe(self.config.clone(), self.limit, self.judgement, false, |simulation| {
+            simulation.choose(Box::new(move |moment| chooser.borrow_mut().choose(moment)));
+        });
+        let mut explorer = explorer.borrow_mut();
+        match outcome {
+            Ok(outcome) => {
+                self.shared.has_checks.fetch_or(outcome.checks, SeqCst);
+                // A deadline means nothing if messages take as long as they like.
+                if outcome.found.is_some_and(|found| found.within.is_none()) {
+                    self.shared.report(&explorer.path);
+                }
+                self.shared.runs.fetch_add(u64::from(!explorer.is_given_up), SeqCst);
+            }
+            Err(failure) => {
+                failure.report();
+                explorer.has_failed = true;
+            }
+        }
+        explorer.end()
+    }
+}
+
+/// One run, which becomes several.
+struct Explorer {
+    shared: &'static Shared,
+    depth: usize,
+    /// The decisions so far.
+    path: Vec<Move>,
+    /// Moves that need not be tried until something happens that depends on them: they have been tried before another
+    /// move, with the same result.
+    asleep: Vec<Move>,
+    /// Copies that work at the same time.
+    copies: Vec<Pid>,
+    /// This process is such a copy.
+    is_extra: bool,
+    /// A run that is given up has nothing to report: its process need not tidy up.
+    ends_at_once: bool,
+    /// The run ends early, because another one covers the rest.
+    is_given_up: bool,
+    has_failed: bool,
+}
+
+/// Whether two moves have the same effect in any order: two messages that reach different nodes. Time passes for all.
+fn commute(one: Move, other: Move) -> bool {
+    matches!((one, other), (Move::Deliver(one), Move::Deliver(other)) if one.to != other.to)
+}
+
+impl Explorer {
+    fn choose(&mut self, moment: &Moment<'_>) -> Option<usize> {
+        let left = self.depth - self.path.len();
+        if self.shared.stop.load(SeqCst) || !self.is_new(moment, left) {
+            return self.give_up();
+        }
+        if left == 0 {
+            self.shared.was_cut.store(true, SeqCst);
+            return Some(0);
+        }
+        let awake = (0..moment.moves.len()).filter(|&index| !self.asleep.contains(&moment.moves[index]));
+        let mut awake: Vec<usize> = awake.collect();
+        let Some(last) = awake.pop() else { return self.give_up() };
+        let mut tried = Vec::new();
+        for index in awake {
+            let is_extra = self.shared.may_enter();
+            match fork() {
+                Ok(None) => {
+                    (self.is_extra, self.copies) = (is_extra, Vec::new());
+                    self.go(moment.moves[index], &tried);
+                    return Some(index);
+                }
+                Ok(Some(copy)) if is_extra => self.copies.push(copy),
+                Ok(Some(copy)) => self.has_failed |= !wait(copy),
+                Err(error) => {
+                    Failure::Worker(error).report();
+                    self.has_failed = true;
+                    return self.give_up();
+                }
+            }
+            tried.push(moment.moves[index]);
+        }
+        self.go(moment.moves[last], &tried);
+        Some(last)
+    }
+
+    fn is_new(&self, moment: &Moment<'_>, left: usize) -> bool {
+        let Some(state) = moment.state else { return true };
+        // From the same state with other moves asleep, other things are tried.
+        let mut asleep: Vec<String> = self.asleep.iter().map(ToString::to_string).collect();
+        asleep.sort();
+        let context = hash(asleep.join(",").as_bytes()) as u64;
+        self.shared.is_new(state ^ context, left as u32)
+    }
+
+    fn give_up(&mut self) -> Option<usize> {
+        if self.ends_at_once {
+            leave(self.end());
+        }
+        self.is_given_up = true;
+        None
+    }
+
+    /// Waits for the copies of this process. Returns its exit status.
+    fn end(&mut self) -> i32 {
+        if self.is_extra {
+            self.shared.leave();
+        }
+        for copy in self.copies.drain(..) {
+            self.has_failed |= !wait(copy);
+        }
+        i32::from(self.has_failed)
+    }
+
+    fn go(&mut self, chosen: Move, tried: &[Move]) {
+        self.asleep.extend(tried);
+        self.asleep.retain(|one| commute(*one, chosen));
+        self.path.push(chosen);
+    }
+}

@@ -1,0 +1,52 @@
+//! Writes coverage.html: what the runs of a hunt have reached, and when they last reached something new.
+
+use std::fmt::Write;
+
+use splay_chart::{Chart, Point};
+use splay_plot::svg::escape;
+
+use super::search::SearchStats;
+
+const STYLE: &str = "<style>body{font:15px system-ui,sans-serif;max-width:60em;margin:2em auto;padding:0 1em}\
+    td,th{text-align:left;padding:.15em 1em .15em 0;vertical-align:top}td:first-child{font-family:monospace}</style>";
+
+/// The page of a finished search.
+pub fn page(name: &str, stats: &SearchStats) -> String {
+    let points =
+        stats.growth.iter().map(|&(run, states)| Point { x: run as f64, y: states as f64, margin: None });
+    let chart = Chart::curve("Different states that were reached", ["runs", "states"], points.collect());
+    let mut text = format!(
+        "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
+         <h1>What {} runs of {name} reached</h1>\n<p>If the curve still rises, more runs may find more.</p>\n{}\n",
+        stats.runs,
+        chart.svg(),
+        name = escape(name),
+    );
+    let mut table = |title: &str, rows: Vec<(String, String)>| {
+        if rows.is_empty() {
+            return;
+        }
+        // Writing into memory cannot fail.
+        let _ = writeln!(text, "<h2>{title}</h2>\n<table>");
+        for (what, when) in rows {
+            let _ = writeln!(text, "<tr><td>{}</td><td>{}</td></tr>", escape(&what), escape(&when));
+        }
+        text.push_str("</table>\n");
+    };
+    let reached = |reached: bool| if reached { "reached" } else { "never reached" }.to_owned();
+    table("Declared states", stats.goals.iter().map(|(name, done)| (name.clone(), reached(*done))).collect());
+    for (kind, title) in [
+        ("call", "Remote calls"),
+        ("lost", "Remote calls that were lost"),
+        ("line", "Lines that instances wrote"),
+        ("died", "Errors that ended threads"),
+        ("end", "Ends of instances"),
+    ] {
+        let of_kind = stats
+            .seen
+            .iter()
+            .filter_map(|(label, run)| Some((label.strip_prefix(kind)?.strip_prefix(' ')?, run)));
+        table(title, of_kind.map(|(what, run)| (what.to_owned(), format!("first in run {run}"))).collect());
+    }
+    text
+}

@@ -1,0 +1,137 @@
+//! Limits of the user for generated faults: nodes that are spared, and how many are struck.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use splay_engines::input::instance_set::InstanceSet;
+use splay_protocol::faults::Fault;
+use splay_protocol::script::{FaultRule, NodeSelector};
+
+use super::generate::listed_nodes;
+use super::kind::FaultKind;
+
+/// Which nodes faults may strike.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct FaultLimits {
+    /// Nodes that are never struck.
+    pub spared: Vec<SparedNodes>,
+    /// Greatest number of nodes that faults of a kind strike in one run.
+    pub at_most: Vec<MostNodes>,
+}
+
+/// Nodes that no fault strikes: `1-3`, or none of one kind: `crash:1`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SparedNodes {
+    kind: Option<FaultKind>,
+    nodes: InstanceSet,
+}
+
+/// `disk:1`: faults of this kind strike no more nodes.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct MostNodes {
+    kind: FaultKind,
+    nodes: usize,
+}
+
+fn fault_kind(name: &str) -> Result<FaultKind, String> {
+    let kind = FaultKind::named(name)?;
+    if STRIKING_KINDS.contains(&kind) {
+        Ok(kind)
+    } else {
+        Err(format!("{name} concerns connections, not nodes"))
+    }
+}
+
+/// Kinds that strike single nodes.
+const STRIKING_KINDS: [FaultKind; 6] = [
+    FaultKind::Pause,
+    FaultKind::Crash,
+    FaultKind::Restart,
+    FaultKind::Clock,
+    FaultKind::Wipe,
+    FaultKind::Disk,
+];
+
+impl FromStr for SparedNodes {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<SparedNodes, String> {
+        let (kind, nodes) = match text.split_once(':') {
+            Some((kind, nodes)) => (Some(fault_kind(kind)?), nodes),
+            None => (None, text),
+        };
+        Ok(SparedNodes { kind, nodes: nodes.parse()? })
+    }
+}
+
+impl FromStr for MostNodes {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<MostNodes, String> {
+        let (kind, nodes) = text.split_once(':').ok_or("must be a kind and a number, such as disk:1")?;
+        let nodes = nodes.trim().parse().map_err(|_| format!("`{nodes}` is no number of nodes"))?;
+        Ok(MostNodes { kind: fault_kind(kind)?, nodes })
+    }
+}
+
+impl FaultLimits {
+    pub fn allow(&self, rules: &[FaultRule]) -> bool {
+        let mut struck: BTreeMap<FaultKind, BTreeSet<u32>> = BTreeMap::new();
+        for (kind, nodes) in rules.iter().filter_map(|rule| struck_nodes(&rule.fault)) {
+            let spares = |spared: &SparedNodes| {
+                spared.kind.is_none_or(|spared| spared == kind)
+                    && nodes.iter().any(|&node| spared.nodes.contains(node))
+            };
+            if self.spared.iter().any(spares) {
+                return false;
+            }
+            struck.entry(kind).or_default().extend(nodes);
+        }
+        self.at_most.iter().all(|most| struck.get(&most.kind).is_none_or(|nodes| nodes.len() <= most.nodes))
+    }
+}
+
+/// The kind of a fault of nodes, and its nodes.
+fn struck_nodes(fault: &Fault<NodeSelector>) -> Option<(FaultKind, Vec<u32>)> {
+    let (kind, nodes) = match fault {
+        Fault::Pause(nodes) => (FaultKind::Pause, nodes),
+        Fault::Crash { nodes, .. } => (FaultKind::Crash, nodes),
+        Fault::Restart { nodes, keeps_files: true, .. } => (FaultKind::Restart, nodes),
+        Fault::Restart { nodes, .. } => (FaultKind::Wipe, nodes),
+        Fault::Clock(nodes, _) | Fault::Drift(nodes, _) => (FaultKind::Clock, nodes),
+        Fault::FullDisk(nodes) | Fault::ReadErrors(nodes, _) | Fault::WriteErrors(nodes, _) => {
+            (FaultKind::Disk, nodes)
+        }
+        _ => return None,
+    };
+    Some((kind, listed_nodes(nodes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use splay_protocol::script::Script;
+
+    use super::*;
+
+    #[test]
+    fn some_nodes_are_spared() {
+        let limits = FaultLimits {
+            spared: vec!["crash:1".parse().unwrap(), "5".parse().unwrap()],
+            at_most: vec!["disk:1".parse().unwrap()],
+        };
+        let rules = |text: &str| Script::parse(text).unwrap().faults;
+        for allowed in
+            ["at 1s restart {1}\nat 2s pause {2}\n", "at 1s full disk of {2}\nat 3s full disk of {2}\n"]
+        {
+            assert!(limits.allow(&rules(allowed)), "{allowed}");
+        }
+        for refused in
+            ["at 1s crash {1}\n", "at 1s pause {5}\n", "at 1s full disk of {2}\nat 3s full disk of {3}\n"]
+        {
+            assert!(!limits.allow(&rules(refused)), "{refused}");
+        }
+        assert!("loss:1".parse::<SparedNodes>().unwrap_err().contains("connections"));
+        assert!("disk".parse::<MostNodes>().is_err() && "heat:1".parse::<MostNodes>().is_err());
+    }
+}

@@ -1,0 +1,154 @@
+//! Requests for a runner and its answers, each one line of JSON.
+
+use std::io::{self, Write};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use splay_engines::report::check_results::{Undecided, VerdictState};
+
+use super::aim::Aim;
+use super::checkpoint::Checkpoint;
+use super::generate::FaultGenerator;
+use super::moments::MomentKind;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RunRequest {
+    pub seed: u64,
+    pub instances: u32,
+    /// Virtual time at which the run stops.
+    pub limit: Duration,
+    /// See `splay sim --judge-after`.
+    pub judge_after: Option<Duration>,
+    /// The program is known to have a judge.
+    pub needs_verdict: bool,
+    /// Fault script.
+    pub faults: String,
+    /// See [`super::TestCase::latency`].
+    pub latency: Option<String>,
+    /// Whether the answer includes packets and faults.
+    pub detailed: bool,
+    pub aims: Vec<Aim>,
+    /// Decides which faults the aims may add.
+    pub generator: FaultGenerator,
+    /// An earlier run that equals this one up to there.
+    pub resume: Option<Checkpoint>,
+    /// Whether the run leaves checkpoints.
+    pub keeps_checkpoints: bool,
+}
+
+/// A violated check.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FoundViolation {
+    pub at: Duration,
+    /// The instance that found it; `None`: all instances together, at the end.
+    pub instance: Option<u32>,
+    /// Name of the check.
+    pub name: String,
+    /// Why the check failed.
+    pub message: String,
+    /// Time that the program had to reach the state; `None`: the check had to hold at once.
+    pub within: Option<Duration>,
+    /// The instances that it concerns; empty: all.
+    pub concerned: Vec<u32>,
+}
+
+/// Effects of faults in a run. A fault counts by what it changed, not by the duration of its rule.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultEvents {
+    /// Crashes, pauses, wrong clocks, resets: one for each affected node or set of connections.
+    pub strikes: u32,
+    /// Messages that faults lost, delayed, duplicated or changed.
+    pub messages: u32,
+}
+
+impl FaultEvents {
+    pub fn all(self) -> u32 {
+        self.strikes.saturating_add(self.messages)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunOutcome {
+    /// The first violation.
+    pub found: Option<FoundViolation>,
+    pub events: FaultEvents,
+    /// Virtual time at the end.
+    pub now: Duration,
+    pub recording: String,
+    /// Hashes of the states that the run reached.
+    pub states: Vec<u64>,
+    /// States that the program declared, and whether an instance reached them.
+    pub goals: Vec<(String, bool)>,
+    /// Whether the program checked anything.
+    pub checks: bool,
+    /// Histories of operations, and whether an operation succeeded.
+    pub histories: Vec<(String, bool)>,
+    /// Histories that were too long to check.
+    pub undecided: Vec<Undecided>,
+    /// The longest time that `check.eventually` gives a condition.
+    pub longest_wait: Option<Duration>,
+    pub verdict: VerdictState,
+    /// The faults of `check.assume_no`, each with its reason.
+    pub assumptions: Vec<(String, String)>,
+    /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
+    pub seen: Vec<String>,
+    /// The kinds of moments in the time of faults, and the number of each.
+    pub moments: Vec<(MomentKind, u32)>,
+    /// The aims that have struck, and their rules.
+    pub strikes: Vec<(Aim, String)>,
+    /// A sentence for each fault that began at a step.
+    pub struck_moments: Vec<String>,
+    pub checkpoints: Vec<Checkpoint>,
+    /// Virtual time that the run has taken over from a checkpoint.
+    pub shared: Duration,
+    /// Present if the request asked for it.
+    pub detail: Option<RunDetail>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunDetail {
+    /// The last packets that may explain the violation.
+    pub packets: Vec<SentPacket>,
+    pub lost: Vec<LostPacket>,
+    /// Faults in the language of scripts, with the nodes that were drawn.
+    pub faults: Vec<FaultPeriod>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct SentPacket {
+    pub left: Duration,
+    /// Time of arrival; `None`: it was lost.
+    pub arrives: Option<Duration>,
+    pub from: u32,
+    /// 0: no node.
+    pub to: u32,
+    /// Name of the called function; empty: not a call.
+    pub name: String,
+    /// The call with its arguments.
+    pub call: Option<String>,
+    /// Decoded payload.
+    pub text: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostPacket {
+    pub left: Duration,
+    pub from: u32,
+    pub to: u32,
+}
+
+/// A time during which a fault was active.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultPeriod {
+    pub from: Duration,
+    /// `None`: the fault was momentary, or lasted until the end of the run.
+    pub to: Option<Duration>,
+    pub fault: String,
+}
+
+/// Writes a request or an answer.
+pub fn write_line(mut to: impl Write, message: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    to.write_all(&line).and_then(|()| to.flush())
+}

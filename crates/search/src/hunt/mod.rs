@@ -1,0 +1,271 @@
+//! `splay hunt`: runs many simulations with different seeds and faults until one violates a check, then
+//! shrinks that run. `search.rs` chooses the runs, `aim.rs` the moments of their faults, `shrink.rs` shrinks the failing one, `runner.rs` executes
+//! runs in processes of their own.
+
+mod aim;
+pub mod args;
+mod assumptions;
+mod beginnings;
+mod checkpoint;
+mod corpus;
+mod coverage;
+mod coverage_page;
+pub(crate) mod diagram;
+mod generate;
+mod kind;
+mod limits;
+pub(crate) mod messages;
+mod moments;
+pub(crate) mod monitor;
+mod pool;
+pub(crate) mod report;
+mod runner;
+mod search;
+mod shrink;
+mod verdict;
+
+use std::process::{Command, ExitCode, Stdio};
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use jiff::Timestamp;
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::input::scenario::{Scenario, ScenarioSource};
+use splay_engines::interrupt::Interrupt;
+use splay_engines::report::options::Options;
+use splay_engines::report::progress;
+use splay_engines::report::results::Results;
+use splay_engines::sim;
+use splay_protocol::quantity::duration_text;
+use splay_protocol::script::Script;
+use splay_runtime::program::Program;
+
+use aim::Aim;
+use args::{DEFAULT_RUNS, HuntArgs};
+use beginnings::Beginnings;
+use corpus::Corpus;
+use generate::FaultGenerator;
+use kind::{DEFAULT_KINDS, REORDERING_KINDS};
+use limits::FaultLimits;
+use messages::RunOutcome;
+use pool::RunnerPool;
+use report::HuntReport;
+use search::{Search, SearchStats};
+use shrink::Shrinker;
+
+/// No run violated anything, because nothing was checked.
+pub const STATUS_UNCHECKED: u8 = 5;
+
+/// Everything that determines a run.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TestCase {
+    pub seed: u64,
+    pub instances: u32,
+    /// Virtual time at which the run stops.
+    pub limit: Duration,
+    /// Faults of the run.
+    pub script: Script,
+    /// Latency of its network, as `--latency` takes it; `None`: that of the command line.
+    pub latency: Option<&'static str>,
+    /// More faults, whose times the run finds.
+    pub aims: Vec<Aim>,
+}
+
+/// Shared by search and shrinking: the progress line, and whether the user pressed Ctrl-C.
+pub struct SearchControl<'a> {
+    interrupt: &'a Interrupt,
+    bar: Option<&'a ProgressBar>,
+}
+
+impl SearchControl<'_> {
+    fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
+
+    fn show_progress(&self, line: impl FnOnce() -> String) {
+        if let Some(bar) = self.bar {
+            bar.set_message(line());
+            bar.tick();
+        }
+    }
+}
+
+/// Searches, or serves as a runner of another hunt.
+pub fn execute(args: &HuntArgs) -> Result<ExitCode, Failure> {
+    if args.runner { runner::serve(args) } else { run(args) }
+}
+
+/// Searches for a violation, shrinks it and reports it.
+fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
+    args.world.network.check_units()?;
+    let own = script(args)?;
+    let options = Options::simulated(&args.simulation())?;
+    // Errors of the application and the network are reported once, before any runner starts.
+    let program = Program::load(&options.app)?;
+    sim::options::network(&options)?;
+    let id = format!("{:04x}", rand::random::<u16>());
+    let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
+    let interrupt = Interrupt::default();
+    interrupt.listen(|| {}).map_err(Failure::Worker)?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let user_faults = own.is_some();
+    let kinds = match (&args.kinds[..], user_faults) {
+        ([], true) => REORDERING_KINDS.to_vec(),
+        ([], false) => DEFAULT_KINDS.to_vec(),
+        (kinds, _) => kinds.to_vec(),
+    };
+    let limits = FaultLimits { spared: args.spare.clone(), at_most: args.at_most.clone() };
+    let generator =
+        FaultGenerator { nodes: options.instances, until: args.time_limit * 3 / 5, kinds, limits };
+    let start = TestCase {
+        seed: options.seed,
+        instances: options.instances,
+        limit: args.time_limit,
+        script: own.unwrap_or_default(),
+        latency: None,
+        aims: Vec::new(),
+    };
+    let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
+    let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
+    let mut pool = RunnerPool::start(args.jobs.map_or(cores, usize::from), generator, || {
+        runner_command(args, &options)
+    })?;
+    let judge_after = verdict::judge_after(&start, pool.generator.until);
+    pool.judge_after = Some(judge_after);
+    let first = first_run(&start, &mut pool, &interrupt)?;
+    // The search makes this run again, and a runner tells things once.
+    stats.add_seen(1, &first.seen);
+    pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
+    pool.needs_verdict = verdict::is_judged(&program, &first, judge_after, start.limit);
+    pool.judge_after = pool.needs_verdict.then_some(judge_after);
+    if args.kinds.is_empty() {
+        assumptions::apply(&first.assumptions, &mut pool.generator)?;
+    }
+    pool.beginnings = (!args.from_start).then(Beginnings::new);
+    let generator = pool.generator.clone();
+    let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
+    let control = SearchControl { interrupt: &interrupt, bar: bar.as_ref() };
+    let runs = args.seeds.unwrap_or(if args.budget.is_some() { u64::MAX } else { DEFAULT_RUNS });
+    let search = Search {
+        start,
+        user_faults,
+        generator: &generator,
+        runs,
+        budget: args.budget,
+        moments: &first.moments,
+        varies_latency: args.world.network.has_default_latency(),
+        varies_size: !user_faults && options.churn.is_none(),
+        kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
+    };
+    let failing = search.run(&mut pool, &mut stats, &control);
+    results.write("coverage.html", coverage_page::page(&options.name, &stats).as_bytes())?;
+    if let Some(corpus) = &corpus {
+        stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
+    }
+    let mut report = HuntReport::new(args, &options, &results, stats, pool.judge_after);
+    if let Some(failing) = failing? {
+        let may_reduce_instances = options.churn.is_none();
+        let mut shrinker = Shrinker {
+            pool: &mut pool,
+            control: &control,
+            found: failing.found.clone(),
+            events: u32::MAX,
+            generator: &generator,
+            user_faults,
+            may_reduce_instances,
+            runs: 0,
+        };
+        let before = shrinker.run_detailed(&failing.case)?;
+        shrinker.events = before.as_ref().map_or(u32::MAX, |outcome| outcome.events.all());
+        let smallest = shrinker.shrink(failing.case.clone(), &failing.aims)?;
+        let after = shrinker.run_detailed(&smallest)?;
+        let runs = shrinker.runs;
+        if let Some(corpus) = &corpus {
+            corpus.keep(&smallest)?;
+        }
+        report.add_violation(failing, smallest, [before, after], runs, &interrupt)?;
+    }
+    if let Some(bar) = &bar {
+        bar.finish_and_clear();
+    }
+    report.stats.shared = pool.shared;
+    drop(pool);
+    report.print()?;
+    Ok(ExitCode::from(match () {
+        () if report.is_violated() => STATUS_INSTANCE_FAILED,
+        () if control.is_interrupted() => STATUS_INTERRUPTED,
+        () if report.unchecked().is_some() => STATUS_UNCHECKED,
+        () => 0,
+    }))
+}
+
+/// Whether a program uses `check.unreachable`, which a correct run never calls.
+fn has_unreachable_places(program: &Program) -> bool {
+    String::from_utf8_lossy(&program.text).contains("check.unreachable")
+}
+
+/// Makes the run without generated faults, which shows the moments, deadlines and assumptions of the application.
+fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
+    pool.submit(start.clone(), false)?;
+    while !interrupt.is_requested() {
+        if let Some(run) = pool.next_outcome(ANSWER_INTERVAL)? {
+            return Ok(run.outcome);
+        }
+    }
+    Ok(RunOutcome::default())
+}
+
+/// The latest end of faults that leaves time for the conditions of `check.eventually`, which count only without faults.
+fn latest_fault(run_time: Duration, longest_wait: Option<Duration>) -> Duration {
+    let Some(wait) = longest_wait else { return run_time };
+    let latest = run_time.saturating_sub(wait + QUIET_MARGIN);
+    if latest.is_zero() {
+        let (limit, needed) = (duration_text(run_time), duration_text(2 * (wait + QUIET_MARGIN)));
+        note(&format!(
+            "a condition has {} to become true, and runs are {limit} long: it is never judged after a \
+            fault; try --for {needed}",
+            duration_text(wait)
+        ));
+        return run_time;
+    }
+    latest
+}
+
+/// Interval between two looks at what the user wants.
+const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Time after the last fault before a condition has its own time.
+const QUIET_MARGIN: Duration = Duration::from_secs(1);
+
+/// The faults of `--faults`.
+fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
+    let Some(path) = &args.world.scenario.faults else { return Ok(None) };
+    let loaded = Scenario::load(&ScenarioSource {
+        faults: Some(path),
+        run_seed: args.world.seed,
+        ..ScenarioSource::default()
+    })?;
+    if loaded.churn.is_some() {
+        let message = format!("{}: who comes and goes is said by the file of --churn", path.display());
+        return Err(Failure::Usage(message));
+    }
+    let instances = Options::simulated(&args.simulation())?.instances;
+    loaded.fault_plan(instances, args.world.seed)?;
+    Ok(loaded.faults().cloned())
+}
+
+/// The command that starts a runner.
+fn runner_command(args: &HuntArgs, options: &Options) -> Result<Command, Failure> {
+    let own = std::env::current_exe().map_err(Failure::Worker)?;
+    let mut command = Command::new(own);
+    command.args(["hunt", "--worker"]).stderr(Stdio::inherit());
+    if args.failures {
+        command.arg("--failures");
+    }
+    command.args(&options.command_line[2..]);
+    Ok(command)
+}
+
+fn note(message: &str) {
+    complain(&format!("note: {message}"));
+}

@@ -1,0 +1,225 @@
+//! Moments of a run: the points between two steps of a node. Moments are of one kind if their steps are, whatever their nodes
+//! and data. This file counts the kinds that a run shows, strikes at those that the run aims at, and puts moments into words.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splay_engines::report::calls::{Calls, Meaning, first_word};
+use splay_protocol::faults::{CrashMode, Fault};
+use splay_protocol::script::{FaultRule, RuleTime};
+use splay_runtime::codec::benc::Items;
+use splay_runtime::driver::{FileChange, Step};
+use splay_simulator::recording::hash;
+use splay_simulator::steps::NodeStep;
+
+use super::aim::Aim;
+use super::generate::FaultGenerator;
+
+/// Further kinds of a run are ignored: messages of binary protocols can look all different.
+const MAX_KINDS: usize = 500;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct MomentKind {
+    /// Hash of the steps before and after it.
+    hash: u64,
+    /// The step after it.
+    pub next: StepKind,
+    /// The node has written data that a power failure can lose.
+    pub unsynced: bool,
+    /// It has just received an answer that grants something, such as a lock or a lease.
+    pub granted: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum StepKind {
+    /// A timer or a message makes the node run.
+    Wake,
+    Send,
+    File,
+    Wait,
+}
+
+/// A step in words.
+#[derive(Default)]
+struct StepName {
+    text: String,
+    /// The other node of a message, behind `to` or `from`.
+    peer: Option<(&'static str, u32)>,
+    /// Hash of the text without digits, and of the truth of an answer.
+    hash: u64,
+    is_grant: bool,
+}
+
+impl std::fmt::Display for StepName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)?;
+        self.peer.filter(|(_, node)| *node != 0).map_or(Ok(()), |(way, node)| write!(f, " {way} {node}"))
+    }
+}
+
+/// The moments of one run.
+pub struct Moments {
+    generator: FaultGenerator,
+    calls: Calls,
+    /// By node: its last step, unless it has waited since.
+    previous: BTreeMap<u32, StepName>,
+    /// Number of moments of each kind, in the time of faults.
+    pub counts: BTreeMap<MomentKind, u32>,
+    aims: Vec<Aim>,
+    /// The rules of the script, and those that aims have added.
+    rules: Vec<FaultRule>,
+    /// The aims that have struck, and their rules.
+    pub strikes: Vec<(Aim, String)>,
+    /// A sentence for each fault that began at a step.
+    pub sentences: Vec<String>,
+}
+
+impl Moments {
+    pub fn new(generator: FaultGenerator, rules: Vec<FaultRule>, aims: Vec<Aim>) -> Moments {
+        let (calls, previous, counts, strikes, sentences) = Default::default();
+        Moments { generator, calls, previous, counts, aims, rules, strikes, sentences }
+    }
+
+    /// Continues as a run with these rules and without aims.
+    pub fn continue_with(&mut self, rules: Vec<FaultRule>) {
+        (self.rules, self.aims, self.strikes) = (rules, Vec::new(), Vec::new());
+    }
+
+    /// Handles the moment before a step. Returns the rule of a fault that begins at it.
+    pub fn before(&mut self, step: &NodeStep<'_>) -> Option<FaultRule> {
+        if step.at >= self.generator.until {
+            return None;
+        }
+        let (next, name) = self.name(step)?;
+        let previous = self.previous.remove(&step.node).unwrap_or_default();
+        let kind = MomentKind {
+            hash: previous.hash.rotate_left(1) ^ name.hash,
+            next,
+            unsynced: step.has_unsynced_data,
+            granted: previous.is_grant,
+        };
+        let rule = self.count(kind).and_then(|count| self.strike(kind, count, step));
+        let begins_here = |rule: &&FaultRule| {
+            (rule.when.start(), rule.before_step) == (step.at, Some(step.number))
+                && rule.stepping_node() == Some(step.node)
+        };
+        self.sentences
+            .extend(self.rules.iter().filter(begins_here).map(|rule| sentence(rule, step, &previous, &name)));
+        if next != StepKind::Wait {
+            self.previous.insert(step.node, name);
+        }
+        rule
+    }
+
+    /// Counts a moment. Returns its number among those of its kind, from 1.
+    fn count(&mut self, kind: MomentKind) -> Option<u32> {
+        let has_room = self.counts.len() < MAX_KINDS;
+        let count =
+            if has_room { self.counts.entry(kind).or_default() } else { self.counts.get_mut(&kind)? };
+        *count += 1;
+        Some(*count)
+    }
+
+    /// Uses up an aim that is due. An aim whose fault is not allowed at present waits for the next moment of its kind.
+    fn strike(&mut self, kind: MomentKind, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
+        let index = self.aims.iter().position(|aim| aim.moment == kind && aim.skip < count)?;
+        let rule = self.aims[index].rule(step, self.generator.until)?;
+        // Delays do not excuse a missed deadline, so they must not add up.
+        let delays = |rule: &FaultRule| {
+            matches!((&rule.fault, rule.when), (Fault::Delay(..), RuleTime::During(from, to)) if (from..to).contains(&step.at))
+                && rule.stepping_node() == Some(step.node)
+        };
+        if delays(&rule) && self.rules.iter().any(delays) {
+            return None;
+        }
+        self.rules.push(rule.clone());
+        if !self.generator.allows(&self.rules) {
+            self.rules.pop();
+            return None;
+        }
+        self.strikes.push((self.aims.remove(index), rule.to_string()));
+        Some(rule)
+    }
+
+    /// Names a step; `None`: it is no part of the protocol.
+    fn name(&mut self, step: &NodeStep<'_>) -> Option<(StepKind, StepName)> {
+        let (kind, (text, truth), peer) = match step.step {
+            Step::Timer => (StepKind::Wake, ("a timer".to_owned(), None), None),
+            Step::Wait => (StepKind::Wait, (String::new(), None), None),
+            Step::Receive(from, bytes) => {
+                (StepKind::Wake, self.message(from, step.node, bytes)?, Some(("from", from)))
+            }
+            Step::Send(to, bytes) => (StepKind::Send, self.message(step.node, to, bytes)?, Some(("to", to))),
+            Step::File(change, name) => {
+                let verb = match change {
+                    FileChange::Create => "emptying",
+                    FileChange::Write => "writing",
+                    FileChange::Sync => "syncing",
+                    FileChange::Rename => "renaming",
+                    FileChange::Remove => "removing",
+                };
+                (StepKind::File, (format!("{verb} `{}`", name.display()), None), None)
+            }
+        };
+        let marks = [kind as u8, truth.map_or(2, u8::from)];
+        let essence: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_digit()).chain(marks).collect();
+        Some((
+            kind,
+            StepName {
+                text,
+                peer,
+                hash: hash(&essence) as u64,
+                is_grant: kind == StepKind::Wake && truth == Some(true),
+            },
+        ))
+    }
+
+    /// Names a message. For an answer, also returns whether it grants something, such as a vote, a lock or a lease.
+    fn message(&mut self, from: u32, to: u32, bytes: &[u8]) -> Option<(String, Option<bool>)> {
+        Some(match self.calls.read(from, to, bytes) {
+            Some(Meaning::Free) => return None,
+            Some(Meaning::Message(message)) => (format!("`{}`", message.kind), None),
+            Some(Meaning::Ping) => ("a ping".to_owned(), None),
+            Some(Meaning::Call(call, _)) => (format!("`{}`", call.function), None),
+            Some(Meaning::Answer(call, results)) => {
+                let name =
+                    call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function));
+                (name, Some(grants(results)))
+            }
+            None => (format!("`{}`", first_word(bytes)), None),
+        })
+    }
+}
+
+/// Whether there are results, and none is false. Of a dictionary, which has a nil among them, the first one counts.
+fn grants(results: &[u8]) -> bool {
+    let Some(mut items) = Items::new(results).ok().filter(|_| results.starts_with(b"l")) else {
+        return matches!(results.strip_prefix(b"di1e"), Some([first, ..]) if !b"fn".contains(first));
+    };
+    let mut values = std::iter::from_fn(|| items.next_item().ok().flatten()).peekable();
+    values.peek().is_some() && values.all(|value| value.as_bool() != Some(false))
+}
+
+/// Says at which moment a fault began: "instance 1 crashed between `decide` to 2 and writing `decisions`".
+fn sentence(rule: &FaultRule, step: &NodeStep<'_>, previous: &StepName, next: &StepName) -> String {
+    let loses_power = matches!(
+        rule.fault,
+        Fault::Crash { mode: CrashMode::Silently, .. } | Fault::Restart { mode: CrashMode::Silently, .. }
+    );
+    let happened = match rule.fault {
+        _ if loses_power => "lost power",
+        Fault::Pause(_) => "was paused",
+        Fault::Partition(_) => "was cut off",
+        Fault::Drop(_) => "began to lose messages",
+        Fault::Delay(..) => "began to send late",
+        _ => "crashed",
+    };
+    let moment = match (previous.text.is_empty(), next.text.is_empty()) {
+        (false, false) => format!("between {previous} and {next}"),
+        (false, true) => format!("right after {previous}"),
+        (true, false) => format!("at {next}"),
+        (true, true) => "while it waited".to_owned(),
+    };
+    let data = if loses_power && step.has_unsynced_data { ", with data that were not synced" } else { "" };
+    format!("at {:.3} s, instance {} {happened} {moment}{data}", step.at.as_secs_f64(), step.node)
+}

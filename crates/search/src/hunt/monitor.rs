@@ -1,0 +1,286 @@
+//! Makes one simulated run and collects what a search wants to know of it: the first violation, the states that it
+//! reached, faults and, on request, the last messages.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_engines::report::check_results::{CheckResults, VerdictState};
+use splay_history::Phase;
+use splay_protocol::faults::Fault;
+use splay_protocol::scenario::{ScenarioChange, ScenarioReport};
+use splay_runtime::host::{CheckReport, EndReason, Report};
+use splay_simulator::recording::Recorder;
+use splay_simulator::simulation::Progress;
+use splay_simulator::{EPOCH, Simulation, SimulationConfig};
+
+use super::coverage::RunObserver;
+use super::messages::{FaultEvents, FaultPeriod, FoundViolation, RunOutcome};
+
+/// Simulation steps between two checks for violations.
+const STEPS_PER_CHECK: u32 = 64;
+
+/// Longest wait for a verdict, as long as the default run of `splay sim`. The judge has its own limit, but a property may hang.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// What counts as a violation.
+#[derive(Debug, Clone, Copy)]
+pub struct Judgement {
+    /// A failed instance is one.
+    pub failures: bool,
+    /// Time for the check of each history.
+    pub check_time: Duration,
+    /// A run whose limit is later has to give a verdict.
+    pub verdict_after: Option<Duration>,
+}
+
+/// Makes a run up to virtual time `limit`. `detailed`: the outcome has the messages and faults. `prepare` gets the
+/// simulation before its first step.
+pub fn observe(
+    config: SimulationConfig,
+    limit: Duration,
+    judgement: Judgement,
+    detailed: bool,
+    prepare: impl FnOnce(&mut Simulation),
+) -> Result<RunOutcome, Failure> {
+    let mut run = ObservedRun::new(config, judgement, detailed)?;
+    prepare(&mut run.simulation);
+    while run.advance(limit)? {}
+    Ok(run.finish())
+}
+
+/// A run that is under way.
+pub struct ObservedRun {
+    pub simulation: Simulation,
+    coverage: Rc<RefCell<RunObserver>>,
+    reports: Rc<RefCell<VecDeque<Report>>>,
+    monitor: RunMonitor,
+    check_time: Duration,
+}
+
+impl ObservedRun {
+    /// See [`observe`].
+    pub fn new(
+        config: SimulationConfig,
+        judgement: Judgement,
+        detailed: bool,
+    ) -> Result<ObservedRun, Failure> {
+        let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
+        let observed = coverage.clone();
+        let mut recorder = Recorder::new();
+        recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
+        let reports = Rc::new(RefCell::new(VecDeque::new()));
+        let sink = reports.clone();
+        let simulation =
+            Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
+        let monitor = RunMonitor {
+            failures: judgement.failures,
+            verdict_after: judgement.verdict_after,
+            ..RunMonitor::default()
+        };
+        Ok(ObservedRun { simulation, coverage, reports, monitor, check_time: judgement.check_time })
+    }
+
+    /// Advances the run a little. Returns whether it goes on.
+    pub fn advance(&mut self, limit: Duration) -> Result<bool, Failure> {
+        self.monitor.check_results.needs_verdict =
+            self.monitor.verdict_after.is_some_and(|after| after < limit);
+        let simulation = &mut self.simulation;
+        let progress = if simulation.unstarted() > 0 {
+            simulation.start_next();
+            Progress::Going
+        } else {
+            simulation.steps(self.monitor.end(limit), STEPS_PER_CHECK).map_err(Failure::Worker)?
+        };
+        let is_violated = self.monitor.take_reports(simulation, &self.reports);
+        Ok(!is_violated && progress == Progress::Going && simulation.now() < self.monitor.end(limit))
+    }
+
+    /// Stops the instances and judges the run.
+    pub fn finish(self) -> RunOutcome {
+        let ObservedRun { mut simulation, coverage, reports, mut monitor, check_time } = self;
+        simulation.stop();
+        monitor.take_reports(&mut simulation, &reports);
+        monitor.conclude(simulation.now(), check_time);
+        let events = FaultEvents { strikes: monitor.strikes, messages: coverage.borrow().affected };
+        let concerned = monitor.found.as_ref().map_or(&[][..], |found| &found.concerned);
+        let (states, mut detail) = coverage.borrow_mut().finish(concerned);
+        if let Some(detail) = &mut detail {
+            detail.faults = monitor.faults;
+        }
+        RunOutcome {
+            found: monitor.found,
+            events,
+            now: simulation.now(),
+            recording: format!("{:032x}", simulation.fingerprint().1),
+            states,
+            goals: monitor.goals.into_iter().collect(),
+            checks: simulation.has_checks() || monitor.checked,
+            histories: monitor.histories.into_iter().collect(),
+            undecided: monitor.check_results.undecided().to_vec(),
+            longest_wait: monitor.longest_wait,
+            verdict: monitor.check_results.verdict(),
+            assumptions: monitor.assumptions.into_iter().collect(),
+            seen: coverage.borrow_mut().take_labels(),
+            detail,
+            ..RunOutcome::default()
+        }
+    }
+}
+
+/// Collects violations and faults of a run.
+#[derive(Default)]
+struct RunMonitor {
+    /// Count failed instances as violations.
+    failures: bool,
+    /// See [`Judgement`].
+    verdict_after: Option<Duration>,
+    found: Option<FoundViolation>,
+    check_results: CheckResults,
+    goals: BTreeMap<String, bool>,
+    checked: bool,
+    /// Whether an operation of a history succeeded, by the history's name.
+    histories: BTreeMap<String, bool>,
+    /// See [`RunOutcome`].
+    longest_wait: Option<Duration>,
+    /// See [`RunOutcome`].
+    assumptions: BTreeSet<(String, String)>,
+    /// See [`FaultEvents`].
+    strikes: u32,
+    faults: Vec<FaultPeriod>,
+}
+
+/// Number of nodes or sets of connections that a fault affects. Its effect on messages is counted when they
+/// are sent.
+fn affected_nodes(fault: &Fault, population: u32) -> u32 {
+    match fault {
+        Fault::Partition(_)
+        | Fault::Drop(_)
+        | Fault::Loss(..)
+        | Fault::Delay(..)
+        | Fault::Jitter(..)
+        | Fault::Duplicate(..)
+        | Fault::Corrupt(..)
+        | Fault::Reorder(..)
+        | Fault::Bandwidth(..) => 0,
+        Fault::Refuse(_) | Fault::Reset(_) => 1,
+        of_nodes => of_nodes.targets().iter().map(|nodes| nodes.members(population).len() as u32).sum(),
+    }
+}
+
+impl RunMonitor {
+    /// The time at which the run stops: at its limit, unless a verdict is due by then and still missing.
+    fn end(&self, limit: Duration) -> Duration {
+        let due = match self.check_results.verdict() {
+            VerdictState::Absent => self.verdict_after,
+            VerdictState::Awaited(after) => Some(after),
+            VerdictState::Given => None,
+        };
+        due.filter(|after| *after < limit).map_or(limit, |after| limit.max(after + VERDICT_TIMEOUT))
+    }
+
+    /// Takes the new reports into account; returns whether the run is over.
+    fn take_reports(&mut self, simulation: &mut Simulation, reports: &RefCell<VecDeque<Report>>) -> bool {
+        let population = simulation.instances();
+        let changes = simulation.take_scenario_reports().into_iter();
+        changes.for_each(|report| self.record_fault(report, population));
+        while let Some(report) = reports.borrow_mut().pop_front() {
+            self.apply(report);
+        }
+        self.found.is_some()
+    }
+
+    fn record_fault(&mut self, ScenarioReport { at, change }: ScenarioReport, population: u32) {
+        match change {
+            ScenarioChange::FaultBegan(fault) => {
+                self.strikes += affected_nodes(&fault, population);
+                self.faults.push(FaultPeriod { from: at, to: None, fault: fault.to_string() });
+            }
+            ScenarioChange::FaultEnded(fault) => {
+                let fault = fault.to_string();
+                let open = self
+                    .faults
+                    .iter_mut()
+                    .find(|record_fault| record_fault.to.is_none() && record_fault.fault == fault);
+                if let Some(record_fault) = open {
+                    record_fault.to = Some(at);
+                }
+            }
+            ScenarioChange::Churn { .. } => {}
+        }
+    }
+
+    fn apply(&mut self, report: Report) {
+        let since = |at: Duration| at.saturating_sub(EPOCH);
+        let (at, instance, what) = match report {
+            Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
+            Report::ThreadDied { instance, at, error, .. } => (at, instance, error),
+            Report::Ended { instance, at, reason, .. } => match reason {
+                EndReason::Exit(status) if status != 0 => {
+                    (at, instance, format!("exited with status {status}"))
+                }
+                EndReason::Error(error) => (at, instance, error),
+                EndReason::Memory => (at, instance, "asked for more memory than its limit".to_owned()),
+                EndReason::Exit(_) | EndReason::Finished | EndReason::Stopped => return,
+            },
+            _ => return,
+        };
+        if self.failures && self.found.is_none() {
+            let message = what.lines().next().unwrap_or_default().to_owned();
+            let name = "no instance fails".to_owned();
+            self.found = Some(FoundViolation {
+                at: since(at),
+                instance: Some(instance),
+                name,
+                message,
+                within: None,
+                concerned: vec![instance],
+            });
+        }
+    }
+
+    fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
+        self.checked |= !matches!(check, CheckReport::Assumed { .. } | CheckReport::VerdictAwaited { .. });
+        match check {
+            CheckReport::Assumed { faults, reason } => drop(self.assumptions.insert((faults, reason))),
+            CheckReport::VerdictAwaited { .. } | CheckReport::VerdictGiven => {
+                self.check_results.apply(at, instance, &check);
+            }
+            CheckReport::Violated { name, message, within, global } => {
+                let concerned = if global { Vec::new() } else { vec![instance] };
+                let found = FoundViolation { at, instance: Some(instance), name, message, within, concerned };
+                self.found.get_or_insert(found);
+            }
+            // A declared state counts as reached if any run reaches it.
+            CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),
+            CheckReport::Reached { name } => drop(self.goals.insert(name, true)),
+            CheckReport::Awaited { within } => self.longest_wait = self.longest_wait.max(Some(within)),
+            CheckReport::Operation { ref history, ref phase, .. } => {
+                let succeeded = matches!(phase, Phase::Ok(_));
+                match self.histories.get_mut(history) {
+                    Some(before) => *before |= succeeded,
+                    None => drop(self.histories.insert(history.clone(), succeeded)),
+                }
+                self.check_results.apply(at, instance, &check);
+            }
+        }
+    }
+
+    /// Judges the histories of operations.
+    fn conclude(&mut self, now: Duration, check_time: Duration) {
+        if self.found.is_some() {
+            return;
+        }
+        self.check_results.conclude(now, check_time);
+        self.found = self.check_results.violations().first().map(|violation| FoundViolation {
+            at: violation.at,
+            instance: violation.instance,
+            name: violation.name.clone(),
+            message: violation.message.clone(),
+            within: None,
+            concerned: violation.concerned.clone(),
+        });
+    }
+}

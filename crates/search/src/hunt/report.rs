@@ -1,0 +1,296 @@
+//! Reports the result of a hunt and stores it: the script of faults, the command that repeats the violation,
+//! the diagram.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, complain};
+use splay_engines::interrupt::Interrupt;
+use splay_engines::replay::repeat_run;
+use splay_engines::report::event::rounded_seconds;
+use splay_engines::report::options::{Options, shell_line};
+use splay_engines::report::results::Results;
+use splay_engines::sim::{TemporaryFolder, command, with_arguments};
+use splay_engines::viewer::{PageHead, write_page};
+use splay_runtime::program::Program;
+use splay_simulator::recording::Recorder;
+
+use super::args::HuntArgs;
+use super::messages::{FaultEvents, FoundViolation, RunOutcome, SentPacket};
+use super::search::{FailingRun, SearchStats};
+use super::{TestCase, diagram, note};
+
+const SCRIPT: &str = "found.faults";
+const PICTURE: &str = "found.svg";
+const PAGE: &str = "found.html";
+
+/// Greatest number of printed messages.
+const MAX_MESSAGES: usize = 12;
+
+pub struct HuntReport<'a> {
+    args: &'a HuntArgs,
+    options: &'a Options,
+    results: &'a Results,
+    pub stats: SearchStats,
+    /// See `splay sim --judge-after`.
+    judge_after: Option<Duration>,
+    violation: Option<ViolationReport>,
+}
+
+/// Size of a run, before and after shrinking.
+#[derive(Debug, Clone, Serialize)]
+struct RunSize {
+    seed: u64,
+    instances: u32,
+    virtual_seconds: f64,
+    events: FaultEvents,
+    /// The moments at which faults began.
+    moments: Vec<String>,
+    /// Hash of the recording.
+    recording: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct ViolationReport {
+    name: String,
+    message: String,
+    instance: Option<u32>,
+    at_seconds: f64,
+    /// Number of the first run that violated the check.
+    run: u64,
+    before: RunSize,
+    after: RunSize,
+    runs_to_shrink: u32,
+    /// The last messages that may explain it.
+    messages: Vec<String>,
+    faults: String,
+    command_line: Vec<String>,
+    /// Whether `command_line` repeated the violation.
+    confirmed: bool,
+    /// The user has interrupted the hunt before that command ended.
+    #[serde(skip)]
+    unconfirmed: bool,
+    #[serde(skip)]
+    drawn: bool,
+}
+
+impl RunSize {
+    fn of(case: &TestCase, outcome: Option<&RunOutcome>) -> RunSize {
+        RunSize {
+            seed: case.seed,
+            instances: case.instances,
+            virtual_seconds: rounded_seconds(outcome.map_or(case.limit, |outcome| outcome.now)),
+            events: outcome.map_or(FaultEvents::default(), |outcome| outcome.events),
+            moments: outcome.map_or(Vec::new(), |outcome| outcome.struck_moments.clone()),
+            recording: outcome.map(|outcome| outcome.recording.clone()),
+        }
+    }
+}
+
+impl<'a> HuntReport<'a> {
+    /// A report without a violation.
+    pub fn new(
+        args: &'a HuntArgs,
+        options: &'a Options,
+        results: &'a Results,
+        stats: SearchStats,
+        judge_after: Option<Duration>,
+    ) -> HuntReport<'a> {
+        HuntReport { args, options, results, stats, judge_after, violation: None }
+    }
+
+    /// Whether one run violated a check, or no run reached a declared state.
+    pub fn is_violated(&self) -> bool {
+        self.violation.is_some() || self.stats.unreached().next().is_some()
+    }
+
+    /// Why the absence of violations says nothing.
+    pub fn unchecked(&self) -> Option<String> {
+        let SearchStats { runs, checks, histories, .. } = &self.stats;
+        if *runs == 0 || self.args.failures || self.violation.is_some() {
+            return None;
+        }
+        if !checks {
+            let help = "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
+            return Some(format!("nothing was checked: {help}"));
+        }
+        if self.stats.undecided == *runs {
+            return Some("nothing was checked: in every run a history was too long".to_owned());
+        }
+        let idle = histories.iter().find(|(_, succeeded)| !**succeeded)?;
+        Some(format!(
+            "nothing was checked in the history `{}`: none of its operations succeeded in any run",
+            idle.0
+        ))
+    }
+
+    /// Adds a violation: writes the script, repeats the run as the user will, and draws it.
+    pub fn add_violation(
+        &mut self,
+        failing: FailingRun,
+        small: TestCase,
+        outcomes: [Option<RunOutcome>; 2],
+        runs: u32,
+        interrupt: &Interrupt,
+    ) -> Result<(), Failure> {
+        let [before, after] = outcomes;
+        let faults = small.script.to_string();
+        self.results.write(SCRIPT, faults.as_bytes())?;
+        let found: FoundViolation =
+            after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
+        let mut sim = self.args.simulation();
+        (sim.world.seed, sim.world.instances, sim.time_limit) = (small.seed, small.instances, small.limit);
+        sim.judge_after = self.judge_after;
+        // The run may have waited for its verdict.
+        if found.at > small.limit {
+            sim.time_limit = Duration::from_secs(found.at.as_secs() + 1);
+        }
+        if let Some(latency) = small.latency {
+            sim.world.network = sim.world.network.with_latency(latency);
+        }
+        if !small.script.faults.is_empty() {
+            sim.world.scenario.faults = Some(self.results.folder().join(SCRIPT));
+        }
+        let again = Options::simulated(&sim)?;
+        let program = Arc::new(Program::load(&again.app)?);
+        let page = repeat_run(&PageHead::new(&again), &program, Recorder::new())?;
+        write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
+        let detail = after.as_ref().and_then(|outcome| outcome.detail.as_ref());
+        if let Some(detail) = detail {
+            let name = &self.options.name;
+            let picture = diagram::draw(name, small.instances, &small.script, &found, detail);
+            self.results.write(PICTURE, picture.as_bytes())?;
+        }
+        self.violation = Some(ViolationReport {
+            confirmed: !interrupt.is_requested()
+                && repeats_violation(&again, &found, self.args.failures, interrupt)?,
+            unconfirmed: interrupt.is_requested(),
+            drawn: detail.is_some(),
+            name: found.name,
+            message: found.message,
+            instance: found.instance,
+            at_seconds: rounded_seconds(found.at),
+            run: failing.run,
+            before: RunSize::of(&failing.case, before.as_ref()),
+            after: RunSize::of(&small, after.as_ref()),
+            runs_to_shrink: runs,
+            messages: detail.map_or(Vec::new(), |detail| last_messages(&detail.packets)),
+            faults,
+            command_line: again.command_line,
+        });
+        Ok(())
+    }
+
+    /// Prints the report and writes hunt.json.
+    pub fn print(&self) -> Result<(), Failure> {
+        let unreached: Vec<&String> = self.stats.unreached().collect();
+        let all = json!({
+            "runs": self.stats.runs,
+            "virtual_seconds": rounded_seconds(self.stats.virtual_time),
+            "shared_virtual_seconds": rounded_seconds(self.stats.shared),
+            "states": self.stats.states.len(),
+            "verdicts": self.stats.verdicts,
+            "never_reached": unreached,
+            "violation": self.violation,
+        });
+        self.results.write_json("hunt.json", &all)?;
+        if let Some(reason) = self.unchecked() {
+            note(&reason);
+        }
+        let text = if self.args.json {
+            format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form"))
+        } else {
+            self.violation.as_ref().map_or(String::new(), |violation| violation.faults.clone())
+        };
+        if !self.args.json {
+            self.print_summary(&unreached);
+        }
+        io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)
+    }
+
+    fn print_summary(&self, unreached: &[&String]) {
+        let SearchStats { runs, virtual_time, states, verdicts, .. } = &self.stats;
+        let seconds = virtual_time.as_secs_f64();
+        let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
+        let done = format!("{runs} runs, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
+        for name in unreached {
+            complain(&format!("violated by all runs together: {name}: no instance reached it"));
+        }
+        let Some(violation) = &self.violation else {
+            let none = if unreached.is_empty() { ": no violation" } else { "" };
+            return complain(&format!("{done}{none}"));
+        };
+        let ViolationReport { name, message, before, after, .. } = violation;
+        complain(&done);
+        complain(&format!("violated: {name}: {message}"));
+        after.moments.iter().for_each(|moment| complain(moment));
+        if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
+            complain(&format!("last aimed fault of run {}: {moment}", violation.run));
+        }
+        if !violation.messages.is_empty() {
+            complain(&format!("messages before it:\n{}", violation.messages.join("\n")));
+        }
+        complain(&format!(
+            "run {} made smaller in {} runs: {} to {} instances, {} to {} fault events, {} s to {} s",
+            violation.run,
+            violation.runs_to_shrink,
+            before.instances,
+            after.instances,
+            before.events.all(),
+            after.events.all(),
+            before.virtual_seconds,
+            after.virtual_seconds,
+        ));
+        complain(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
+        if violation.drawn {
+            complain(&format!("picture: {}", self.results.folder().join(PICTURE).display()));
+        }
+        if !violation.confirmed && !violation.unconfirmed {
+            complain(
+                "it did not show again: something outside of the simulation plays a part (splay sim --verify)",
+            );
+        }
+        complain(&format!("to see it again: {}", shell_line(&violation.command_line)));
+        if !violation.faults.is_empty() {
+            complain(&format!("what goes wrong, {}:", self.results.folder().join(SCRIPT).display()));
+        }
+    }
+}
+
+/// Formats the last messages: `     1.234567 s  2 > 1  work(7)`.
+pub fn last_messages(packets: &[SentPacket]) -> Vec<String> {
+    let last = &packets[packets.len().saturating_sub(MAX_MESSAGES)..];
+    let line = |packet: &SentPacket| {
+        let SentPacket { left, from, to, arrives, call, text, .. } = packet;
+        let fate = if arrives.is_none() { " (lost)" } else { "" };
+        format!("{:13.6} s  {from} > {to}  {}{fate}", left.as_secs_f64(), call.as_ref().unwrap_or(text))
+    };
+    last.iter().map(line).collect()
+}
+
+/// Executes the command that the user will execute; returns whether it violates the same check.
+fn repeats_violation(
+    options: &Options,
+    found: &FoundViolation,
+    failures: bool,
+    interrupt: &Interrupt,
+) -> Result<bool, Failure> {
+    let temporary = TemporaryFolder::create("hunt")?;
+    let mut command = command(options, temporary.path())?;
+    command.arg("--own-files");
+    let mut child = with_arguments(command, options).spawn().map_err(Failure::Worker)?;
+    let status = interrupt.wait(&mut child).map_err(Failure::Worker)?;
+    if status.code() != Some(STATUS_INSTANCE_FAILED.into()) || failures {
+        return Ok(status.code() == Some(STATUS_INSTANCE_FAILED.into()));
+    }
+    let events = temporary.path().join(&options.name).join("latest/events.jsonl");
+    let events = std::fs::read_to_string(events).unwrap_or_default();
+    let is_it = |line: &str| {
+        let event: Value = serde_json::from_str(line).unwrap_or_default();
+        event["event"] == "violated" && event["name"] == found.name.as_str()
+    };
+    Ok(events.lines().any(is_it))
+}

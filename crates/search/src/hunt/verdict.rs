@@ -1,0 +1,40 @@
+//! Decides whether and when a hunt takes the verdict of `proof.judge`.
+
+use std::time::Duration;
+
+use splay_engines::report::check_results::VerdictState;
+use splay_protocol::quantity::duration_text;
+use splay_runtime::program::Program;
+
+use super::generate::active_periods;
+use super::messages::RunOutcome;
+use super::{TestCase, note};
+
+/// The time after which no fault begins or ends. Generated faults end by `until`; the user's script can last longer.
+pub fn judge_after(start: &TestCase, until: Duration) -> Duration {
+    let periods = |rule| active_periods(rule).take_while(|(from, _)| *from < start.limit);
+    let changes = start.script.faults.iter().flat_map(periods).map(|(from, to)| to.unwrap_or(from));
+    changes.fold(until, Duration::max)
+}
+
+/// Whether the first run shows that the program gives a verdict after the faults. A note tells why a judge is ignored.
+pub fn is_judged(program: &Program, first: &RunOutcome, after: Duration, limit: Duration) -> bool {
+    let names_judge = || String::from_utf8_lossy(&program.text).contains("proof.judge");
+    let (is_complete, at) = (first.found.is_none(), duration_text(after));
+    let reason = match first.verdict {
+        VerdictState::Absent if is_complete && names_judge() => {
+            format!(
+                "no instance called proof.judge within {}; see `splay sim`, or try a longer --for",
+                duration_text(limit)
+            )
+        }
+        VerdictState::Absent => return false,
+        _ if after >= limit => format!("the faults last until {at}; try a longer --for"),
+        VerdictState::Awaited(_) if is_complete && first.now <= after => {
+            format!("the application ends before faults do, at {at}; try a shorter --for")
+        }
+        _ => return true,
+    };
+    note(&format!("the verdict is not checked: {reason}"));
+    false
+}
