@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
-use splay_protocol::quantity::size_text;
+use splay_model::quantity::size_text;
 
 use crate::config::Config;
 use crate::disk::{reserve_of, space};

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use splay_protocol::quantity::fields;
+use splay_model::quantity::fields;
 
 use crate::state::{StorageLimits, Timing, micros};
 
@@ -201,7 +201,7 @@ impl Config {
     /// Reads a configuration file.
     pub fn load(path: &Path) -> Result<Config, ConfigError> {
         let bytes = std::fs::read(path).map_err(|error| ConfigError::Read(path.to_owned(), error))?;
-        let text = splay_protocol::text::decode_unicode(bytes)
+        let text = splay_import::text::decode_unicode(bytes)
             .map_err(|message| ConfigError::Parse(path.to_owned(), message))?;
         let parse = |error: toml::de::Error| {
             let line = error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);

@@ -15,8 +15,8 @@ use splay_controller::config::{Config, ConfigError};
 use splay_controller::secrets::{hash_password, random_password};
 use splay_controller::store::{Store, UserRow};
 use splay_controller::{backup, server, tls};
+use splay_model::quantity::size_text;
 use splay_protocol::api::{NewJoinToken, Role, User};
-use splay_protocol::quantity::size_text;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -199,7 +199,7 @@ impl CommonOptions {
 }
 
 fn parse_duration(text: &str) -> Result<f64, String> {
-    let seconds = splay_protocol::quantity::duration(text)?.as_secs_f64();
+    let seconds = splay_model::quantity::duration(text)?.as_secs_f64();
     if (1.0..=366.0 * 86400.0).contains(&seconds) {
         Ok(seconds)
     } else {

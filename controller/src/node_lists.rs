@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, ErrorKind, Write as _};
 
 use anyhow::ensure;
 use clap::ValueEnum;
-use splay_protocol::{ListType, NodeLists, loopback_nodes};
+use splay_model::{ListType, NodeLists, loopback_nodes};
 
 /// Options of `splay-controller lists`.
 #[derive(Debug, clap::Args)]

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
-use splay_protocol::quantity::size_text;
 use splay_protocol::session::ResultPart;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 

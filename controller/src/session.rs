@@ -492,8 +492,8 @@ fn encode_nodes(head: &SharedNodeList, positions: &[(u32, u32)]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use splay_model::{ListType, Node};
     use splay_protocol::session::JobNodes;
-    use splay_protocol::{ListType, Node};
 
     use super::*;
 

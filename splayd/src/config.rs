@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use splay_protocol::Limits;
-use splay_protocol::limits::lower_rate;
-use splay_protocol::node::is_host_pattern;
-use splay_protocol::quantity::{fields, size_limit};
+use splay_model::Limits;
+use splay_model::limits::lower_rate;
+use splay_model::node::is_host_pattern;
+use splay_model::quantity::{fields, size_limit};
 use toml::Spanned;
 
 pub const DEFAULT_FILE: &str = "/etc/splay/splayd.toml";
@@ -279,7 +279,7 @@ impl Config {
     pub fn load(options: &ConfigOptions) -> Result<Config, ConfigError> {
         let path = options.config.clone().unwrap_or_else(|| PathBuf::from(DEFAULT_FILE));
         let text = match std::fs::read(&path) {
-            Ok(bytes) => splay_protocol::text::decode_unicode(bytes)
+            Ok(bytes) => splay_import::text::decode_unicode(bytes)
                 .map_err(|message| ConfigError::Syntax { path: path.clone(), line: 1, message })?,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound && options.config.is_none() => {
                 String::new()

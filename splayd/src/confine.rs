@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
-use splay_protocol::Limits;
+use splay_model::Limits;
 
 use crate::config::Config;
 use crate::facts::{KernelFolders, MachineFacts};

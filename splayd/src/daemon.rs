@@ -4,7 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use splay_protocol::JoinToken;
+use splay_protocol::join::JoinToken;
 use splay_protocol::session::{RefusedCode, SplaydInfo};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};

@@ -19,9 +19,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use splay_model::topology::placement;
+use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
-use splay_protocol::topology::{Topology, placement};
-use splay_protocol::{ListError, NodeLists};
 use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
 use splay_runtime::host::{InstanceConfig, InstanceMode, NativeLibrary, SentFiles, WorkerConfig};
 use splay_runtime::program::Program;
@@ -277,7 +277,8 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<Option
             let wrong = |error: &dyn std::fmt::Display| format!("topology `{}`: {error}", order.path);
             let text =
                 std::fs::read_to_string(setup.files.join(&order.path)).map_err(|error| wrong(&error))?;
-            let topology = Topology::parse(&text).map_err(|error| wrong(&error))?;
+            let topology =
+                splay_import::topology::parse(&text, &mut Vec::new()).map_err(|error| wrong(&error))?;
             let shuffled = (order.shuffled == 1).then_some(seed);
             let places = placement(nodes.nodes.len(), topology.places(), shuffled);
             Some(EmulatedNetwork::new(Arc::new(topology), &nodes.nodes, limits.ports, places, seed))

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
-use splay_protocol::Limits;
+use splay_model::Limits;
 use splay_protocol::session::{
     Ending, InstanceView, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile, TopologyOrder,
     UsageTotals, decode, encode,

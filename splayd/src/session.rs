@@ -11,7 +11,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use rand::RngExt as _;
 use rustls::pki_types::ServerName;
 use serde_bytes::ByteBuf;
-use splay_protocol::JoinToken;
+use splay_protocol::join::JoinToken;
 use splay_protocol::session::{
     Challenge, Enrol, Hello, HostedJob, JobNodes, MAX_MESSAGE_BYTES, PATH, Probe, Refused, RefusedCode,
     SplaydInfo, ToController, ToSplayd, VERSION, Welcome, decode, encode, signed_text,

@@ -5,8 +5,8 @@ use crate::fake;
 use std::time::Duration;
 
 use crate::fake::{FakeController, Session, SplaydProcess, job};
+use splay_model::{ListType, Node};
 use splay_protocol::session::*;
-use splay_protocol::{ListType, Node};
 
 const CONFIG: &str = "name = \"n1\"\nports = \"31200-31399\"\nmax_instances = 20\n";
 

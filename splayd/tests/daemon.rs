@@ -5,9 +5,9 @@ use crate::fake;
 use std::time::Duration;
 
 use crate::fake::{FakeController, SplaydProcess, job};
+use splay_model::view::View;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::*;
-use splay_protocol::view::View;
 
 const CONFIG: &str = "name = \"n1\"\nports = \"31000-31199\"\nmax_instances = 20\n[labels]\nrack = \"3\"\n";
 
@@ -408,11 +408,11 @@ async fn invalid_jobs_are_refused() {
         job: "j2".into(),
         nodes: seats
             .iter()
-            .map(|seat| splay_protocol::Node { ip: "127.0.0.1".into(), port: seat.port })
+            .map(|seat| splay_model::Node { ip: "127.0.0.1".into(), port: seat.port })
             .collect(),
         packed: Default::default(),
         positions: vec![(1, 1), (2, 2)],
-        list_type: splay_protocol::ListType::Head,
+        list_type: splay_model::ListType::Head,
         list_size: 0,
     };
     session.send(ToSplayd::Nodes(nodes)).await;
@@ -429,7 +429,7 @@ async fn invalid_jobs_are_refused() {
 #[tokio::test]
 async fn only_the_right_controller_is_joined() {
     let folder = tempfile::tempdir().unwrap();
-    let join = async |controller: &FakeController, token: splay_protocol::JoinToken| {
+    let join = async |controller: &FakeController, token: splay_protocol::join::JoinToken| {
         let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splayd"));
         command.args(["join", &token.to_string(), "--data-directory"]).arg(folder.path().join("data"));
         let run = tokio::task::spawn_blocking(move || command.output().unwrap());
@@ -440,7 +440,7 @@ async fn only_the_right_controller_is_joined() {
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     let controller = FakeController::new().await;
-    let other = splay_protocol::JoinToken { fingerprint: "ab".repeat(32), ..controller.token() };
+    let other = splay_protocol::join::JoinToken { fingerprint: "ab".repeat(32), ..controller.token() };
     let (status, output_lines) = join(&controller, other).await;
     assert_eq!(status, Some(1));
     assert!(output_lines.contains("shows another certificate"), "{output_lines}");

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use crate::fake::{FakeController, SplaydProcess, job};
-use splay_protocol::JoinToken;
+use splay_protocol::join::JoinToken;
 use splay_protocol::session::*;
 
 const CONFIG: &str = "name = \"n1\"\nports = \"32600-32699\"\nmax_instances = 20\n";

@@ -8,11 +8,11 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use serde::Deserialize;
-use splay_protocol::JoinToken;
 use splay_protocol::api::{
     AuditEntry, ChangeUser, CreatedJoinToken, CreatedToken, ErrorCode, JoinTokenInfo, LoggedIn, Login,
     NewJoinToken, NewToken, NewUser, Role, Token, User,
 };
+use splay_protocol::join::JoinToken;
 
 use super::page::{self, Page, PageParams};
 use super::{ApiError, ApiResult, ApiState, Caller, JsonBody, QueryParams};

@@ -7,8 +7,8 @@ use axum::response::{IntoResponse, Response};
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
-use splay_protocol::Submission;
 use splay_protocol::api::{self, BASE};
+use splay_protocol::submission::Submission;
 
 /// Place of the types in the document.
 const SCHEMAS: &str = "/components/schemas";

@@ -10,10 +10,10 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
+use splay_model::view::View;
 use splay_plot::{InstanceView, Overlay, PictureKind, draw};
 use splay_protocol::api::{self, InstanceState};
 use splay_protocol::session::Ending;
-use splay_protocol::view::View;
 
 use super::jobs::{view_job, visible_spec};
 use super::{ApiError, ApiResult, ApiState, Caller, QueryParams};

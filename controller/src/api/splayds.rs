@@ -118,8 +118,7 @@ pub async fn set_blacklist(
     JsonBody(list): JsonBody<Blacklist>,
 ) -> ApiResult<Json<Blacklist>> {
     caller.admin()?;
-    if list.hosts.len() > 10_000 || !list.hosts.iter().all(|host| splay_protocol::node::is_host_pattern(host))
-    {
+    if list.hosts.len() > 10_000 || !list.hosts.iter().all(|host| splay_model::node::is_host_pattern(host)) {
         return Err(ApiError::bad("hosts: at most 10000, of 1 to 255 letters, digits and `.:*_-`"));
     }
     app.store.set_blacklist(list.hosts.clone()).await?;

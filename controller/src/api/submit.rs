@@ -11,13 +11,12 @@ use axum::http::header::CONTENT_TYPE;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
-use splay_protocol::Submission;
+use splay_model::churn::ChurnSchedule;
+use splay_model::quantity::{size_and_limit_text, size_text};
 use splay_protocol::api::{ErrorCode, FileInfo, Role, Submit, Submitted};
-use splay_protocol::churn::ChurnSchedule;
-use splay_protocol::quantity::{size_and_limit_text, size_text};
 use splay_protocol::session::EtcdAccess;
+use splay_protocol::submission::Submission;
 use splay_protocol::submission::TOPOLOGY_FILE;
-use splay_protocol::topology::Topology;
 
 use super::{ApiError, ApiResult, ApiState, Caller, JsonBody};
 use crate::clock::now_us;
@@ -290,7 +289,8 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
     within("limits.ports", s.limits.ports.into(), 1.0, 1000.0)?;
     within("limits.udp_drop_per_million", s.limits.udp_drop_per_million.into(), 0.0, 1e6)?;
     if let Some(text) = &s.topology {
-        let topology = Topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
+        let topology = splay_import::topology::parse(text, &mut Vec::new())
+            .map_err(|error| format!("submission.topology: {error}"))?;
         if topology.places() < s.instances as usize && s.churn.is_none() {
             return Err(format!(
                 "submission.topology: has places for {} instances, not for {}",

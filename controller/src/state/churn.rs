@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
-use splay_protocol::ListType;
+use splay_model::ListType;
+use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
 use splay_protocol::api::{InstanceState, JobState};
-use splay_protocol::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
 use super::*;
@@ -352,8 +352,8 @@ const LAST_REPORTS_TIME: Micros = 3_000_000;
 
 /// Parses and expands the churn of a submission.
 pub fn expand_schedule(churn: &str, seed: u64) -> Result<ChurnSchedule, String> {
-    use splay_protocol::churn::{ChurnTrace, ExpandOptions, expand};
-    use splay_protocol::script::{Script, SourceError};
+    use splay_model::churn::{ChurnTrace, ExpandOptions, expand};
+    use splay_model::script::{Script, SourceError};
     let wrong = |error: SourceError| format!("churn {error}");
     if ChurnTrace::is_trace(churn) {
         return Ok(ChurnTrace::parse(churn).map_err(wrong)?.schedule());

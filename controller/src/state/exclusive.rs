@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_model::seed::SplitMix64;
 use splay_protocol::api::SplaydState;
-use splay_protocol::seed::SplitMix64;
 
 use super::matching::Survey;
 use super::placement::{PlacementError, PlacementRequest};

@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use splay_model::Node;
+use splay_model::churn::{ChurnProgress, ChurnSchedule};
 use splay_protocol::api::{FileInfo, InstanceState, JobState, LogsInfo};
-use splay_protocol::churn::{ChurnProgress, ChurnSchedule};
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
-use splay_protocol::{Node, Submission};
+use splay_protocol::submission::Submission;
 
 use super::spread::DelayHistogram;
 use super::{MembershipUpdates, Micros, SharedLinkLoads};

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use splay_model::topology::{LinkLoad, shared};
 use splay_protocol::session::{LinkLoads, ToSplayd, encode};
-use splay_protocol::topology::{LinkLoad, shared};
 
 use super::*;
 

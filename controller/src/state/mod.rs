@@ -41,9 +41,9 @@ pub use owners::removed_owner;
 pub use placement::{PlacementError, PlacementRequest, place_seats};
 use seat_hours::PastUse;
 pub use seat_hours::UserLimit;
-use splay_protocol::ListType;
+use splay_model::ListType;
+use splay_model::churn::ChurnSchedule;
 use splay_protocol::api::{JobEvent, JobEventKind, JobState, SplaydState};
-use splay_protocol::churn::ChurnSchedule;
 use splay_protocol::session::{
     CounterRow, HostedJob, InstanceView, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo, Status,
     ToSplayd,

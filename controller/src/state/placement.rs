@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 use super::Micros;
 use super::exclusive::{ExclusiveLimits, choose_machines};
@@ -224,9 +224,9 @@ fn occupancy(used: u32, splayd: &Splayd) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::Submission;
     use splay_protocol::api::SplaydState;
     use splay_protocol::session::Status;
+    use splay_protocol::submission::Submission;
 
     use super::super::tests::{record, spec};
     use super::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splay_model::statistics::{median, percentile};
 use splay_protocol::api::Spread;
-use splay_protocol::statistics::{median, percentile};
 
 /// Returns the distribution of times in microseconds.
 pub fn spread(mut samples: Vec<i64>) -> Option<Spread> {

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_protocol::quantity::size_text;
+use splay_model::quantity::size_text;
 
 use super::Micros;
 

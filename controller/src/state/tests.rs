@@ -8,13 +8,14 @@ mod reports;
 
 use std::collections::BTreeMap;
 
+use splay_model::Limits;
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{
     Action as StepAction, AgendaStep, DeployRefused, Deployed, Ending, Event, HostedJob, InstanceEnded,
     InstanceStarted, JobReady, JobRef, Phase, Report, SeatPorts, SplaydInfo, ToSplayd, UsageTotals,
     WorkerLost,
 };
-use splay_protocol::{Limits, Submission};
+use splay_protocol::submission::Submission;
 
 use super::{Action, Event as Input, *};
 

@@ -1,8 +1,8 @@
 //! Asks splayds for the views of a job's instances when somebody looks, and stores them.
 
+use splay_model::view::MAX_VIEW_BYTES;
 use splay_protocol::api::InstanceState;
 use splay_protocol::session::{InstanceView, JobRef};
-use splay_protocol::view::MAX_VIEW_BYTES;
 
 use super::job::Look;
 use super::*;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use splay_model::view::View;
 use splay_protocol::session::InstanceView;
-use splay_protocol::view::View;
 use sqlx::any::AnyRow;
 use sqlx::{AnyConnection, Row as _};
 

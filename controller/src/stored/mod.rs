@@ -15,10 +15,10 @@ pub use job::{
     StoredSummary, StoredUsage,
 };
 use serde::{Deserializer, Serializer};
-use splay_protocol::Submission;
 use splay_protocol::api::{FileInfo, JobEvent, JobState, JobSummary, SplaydState};
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
 use splay_protocol::submission::Near;
+use splay_protocol::submission::Submission;
 pub use splayd::{StoredSplaydInfo, StoredSplaydState};
 use submission::StoredNear;
 pub use submission::StoredSubmission;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::Limits;
+use splay_model::Limits;
 use splay_protocol::api::SplaydState;
 use splay_protocol::session::SplaydInfo;
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splay_model::{Limits, ListType};
+use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Filters, Near, PlaceOrder};
-use splay_protocol::{Limits, ListType, Submission};
 
 use super::Optional;
 

@@ -57,7 +57,7 @@ pub struct Hosted {
     pub order: JobOrder,
     pub phase: Phase,
     pub positions: Vec<(u32, u32)>,
-    pub nodes: Vec<splay_protocol::Node>,
+    pub nodes: Vec<splay_model::Node>,
     /// Lists of live nodes that it received.
     pub live: Vec<LiveNodes>,
     pub running: BTreeSet<u32>,

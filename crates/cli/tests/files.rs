@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 use crate::support::testbed::inside;
 use crate::support::{Outcome, Workspace};

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use splay_model::ListError;
+use splay_model::script::SourceError;
 use splay_plot::{PictureKind, PlotError};
-use splay_protocol::ListError;
 use splay_protocol::api::ErrorCode;
-use splay_protocol::script::SourceError;
 use splay_runtime::program::ProgramError;
 
 pub use splay_runtime::signals::STATUS_INTERRUPTED;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 use splay_runtime::requires::required;
 
 /// An application that comes with the command.

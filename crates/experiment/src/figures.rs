@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use splay_chart::number;
-use splay_protocol::statistics::{median, percentile};
+use splay_model::statistics::{median, percentile};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
 use crate::store::RunRecord;

@@ -7,7 +7,7 @@ use splay_engines::failure::Failure;
 use splay_engines::input::churn::read_toml_file;
 use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use splay_engines::failure::Failure;
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::DeValue;
 

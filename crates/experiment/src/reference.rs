@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 
 use splay_chart::{Chart, Line, Point, Source, Style};
 use splay_engines::failure::{Failure, complain};
-use splay_protocol::named_columns::{NamedColumns, WrongLine};
-use splay_protocol::text::decode;
+use splay_import::named_columns::{NamedColumns, WrongLine};
+use splay_import::text::decode;
 
 use crate::file::Experiment;
 use crate::plot::{Plot, Reference, ReferenceSource};

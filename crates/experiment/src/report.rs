@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use splay_chart::number;
 use splay_engines::failure::Failure;
 use splay_engines::shipped;
+use splay_model::similarity::most_similar;
 use splay_plot::svg::escape;
-use splay_protocol::similarity::most_similar;
 
 use crate::figures::{self, Estimate};
 use crate::file::Experiment;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_engines::report::options::Options;
 use splay_engines::sim::args::SimArgs;
 use splay_engines::sim::options::scenario;
-use splay_protocol::scenario::FaultPlan;
+use splay_model::scenario::FaultPlan;
 use splay_simulator::Simulation;
 
 use crate::Loaded;
@@ -89,7 +89,7 @@ fn group(mut variants: Vec<Variant<'_>>) -> Vec<Family<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::script::Script;
+    use splay_model::script::Script;
 
     use super::*;
 

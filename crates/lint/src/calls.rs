@@ -1,7 +1,7 @@
 //! Finds remote calls of undefined functions, programs that never start the scheduler, and waits outside of
 //! it.
 
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 
 use crate::names::Module;
 use crate::tree::{Call, Expr, ExprKind, Function, Item, Position, Visitor, walk_block, walk_expr};

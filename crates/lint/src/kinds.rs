@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 
 use crate::names::{Meaning, Names};
 use crate::tree::{

@@ -218,7 +218,7 @@ impl View<'_> {
 fn text_of(bytes: &[u8]) -> String {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if (bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]))
-        && let Ok(text) = splay_protocol::text::decode(bytes.to_vec())
+        && let Ok(text) = splay_import::text::decode(bytes.to_vec())
     {
         return text;
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::view::{Peer, View};
+use splay_model::view::{Peer, View};
 
 /// The exposed views of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -187,7 +187,7 @@ impl<'a> Ring<'a> {
     }
 }
 
-fn links(node: &InstanceView) -> impl Iterator<Item = &splay_protocol::view::Link> {
+fn links(node: &InstanceView) -> impl Iterator<Item = &splay_model::view::Link> {
     node.view.links.iter().flatten()
 }
 

@@ -1,7 +1,7 @@
 //! Sample overlays for tests, and functions that read the pictures.
 
 use roxmltree::{Document, Node};
-use splay_protocol::view::{Link, Peer, RingId, View};
+use splay_model::view::{Link, Peer, RingId, View};
 
 use super::{InstanceView, Overlay};
 

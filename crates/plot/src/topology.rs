@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::f64::consts::TAU;
 use std::fmt::Write;
 
-use splay_protocol::quantity::{rate_text, share_text, short_duration_text};
-use splay_protocol::topology::{Graph, Role};
+use splay_model::quantity::{rate_text, share_text, short_duration_text};
+use splay_model::topology::{Graph, Role};
 
 /// Side of the picture and margin inside of it, in pixels.
 const PICTURE_SIDE: f64 = 800.0;
@@ -142,7 +142,7 @@ fn fitted(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::topology::{Generator, Routes, Topology};
+    use splay_model::topology::{Generator, Routes, Topology};
 
     use super::draw;
 

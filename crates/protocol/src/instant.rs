@@ -3,7 +3,7 @@
 use jiff::civil::{DateTime, Time};
 use jiff::{Timestamp, Zoned};
 
-use crate::quantity::duration;
+use splay_model::quantity::duration;
 
 /// Smaller numbers would be seconds of the last century: they are a year, a date or a time of day without its signs.
 const LEAST_SECONDS: f64 = 1e9;

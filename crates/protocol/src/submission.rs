@@ -17,7 +17,7 @@ pub use table::read_toml;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Limits, ListType};
+use splay_model::{Limits, ListType};
 
 /// Options of a job. Headers may use the names of the original SPLAY for the same options (`nb_splayds` for
 /// `instances`, `disk_max_size` for `max_disk_bytes` ...).
@@ -65,7 +65,7 @@ pub struct Submission {
     pub environment: BTreeMap<String, String>,
     /// Text of a churn trace or script.
     pub churn: Option<String>,
-    /// Text of a topology for the emulated network, in any format of [`crate::topology::Topology::parse`].
+    /// Text of a topology for the emulated network, in any format of [`splay_model::topology::Topology::parse`].
     pub topology: Option<String>,
     /// Assignment of instances to the places of the topology.
     pub topology_places: PlaceOrder,

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
+use splay_model::{Limits, ListType, Node};
 use splay_protocol::session::*;
-use splay_protocol::{Limits, ListType, Node};
 
 fn text<T: serde::Serialize>(message: &T) -> String {
     String::from_utf8(encode(message)).expect("plain text here")

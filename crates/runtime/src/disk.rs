@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 pub use buffer::Buffering;
 use buffer::{BUFFER_BYTES, WriteBuffer};

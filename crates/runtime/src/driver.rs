@@ -207,7 +207,7 @@ pub enum Wake {
     /// A rate limit has delayed an owner, or dropped one of its datagrams.
     Limit {
         owner: Owner,
-        /// Name of the limit: a field of [`splay_protocol::Limits`].
+        /// Name of the limit: a field of [`splay_model::Limits`].
         limit: &'static str,
         allowed: u64,
         /// Value that the waiting data would reach.

@@ -7,10 +7,10 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::Job;
+use splay_model::Job;
 
 use crate::program::Program;
-use splay_protocol::view::View;
+use splay_model::view::View;
 
 /// Access of a program to the machine.
 #[derive(Debug, Clone, Default)]
@@ -128,7 +128,7 @@ pub struct NativeLibrary {
 impl SandboxConfig {
     /// Default limits of a testbed, with files in `directory` and any port.
     pub fn new(directory: PathBuf) -> SandboxConfig {
-        let limits = splay_protocol::Limits::default();
+        let limits = splay_model::Limits::default();
         SandboxConfig {
             directory,
             max_disk_bytes: limits.max_disk_bytes,
@@ -402,7 +402,7 @@ pub enum Report {
     Limit {
         instance: InstanceNumber,
         at: Duration,
-        /// Name of the limit: a field of [`splay_protocol::Limits`].
+        /// Name of the limit: a field of [`splay_model::Limits`].
         limit: &'static str,
         allowed: u64,
         /// Value that the refused request would have reached.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::{Job, ListType, Node, NodeLists, loopback_nodes};
+use splay_model::{Job, ListType, Node, NodeLists, loopback_nodes};
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::view::{Link, Peer, RingId, StateValue, View};
+use splay_model::view::{Link, Peer, RingId, StateValue, View};
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, SandboxConfig, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;

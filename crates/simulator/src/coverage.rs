@@ -86,7 +86,7 @@ fn digest(bytes: &[u8]) -> u64 {
 /// The function that a remote call names, `d4:calll4:echo...`, or the kind of a message of `splay.messages`. A length may
 /// stand before both.
 pub fn called_function(bytes: &[u8]) -> Option<&[u8]> {
-    if let Some(kind) = splay_protocol::message_kind::of(unframed(bytes)) {
+    if let Some(kind) = splay_model::message_kind::of(unframed(bytes)) {
         return Some(kind.as_bytes());
     }
     const MARK: &[u8] = b"4:calll";

@@ -15,8 +15,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport};
-use splay_protocol::{ListError, NodeLists};
+use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport};
+use splay_model::{ListError, NodeLists};
 use splay_runtime::driver::Owner;
 use splay_runtime::host::{
     CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_protocol::faults::Fault;
-use splay_protocol::scenario::{FaultPlan, OccurrenceId, StepFault};
-use splay_protocol::script::FaultRule;
+use splay_model::faults::Fault;
+use splay_model::scenario::{FaultPlan, OccurrenceId, StepFault};
+use splay_model::script::FaultRule;
 use splay_runtime::driver::{Cause, Owner, Step};
 
 use crate::model::FaultId;

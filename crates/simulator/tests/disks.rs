@@ -7,8 +7,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::scenario::{FaultPlan, ScenarioConfig};
-use splay_protocol::script::Script;
+use splay_model::scenario::{FaultPlan, ScenarioConfig};
+use splay_model::script::Script;
 use splay_runtime::host::{InstanceMode, Report, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::Node;
-use splay_protocol::faults::{CrashMode, Fault, LinkSet, NodeSet};
-use splay_protocol::topology::Topology;
+use splay_model::Node;
+use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
+use splay_model::topology::Topology;
 use splay_runtime::driver::{Driver, Family, Owner, OwnerLimits, SocketId, Transport, Wake, WatchMode};
 use splay_runtime::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
 use splay_simulator::{NetworkConfig, VirtualDriver};

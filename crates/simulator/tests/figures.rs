@@ -8,9 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::churn::ChurnTrace;
-use splay_protocol::scenario::{FaultPlan, ScenarioConfig};
-use splay_protocol::script::Script;
+use splay_model::churn::ChurnTrace;
+use splay_model::scenario::{FaultPlan, ScenarioConfig};
+use splay_model::script::Script;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::network::NetworkConfig;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::ListType;
+use splay_model::ListType;
 use splay_runtime::host::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_simulator::network::Network;

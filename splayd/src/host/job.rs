@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use splay_model::view::MAX_VIEW_BYTES;
 use splay_protocol::session::{
     Action, AgendaStep, JobNodes, JobOrder, LinkLoads, LiveNodes, Phase, StartOrder,
 };
-use splay_protocol::view::MAX_VIEW_BYTES;
 
 use super::counters::JobCounters;
 use super::ledger::Ledger;

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use splay_protocol::Limits;
+use splay_model::Limits;
+use splay_model::view::View;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::{Ending, UsageTotals};
-use splay_protocol::view::View;
 use splay_runtime::host::{
     CheckReport, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
 };

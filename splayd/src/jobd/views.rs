@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use serde_bytes::ByteBuf;
+use splay_model::view::{FieldError, MAX_VIEW_BYTES, View};
 use splay_protocol::session::InstanceView;
-use splay_protocol::view::{FieldError, MAX_VIEW_BYTES, View};
 use splay_runtime::worker::Worker;
 
 use super::reports::ReportWriter;
@@ -119,7 +119,7 @@ impl Look {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::view::{Link, Peer, RingId};
+    use splay_model::view::{Link, Peer, RingId};
 
     use super::*;
 

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
-use splay_protocol::Job;
-use splay_protocol::list::NodeLists;
-use splay_protocol::seed::instance_seed;
+use splay_model::Job;
+use splay_model::list::NodeLists;
+use splay_model::seed::instance_seed;
 use splay_protocol::session::{Ending, LiveNodes};
 use splay_runtime::host::{InstanceConfig, InstanceMode, SandboxConfig, WorkerConfig};
 use splay_runtime::real::Waker;

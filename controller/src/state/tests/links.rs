@@ -1,7 +1,7 @@
 //! Tests the links of an emulated network that several splayds use.
 
+use splay_model::topology::LinkLoad;
 use splay_protocol::session::LinkLoads;
-use splay_protocol::topology::LinkLoad;
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! `splay churn`: checks, expands, draws and converts churn files. [`splay_protocol::churn`] defines their
+//! `splay churn`: checks, expands, draws and converts churn files. [`splay_model::churn`] defines their
 //! meaning.
 
 use std::io::{self, Write};
@@ -10,10 +10,10 @@ use clap::{Args, Subcommand};
 use splay_engines::failure::Failure;
 use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, chart, load, read, table, warn};
 use splay_engines::report::options::shell_line;
-use splay_protocol::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
-use splay_protocol::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptions};
-use splay_protocol::quantity::{duration, positive_duration};
-use splay_protocol::script::seconds_text;
+use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
+use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptions};
+use splay_model::quantity::{duration, positive_duration};
+use splay_model::script::seconds_text;
 
 const EXAMPLES: &str = "\
 Examples:

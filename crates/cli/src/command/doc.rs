@@ -13,7 +13,7 @@ use splay_engines::docs::annotations::{Class, Entry, Example, Module, Text, Valu
 use splay_engines::docs::catalogue::{GLOBALS, Named, catalogue, entries, full_name, is_called};
 use splay_engines::docs::reference::{File, examples, pages, signature, stubs};
 use splay_engines::failure::Failure;
-use splay_protocol::similarity::distance;
+use strsim::osa_distance;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -311,8 +311,8 @@ fn similar_names(catalogue: &[Named], name: &str) -> Vec<String> {
         .filter_map(|candidate| {
             // Compare the last part alone too: `wiat` is similar to `events.wait`.
             let last = candidate.rsplit(['.', ':']).next().unwrap_or(&candidate);
-            let whole = distance(&bare, &candidate.to_lowercase());
-            let least = whole.min(distance(&bare, &last.to_lowercase()));
+            let whole = osa_distance(&bare, &candidate.to_lowercase());
+            let least = whole.min(osa_distance(&bare, &last.to_lowercase()));
             (least <= (bare.chars().count() / 3).max(1)).then_some((least, candidate))
         })
         .collect();

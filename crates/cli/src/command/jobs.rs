@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Args;
 use splay_engines::failure::Failure;
 use splay_engines::input::instance_set::InstanceSet;
+use splay_model::quantity::size_text;
 use splay_plot::{Overlay, PictureKind};
 use splay_protocol::api::{
     Instance, InstanceState, Job, JobCounters, JobEventKind, JobKey, JobState, JobSummary, Kill, SeatHolder,
     Spread, thread_deaths,
 };
-use splay_protocol::quantity::size_text;
 use splay_protocol::session::Ending;
 
 use crate::testbed::client::path_segment;
@@ -421,7 +421,7 @@ pub struct KillArgs {
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     /// Time for job.on_stop hooks, at most 1h [default: the job's --grace-time].
-    #[arg(long, value_name = "TIME", value_parser = splay_protocol::quantity::duration)]
+    #[arg(long, value_name = "TIME", value_parser = splay_model::quantity::duration)]
     grace: Option<Duration>,
     #[command(flatten)]
     target: ControllerArgs,

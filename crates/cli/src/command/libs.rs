@@ -7,8 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use splay_engines::failure::Failure;
+use splay_model::quantity::size_text;
 use splay_protocol::api::{NativeLib, NewNativeLib};
-use splay_protocol::quantity::size_text;
 
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use clap::Args;
 use splay_engines::failure::{Failure, complain};
+use splay_model::quantity::size_text;
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
-use splay_protocol::quantity::size_text;
 
 use crate::testbed::client::{Client, is_temporary, path_segment};
 use crate::testbed::table::Table;
@@ -311,7 +311,7 @@ fn about(splayd: &Splayd) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::Limits;
+    use splay_model::Limits;
 
     use super::*;
 

@@ -15,7 +15,7 @@ use splay_engines::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompt
 use splay_engines::run::input::DispatcherInput;
 use splay_engines::run::preflight;
 use splay_engines::shipped;
-use splay_protocol::{Job, ListType, NodeLists, loopback_nodes};
+use splay_model::{Job, ListType, NodeLists, loopback_nodes};
 use splay_runtime::host::{
     Completion, EndReason, EvaluationReport, InstanceConfig, InstanceMode, OutputStream, WorkerConfig,
 };

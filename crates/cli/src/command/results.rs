@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use clap::Args;
 use splay_engines::failure::{Failure, complain};
 use splay_engines::input::instance_set::InstanceSet;
+use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
-use splay_protocol::quantity::size_text;
 
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::table::Table;

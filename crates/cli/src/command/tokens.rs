@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use splay_engines::failure::{Failure, complain};
+use splay_model::quantity::positive_duration;
 use splay_protocol::api::{CreatedJoinToken, CreatedToken, JoinTokenInfo, NewJoinToken, NewToken, Token};
-use splay_protocol::quantity::positive_duration;
 
 use crate::testbed::client::path_segment;
 use crate::testbed::table::Table;

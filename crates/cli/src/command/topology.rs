@@ -10,10 +10,10 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_engines::failure::Failure;
 use splay_engines::input::network_options::load_topology;
+use splay_model::quantity::{rate_text, share_text, short_duration_text};
+use splay_model::statistics::median;
+use splay_model::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
 use splay_plot::topology as topology_picture;
-use splay_protocol::quantity::{rate_text, share_text, short_duration_text};
-use splay_protocol::statistics::median;
-use splay_protocol::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -1,7 +1,7 @@
 //! Explains a wrong command line in one line: clap's message, and what the user probably meant.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 
 /// Words of other tools, and the options that may be meant. The first option that the command has is
 /// suggested.

@@ -7,9 +7,10 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::{Failure, complain};
 use splay_engines::input::churn::{load, read, read_toml_file};
 use splay_engines::input::network_options::{check_places, load_topology};
+use splay_model::churn;
+use splay_model::topology::Generator;
+use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
-use splay_protocol::topology::Generator;
-use splay_protocol::{Submission, churn};
 
 /// The keys of a submission that were given as options.
 #[derive(Debug, Clone, Default)]
@@ -240,7 +241,7 @@ mod tests {
         // The command line overrides the header, and the number of instances determines a generated topology.
         let words = ["-n", "4", "--topology", "star:latency=7ms", "--topology-places", "shuffled"];
         let submission = ask(&header("bad.csv"), &words).unwrap().submission;
-        let made = splay_protocol::topology::Topology::parse(&submission.topology.unwrap()).unwrap();
+        let made = splay_model::topology::Topology::parse(&submission.topology.unwrap()).unwrap();
         assert_eq!(made.places(), 4);
         assert_eq!(submission.topology_places, splay_protocol::submission::PlaceOrder::Shuffled);
     }

@@ -50,7 +50,7 @@ fn zoned(at: f64) -> Zoned {
 /// Parses a past time: how long ago (`5m`), seconds since 1970, `2026-03-01T18:30:00Z`, or in the user's time zone
 /// `2026-03-01 18:30` and `18:30:00` (its last occurrence).
 pub fn parse_past_time(text: &str) -> Result<f64, String> {
-    match splay_protocol::quantity::duration(text) {
+    match splay_model::quantity::duration(text) {
         Ok(ago) if ago < Duration::from_secs(1_000_000_000) => Ok(now() - ago.as_secs_f64()),
         _ => splay_protocol::instant::past_instant(text, &Zoned::now()),
     }

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde::de::DeserializeOwned;
+use splay_protocol::api;
 use splay_protocol::api::{Job, JobState, JobSummary, LogLine, ResultFile, SplaydState};
-use splay_protocol::{JoinToken, api};
+use splay_protocol::join::JoinToken;
 
 use crate::support::{Outcome, Workspace};
 

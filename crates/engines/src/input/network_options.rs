@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
-use splay_protocol::quantity::{check_delay_unit, duration, rate, share};
-use splay_protocol::text::decode;
-use splay_protocol::topology::{Generator, Topology};
+use splay_import::text::decode;
+use splay_model::quantity::{check_delay_unit, duration, rate, share};
+use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::network::LOOPBACK_LATENCY;
 use splay_simulator::{NetworkConfig, TcpModel};
@@ -253,7 +253,7 @@ fn read_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopolog
     };
     let text = decode(text).map_err(|problem| wrong(problem, None))?;
     let mut warnings = Vec::new();
-    let parsed = Topology::parse_with_warnings(&text, &mut warnings);
+    let parsed = splay_import::topology::parse(&text, &mut warnings);
     for warning in warnings {
         tell_once(format!("warning: {}: {warning}", path.display()));
     }

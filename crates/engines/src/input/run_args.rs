@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
+use splay_model::ListType;
+use splay_model::quantity::{positive_duration, size};
 use splay_plot::PictureKind;
-use splay_protocol::ListType;
-use splay_protocol::quantity::{positive_duration, size};
 
 use crate::input::instance_set::InstanceSet;
 

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_protocol::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
-use splay_protocol::faults::Fault;
-use splay_protocol::quantity::duration;
-use splay_protocol::scenario::FaultPlan;
-use splay_protocol::script::Script;
+use splay_model::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
+use splay_model::faults::Fault;
+use splay_model::quantity::duration;
+use splay_model::scenario::FaultPlan;
+use splay_model::script::Script;
 use splay_runtime::vm::compile_in_new_state;
 
 use crate::failure::Failure;

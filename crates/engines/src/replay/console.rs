@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
-use splay_protocol::quantity::{duration_text, positive_duration};
+use splay_model::quantity::{duration_text, positive_duration};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
 use splay_simulator::Simulation;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::Node;
+use splay_model::Node;
 use splay_simulator::Simulation;
 use splay_simulator::network::inspect::PacketView;
 use splay_simulator::simulation::address;

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_protocol::quantity::{duration, duration_text, positive_duration};
+use splay_model::quantity::{duration, duration_text, positive_duration};
 use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Recorder};
 

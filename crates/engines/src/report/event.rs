@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Serialize, Serializer};
-use splay_protocol::churn::NodeAction;
-use splay_protocol::scenario::{ScenarioChange, ScenarioReport};
-use splay_protocol::view::View;
+use splay_model::churn::NodeAction;
+use splay_model::scenario::{ScenarioChange, ScenarioReport};
+use splay_model::view::View;
 use splay_runtime::host::{
     CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, Report, ResourceUsage,
     Sample,

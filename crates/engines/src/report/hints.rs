@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 use splay_runtime::vm::suggest_library;
 
 use crate::docs::catalogue::{catalogue, entries, full_name};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use splay_protocol::message_kind;
-use splay_protocol::quantity::size_text;
-use splay_protocol::similarity::most_similar;
+use splay_model::message_kind;
+use splay_model::quantity::size_text;
+use splay_model::similarity::most_similar;
 use splay_runtime::host::MessageCounts;
 
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use splay_protocol::message_kind;
+use splay_model::message_kind;
 use splay_runtime::codec::llenc::unframed;
 use splay_runtime::codec::message::{Reader, Token};
 

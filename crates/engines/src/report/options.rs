@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
+use splay_model::ListType;
+use splay_model::quantity::duration_text;
 use splay_plot::PictureKind;
-use splay_protocol::ListType;
-use splay_protocol::quantity::duration_text;
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::SandboxConfig;
 

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splay_protocol::Node;
+use splay_model::Node;
 use splay_runtime::host::{CallStep, InstanceNumber, OutputStream};
 
 use super::reporter::{Reporter, ReporterError};

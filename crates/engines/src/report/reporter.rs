@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use jiff::Timestamp;
-use splay_protocol::Node;
+use splay_model::Node;
 
 use super::{event_log, logs, perfetto, progress, samples, summary, terminal, views};
 use crate::failure::Failure;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splay_protocol::churn::stats::Distribution;
+use splay_model::churn::stats::Distribution;
 use splay_runtime::host::{CheckReport, InstanceNumber, ResourceUsage};
 
 use crate::failure::{

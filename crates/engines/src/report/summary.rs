@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
-use splay_protocol::churn::stats::Distribution;
-use splay_protocol::quantity::size_text;
+use splay_model::churn::stats::Distribution;
+use splay_model::quantity::size_text;
 use splay_runtime::host::{InstanceNumber, MessageCounts};
 
 use super::reporter::{Reporter, ReporterError};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use splay_model::loopback_nodes;
 use splay_plot::{InstanceView, Overlay};
-use splay_protocol::loopback_nodes;
 use splay_runtime::host::InstanceNumber;
 use splay_simulator::simulation::nodes;
 

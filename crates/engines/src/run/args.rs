@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
-use splay_protocol::quantity::positive_duration;
+use splay_model::quantity::positive_duration;
 use splay_protocol::submission::PlaceOrder;
 
 use crate::failure::STATUSES;

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
-use splay_protocol::{Job, NodeLists};
+use splay_model::{Job, NodeLists};
 use splay_runtime::emulation::JobTraffic;
 use splay_runtime::host::{InstanceConfig, InstanceNumber, Report, WorkerConfig};
 use splay_runtime::real::Waker;

@@ -1,6 +1,6 @@
 //! Inputs of the dispatcher: reports of workers, and signals.
 
-use splay_protocol::scenario::ScenarioReport;
+use splay_model::scenario::ScenarioReport;
 use splay_runtime::host::Report;
 
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Fills in the options of a run over real sockets.
 
-use splay_protocol::quantity::duration_text;
+use splay_model::quantity::duration_text;
 use splay_protocol::submission::PlaceOrder;
 
 use super::args::{Jit, RunArgs};

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueHint};
-use splay_protocol::quantity::positive_duration;
+use splay_model::quantity::positive_duration;
 use splay_simulator::simulation::MAX_INSTANCES;
 
 use crate::input::network_options::NetworkOptions;

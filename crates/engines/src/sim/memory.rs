@@ -1,7 +1,7 @@
 //! Finds out before virtual time begins whether the instances of a simulation fit into the memory.
 
 use rustix::process::{Resource, getrlimit};
-use splay_protocol::quantity::size_text;
+use splay_model::quantity::size_text;
 
 use super::fork::{available_memory, own_memory};
 use crate::failure::Failure;

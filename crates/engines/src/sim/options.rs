@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use splay_protocol::quantity::duration_text;
-use splay_protocol::scenario::ScenarioConfig;
+use splay_model::quantity::duration_text;
+use splay_model::scenario::ScenarioConfig;
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;

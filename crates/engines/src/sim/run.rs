@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use splay_protocol::quantity::duration_text;
+use splay_model::quantity::duration_text;
 use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;

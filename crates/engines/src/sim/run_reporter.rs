@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use splay_protocol::quantity::duration_text;
-use splay_protocol::scenario::ScenarioReport;
+use splay_model::quantity::duration_text;
+use splay_model::scenario::ScenarioReport;
 use splay_runtime::host::{Report, ResourceUsage};
 use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;

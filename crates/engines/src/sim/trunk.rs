@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rustix::process::{Signal, WaitOptions, set_parent_process_death_signal, setpgid, waitpid};
 use serde::{Deserialize, Serialize};
-use splay_protocol::scenario::{FaultPlan, ScenarioReport};
+use splay_model::scenario::{FaultPlan, ScenarioReport};
 use splay_runtime::fork::descriptors::replace_descriptor;
 use splay_runtime::host::{CheckReport, Report};
 use splay_runtime::program::Program;

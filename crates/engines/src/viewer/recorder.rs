@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value as Json;
+use splay_model::view::View;
 use splay_plot::{InstanceView, Overlay, ring_positions};
-use splay_protocol::view::View;
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::{nodes, position};
@@ -217,7 +217,7 @@ impl Collected {
 
     fn ring(&self, options: &Options) -> Option<Vec<Option<f64>>> {
         let nodes = nodes(options.instances, options.first_port);
-        let instance = |(number, node): (u32, splay_protocol::Node)| InstanceView {
+        let instance = |(number, node): (u32, splay_model::Node)| InstanceView {
             instance: number,
             ip: node.ip,
             port: node.port,

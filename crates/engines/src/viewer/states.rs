@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use serde_json::Value as Json;
-use splay_protocol::view::{Peer, StateValue, View};
+use splay_model::view::{Peer, StateValue, View};
 use splay_runtime::codec::benc::{Items, Reader, Value};
 use splay_simulator::simulation::position;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use splay_protocol::view::View;
+use splay_model::view::View;
 use splay_runtime::vm::Instance;
 use splay_runtime::worker::StateWatcher;
 use splay_simulator::Simulation;

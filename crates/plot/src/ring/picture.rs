@@ -392,9 +392,9 @@ impl<'a> Picture<'a> {
 }
 
 /// The identifier as the program writes it.
-fn full(id: &splay_protocol::view::RingId) -> String {
+fn full(id: &splay_model::view::RingId) -> String {
     match id {
-        splay_protocol::view::RingId::Number(value) => format!("{value}"),
-        splay_protocol::view::RingId::Digits(text) => text.clone(),
+        splay_model::view::RingId::Number(value) => format!("{value}"),
+        splay_model::view::RingId::Digits(text) => text.clone(),
     }
 }

@@ -1,7 +1,7 @@
 //! Converts identifiers to positions on the ring.
 
 use sha1::{Digest, Sha1};
-use splay_protocol::view::{Peer, RingId};
+use splay_model::view::{Peer, RingId};
 
 use super::overlay::{InstanceView, Overlay, address};
 use crate::PlotError;

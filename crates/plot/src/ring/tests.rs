@@ -1,5 +1,5 @@
 use roxmltree::Document;
-use splay_protocol::view::View;
+use splay_model::view::View;
 
 use super::*;
 use crate::samples::{link, numbers, of_class, overlay, peer, ring, shown, value};
@@ -91,7 +91,7 @@ fn places_follow_from_addresses_where_none_is_declared() {
 
 #[test]
 fn identifiers_may_be_digits() {
-    let place = |text: &str| Some(splay_protocol::view::RingId::Digits(text.into()));
+    let place = |text: &str| Some(splay_model::view::RingId::Digits(text.into()));
     let view = |text| View { id: place(text), links: Some(Vec::new()), ..View::default() };
     let ats = |views: [View; 2]| -> Vec<f64> {
         let data = overlay((1..).zip(views).map(|(n, view)| shown(n, view)).collect());
@@ -108,7 +108,7 @@ fn identifiers_may_be_digits() {
 
 #[test]
 fn invalid_identifiers_are_rejected() {
-    let view = View { id: Some(splay_protocol::view::RingId::Number(7.0)), ..View::default() };
+    let view = View { id: Some(splay_model::view::RingId::Number(7.0)), ..View::default() };
     let data = overlay(vec![shown(1, view.clone())]);
     assert_eq!(draw(&data), Err(PlotError::NoSize));
     let data = overlay(vec![shown(1, View { size: Some(7.0), ..view })]);

@@ -1,5 +1,5 @@
 use roxmltree::Document;
-use splay_protocol::view::View;
+use splay_model::view::View;
 
 use super::*;
 use crate::samples::{numbers, of_class, overlay, peer, shown, value};

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{JobEvent, LogsInfo};
-use crate::Submission;
 use crate::session::{Ending, UsageTotals};
+use crate::submission::Submission;
 
 /// States of a job in their order; docs/reference/jobs.md has the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

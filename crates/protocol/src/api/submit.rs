@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Submission;
+use crate::submission::Submission;
 
 /// `POST /jobs` as JSON. With `multipart/form-data`, the part `job` has this without `files`, and each part
 /// `file` is a file with its relative path as the file name.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::LinkLoads;
-use crate::{Limits, ListType, Node};
+use splay_model::{Limits, ListType, Node};
 
 /// A message to a splayd.
 #[allow(clippy::large_enum_variant)] // one is in memory at a time
@@ -160,7 +160,7 @@ pub struct JobOrder {
     pub environment: BTreeMap<String, String>,
     /// Limits of each instance.
     pub limits: Limits,
-    /// Seed of the job, from which each instance's seed is derived ([`crate::seed::instance_seed`]). It is
+    /// Seed of the job, from which each instance's seed is derived ([`splay_model::seed::instance_seed`]). It is
     /// text because bencode's numbers are signed.
     pub seed: String,
     /// Time limit of the job on this splayd, which holds without a session too.
@@ -205,9 +205,9 @@ impl EtcdAccess {
 /// An emulated network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyOrder {
-    /// Path of the topology among the job's files ([`crate::topology::Topology::parse`]).
+    /// Path of the topology among the job's files ([`splay_model::topology::Topology::parse`]).
     pub path: String,
-    /// 1: places are shuffled by the job's seed ([`crate::topology::placement`]); 0: position n is at place
+    /// 1: places are shuffled by the job's seed ([`splay_model::topology::placement`]); 0: position n is at place
     /// n.
     #[serde(default)]
     pub shuffled: u8,
@@ -246,7 +246,7 @@ pub struct FilePart {
     pub data: ByteBuf,
 }
 
-/// All nodes of a job. Each splayd computes the node lists of its own instances ([`crate::NodeLists`]).
+/// All nodes of a job. Each splayd computes the node lists of its own instances ([`splay_model::NodeLists`]).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobNodes {
     /// Identifier of the job.

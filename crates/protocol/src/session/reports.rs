@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::Limits;
-use crate::topology::LinkLoad;
+use splay_model::Limits;
+use splay_model::topology::LinkLoad;
 
 /// A message to the controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -427,7 +427,7 @@ pub struct InstanceView {
     pub position: u32,
     /// Time at which its fields were read.
     pub at_us: u64,
-    /// A [`crate::view::View`] in JSON, of at most [`crate::view::MAX_VIEW_BYTES`].
+    /// A [`splay_model::view::View`] in JSON, of at most [`splay_model::view::MAX_VIEW_BYTES`].
     pub view: ByteBuf,
 }
 

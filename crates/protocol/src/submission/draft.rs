@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use super::keys::{KEYS, Key, OBSOLETE};
 use super::{Near, PlaceOrder, Submission};
-use crate::ListType;
-use crate::quantity::{duration, positive_duration, size, size_limit};
+use splay_model::ListType;
+use splay_model::quantity::{duration, positive_duration, size, size_limit};
 
 /// A value in a file or on the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -66,7 +66,8 @@ fn contains(line: &[u8], text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Limits, ListType, Submission};
+    use crate::submission::Submission;
+    use splay_model::{Limits, ListType};
 
     fn read(text: &str) -> Result<(Submission, Vec<(usize, Note)>), String> {
         let mut draft = Draft::default();

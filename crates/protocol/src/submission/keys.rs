@@ -1,6 +1,6 @@
 //! The keys of a submission: names, names in the original SPLAY, and help texts.
 
-use crate::similarity::most_similar;
+use splay_model::similarity::most_similar;
 
 /// A key of headers and TOML files, and an option of the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

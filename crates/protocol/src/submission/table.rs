@@ -88,7 +88,7 @@ fn text_of(value: &DeValue<'_>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Submission;
+    use crate::submission::Submission;
 
     fn read(text: &str) -> Result<Submission, String> {
         let mut draft = Draft::default();

@@ -1,6 +1,6 @@
 //! `splay.errno_core`: names, numbers and messages of errors, for `splay.errno`.
 
-use splay_protocol::Errno;
+use splay_model::Errno;
 
 use crate::vm::{NativeModule, Stack};
 

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use splay_protocol::{Job, NodeLists};
+use splay_model::{Job, NodeLists};
 
 use crate::host::EndReason;
 use crate::native;

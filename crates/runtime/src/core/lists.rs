@@ -6,7 +6,7 @@
 mod order;
 mod random;
 
-use splay_protocol::seed::draw;
+use splay_model::seed::draw;
 
 use crate::codec::benc::array::elements;
 use crate::native;

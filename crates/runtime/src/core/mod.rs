@@ -26,7 +26,7 @@ mod shared_state;
 pub mod socket;
 
 use mlua::ffi;
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 use crate::host::InstanceConfig;
 use crate::vm::{Ctx, NativeModule, Stack};

@@ -6,7 +6,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 use super::UnsyncedWrite;
 

@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::faults::{Fault, packets};
-use splay_protocol::seed::SplitMix64;
-use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
-use splay_protocol::topology::NetworkPath;
+use splay_model::faults::{Fault, packets};
+use splay_model::seed::SplitMix64;
+use splay_model::topology::DEFAULT_QUEUE_PACKETS;
+use splay_model::topology::NetworkPath;
 use splay_transport::link_queue::{datagram_loss, datagram_size};
 
 use super::traffic::EmulatedNetwork;

@@ -7,7 +7,7 @@ use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splay_protocol::faults::Fault;
+use splay_model::faults::Fault;
 use splay_transport::tcp;
 
 use super::datagrams::DatagramSocket;

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use splay_protocol::faults::{CrashMode, Fault, NodeSet};
+use splay_model::faults::{CrashMode, Fault, NodeSet};
 
 use super::EmulatedDriver;
 use crate::driver::{Driver, Owner, SocketId, SocketOption};

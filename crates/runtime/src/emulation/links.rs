@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
-use splay_protocol::token_bucket::TokenBucket;
-use splay_protocol::topology::{LinkLoad, NetworkPath};
+use splay_model::token_bucket::TokenBucket;
+use splay_model::topology::{LinkLoad, NetworkPath};
 
 /// A flow that uses this share of its part, or more, would use more if it could.
 const GREEDY_SHARE: f64 = 0.9;
@@ -136,7 +136,7 @@ mod tests {
             let now = Duration::from_millis(250 * round);
             let loads: Vec<Vec<LinkLoad>> =
                 links.iter_mut().map(|links| links.loads(now).unwrap_or_default()).collect();
-            let sums = splay_protocol::topology::shared(loads.iter().map(Vec::as_slice));
+            let sums = splay_model::topology::shared(loads.iter().map(Vec::as_slice));
             for (index, (flows, wanted)) in machines.iter().enumerate() {
                 links[index].share(&sums);
                 let bytes = send(&mut links[index], flows, *wanted, now);

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use splay_protocol::faults::Fault;
+use splay_model::faults::Fault;
 use splay_transport::tcp::{self, CONNECTION_TIMEOUT};
 
 use crate::driver::{Driver, Family, Owner, SocketId, SocketOption, Transport, Wake, WatchMode};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::token_bucket::TokenBucket;
+use splay_model::token_bucket::TokenBucket;
 
 use super::traffic::{Direction, JobTraffic};
 

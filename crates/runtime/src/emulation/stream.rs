@@ -7,9 +7,9 @@ use std::net::{Shutdown, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::faults::Fault;
-use splay_protocol::seed::SplitMix64;
-use splay_protocol::topology::NetworkPath;
+use splay_model::faults::Fault;
+use splay_model::seed::SplitMix64;
+use splay_model::topology::NetworkPath;
 use splay_transport::Nanos;
 use splay_transport::link_queue::MTU_BYTES;
 use splay_transport::tcp::Side::{Client, Server};

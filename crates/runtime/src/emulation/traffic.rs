@@ -6,9 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
-use splay_protocol::Node;
-use splay_protocol::token_bucket::TokenBucket;
-use splay_protocol::topology::{LinkLoad, NetworkPath, PathTable, Topology};
+use splay_model::Node;
+use splay_model::token_bucket::TokenBucket;
+use splay_model::topology::{LinkLoad, NetworkPath, PathTable, Topology};
 
 use splay_transport::tcp;
 

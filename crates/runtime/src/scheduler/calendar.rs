@@ -121,7 +121,7 @@ impl<K: Copy + Ord> Calendar<K> {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::seed::SplitMix64;
+    use splay_model::seed::SplitMix64;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::token_bucket::TokenBucket;
+use splay_model::token_bucket::TokenBucket;
 
 /// The bucket holds the share of this time, which an instance may use at once after a pause.
 const BURST_WINDOW: Duration = Duration::from_millis(100);

@@ -4,8 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use splay_protocol::scenario::MachineConditions;
-use splay_protocol::seed::SplitMix64;
+use splay_model::scenario::MachineConditions;
+use splay_model::seed::SplitMix64;
 
 use super::Ctx;
 

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::NodeLists;
+use splay_model::NodeLists;
 
 use super::WorkerActivity;
 use super::node_value::HostTable;

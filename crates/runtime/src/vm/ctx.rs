@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::Job;
+use splay_model::Job;
 
 use super::coroutines::Coroutine;
 use super::counters::{InstanceCounters, WorkerTotals, add};

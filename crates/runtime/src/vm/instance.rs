@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use mlua::ffi;
 
-use splay_protocol::scenario::MachineConditions;
-use splay_protocol::view::View;
+use splay_model::scenario::MachineConditions;
+use splay_model::view::View;
 
 use super::arena::Arena;
 use super::ctx::{Ctx, MainChunk};

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use mlua::ffi;
-use splay_protocol::similarity::most_similar;
+use splay_model::similarity::most_similar;
 
 use super::ctx::Ctx;
 use super::native::{NativeError, Return};

@@ -9,7 +9,7 @@ use super::ctx::Ctx;
 use super::stack::{LuaType, Stack};
 use crate::codec::benc;
 use crate::host::InstanceMode;
-use splay_protocol::view::{FieldError, Link, Peer, RingId, StateValue, View};
+use splay_model::view::{FieldError, Link, Peer, RingId, StateValue, View};
 
 /// In this order: a plot needs the first ones most, and the time may run out.
 const FIELDS: [&str; 8] = ["id", "size", "bits", "parent", "links", "label", "status", "state"];

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::scenario::MachineConditions;
+use splay_model::scenario::MachineConditions;
 
 use super::{NO_DEADLINE, Worker};
 use crate::driver::{Owner, Wake};

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::NodeLists;
-use splay_protocol::scenario::MachineConditions;
+use splay_model::NodeLists;
+use splay_model::scenario::MachineConditions;
 
 use super::{InstanceSlot, NO_DEADLINE, Throttle, Worker};
 use crate::driver::{Owner, OwnerLimits};

@@ -1,7 +1,7 @@
 //! Carries out the orders of a scenario on a worker, for every engine.
 
-use splay_protocol::faults::Fault;
-use splay_protocol::scenario::{OccurrenceId, Order, StartOrder};
+use splay_model::faults::Fault;
+use splay_model::scenario::{OccurrenceId, Order, StartOrder};
 
 use super::Worker;
 use crate::host::{InstanceConfig, InstanceMode, InstanceNumber};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::view::View;
+use splay_model::view::View;
 
 use super::Worker;
 use crate::host::{

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splay_protocol::Job;
-use splay_protocol::seed::instance_seed;
+use splay_model::Job;
+use splay_model::seed::instance_seed;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use splay_engines::failure::Failure;
 use splay_engines::sim::args::{SimArgs, WorldArgs};
-use splay_protocol::quantity::positive_duration;
+use splay_model::quantity::positive_duration;
 
 use super::shared::MAX_DEPTH;
 use crate::hunt::monitor::Judgement;

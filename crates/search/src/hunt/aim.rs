@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::faults::{CrashMode, Fault, LinkSet};
-use splay_protocol::script::{FaultRule, NodeSelector, RuleTime};
-use splay_protocol::seed::SplitMix64;
+use splay_model::faults::{CrashMode, Fault, LinkSet};
+use splay_model::script::{FaultRule, NodeSelector, RuleTime};
+use splay_model::seed::SplitMix64;
 use splay_runtime::driver::Step;
 use splay_simulator::steps::NodeStep;
 

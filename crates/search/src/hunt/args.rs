@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_engines::sim::args::{SimArgs, WorldArgs};
-use splay_protocol::quantity::positive_duration;
+use splay_model::quantity::positive_duration;
 
 use super::kind::FaultKind;
 use super::limits::{MostNodes, SparedNodes};

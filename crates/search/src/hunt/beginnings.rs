@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use splay_engines::sim::fork::available_memory;
-use splay_protocol::scenario::FaultPlan;
+use splay_model::scenario::FaultPlan;
 
 use super::TestCase;
 use super::checkpoint::Checkpoint;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use splay_engines::failure::Failure;
 use splay_engines::input::churn;
-use splay_protocol::script::Script;
+use splay_model::script::Script;
 use splay_simulator::recording::hash;
 
 use super::TestCase;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use splay_model::script::Script;
 use splay_plot::svg::{
     BLUE, FAINT, Frame, HALO, INK, MUTED, PALETTE, RED, Symbol, circle, label, number, shape,
 };
-use splay_protocol::script::Script;
 
 use super::generate::nodes_down;
 use super::messages::{FoundViolation, RunDetail, SentPacket};

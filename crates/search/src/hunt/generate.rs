@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::faults::{CrashMode, Fault, LinkSet};
-use splay_protocol::scenario::RESTART_INTERVAL;
-use splay_protocol::script::{FaultRule, NodeSelector, RuleTime, Script};
-use splay_protocol::seed::SplitMix64;
+use splay_model::faults::{CrashMode, Fault, LinkSet};
+use splay_model::scenario::RESTART_INTERVAL;
+use splay_model::script::{FaultRule, NodeSelector, RuleTime, Script};
+use splay_model::seed::SplitMix64;
 
 use super::kind::FaultKind;
 use super::limits::FaultLimits;
@@ -280,7 +280,7 @@ pub fn only_reorders(fault: &Fault<NodeSelector>) -> bool {
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
-    use splay_protocol::scenario::FaultPlan;
+    use splay_model::scenario::FaultPlan;
 
     use super::*;
     use crate::hunt::kind::REORDERING_KINDS;

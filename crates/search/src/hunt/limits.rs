@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::input::instance_set::InstanceSet;
-use splay_protocol::faults::Fault;
-use splay_protocol::script::{FaultRule, NodeSelector};
+use splay_model::faults::Fault;
+use splay_model::script::{FaultRule, NodeSelector};
 
 use super::generate::listed_nodes;
 use super::kind::FaultKind;
@@ -110,7 +110,7 @@ fn struck_nodes(fault: &Fault<NodeSelector>) -> Option<(FaultKind, Vec<u32>)> {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::script::Script;
+    use splay_model::script::Script;
 
     use super::*;
 

@@ -36,8 +36,8 @@ use splay_engines::report::options::Options;
 use splay_engines::report::progress;
 use splay_engines::report::results::Results;
 use splay_engines::sim;
-use splay_protocol::quantity::duration_text;
-use splay_protocol::script::Script;
+use splay_model::quantity::duration_text;
+use splay_model::script::Script;
 use splay_runtime::program::Program;
 
 use aim::Aim;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::report::calls::{Calls, Meaning, first_word};
-use splay_protocol::faults::{CrashMode, Fault};
-use splay_protocol::script::{FaultRule, RuleTime};
+use splay_model::faults::{CrashMode, Fault};
+use splay_model::script::{FaultRule, RuleTime};
 use splay_runtime::codec::benc::Items;
 use splay_runtime::driver::{FileChange, Step};
 use splay_simulator::recording::hash;

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use splay_engines::failure::Failure;
 use splay_engines::sim::TemporaryFolder;
 use splay_engines::sim::fork::adopt_orphans;
-use splay_protocol::script::Script;
+use splay_model::script::Script;
 
 use super::TestCase;
 use super::beginnings::Beginnings;

@@ -17,7 +17,7 @@ use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::fork::{available_memory, leave, own_memory};
 use splay_engines::sim::options;
-use splay_protocol::script::{FaultRule, Script};
+use splay_model::script::{FaultRule, Script};
 use splay_runtime::program::Program;
 use splay_runtime::real::thread_time;
 

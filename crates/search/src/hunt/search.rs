@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use splay_engines::failure::Failure;
 use splay_engines::report::check_results::VerdictState;
-use splay_protocol::script::Script;
-use splay_protocol::seed::SplitMix64;
+use splay_model::script::Script;
+use splay_model::seed::SplitMix64;
 
 use super::aim::{Aim, Targets};
 use super::generate::{FaultGenerator, active_periods, only_reorders};

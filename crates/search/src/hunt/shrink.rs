@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_protocol::faults::{Fault, LinkSet};
-use splay_protocol::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
-use splay_protocol::seed::SplitMix64;
+use splay_model::faults::{Fault, LinkSet};
+use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
+use splay_model::seed::SplitMix64;
 use splay_runtime::host::VERDICT;
 
 use super::aim::Aim;

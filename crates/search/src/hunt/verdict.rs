@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use splay_engines::report::check_results::VerdictState;
-use splay_protocol::quantity::duration_text;
+use splay_model::quantity::duration_text;
 use splay_runtime::program::Program;
 
 use super::generate::active_periods;

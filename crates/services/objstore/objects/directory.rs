@@ -14,7 +14,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::fs::FlockOperation;
-use splay_protocol::Errno;
+use splay_model::Errno;
 
 use crate::objstore::objects::changes::Changes;
 use crate::objstore::objects::space::Space;

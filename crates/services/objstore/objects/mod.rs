@@ -17,6 +17,6 @@ pub use changes::{Changes, DecodeError, Mutation};
 pub use directory::{Directory, DirectoryError, Flush};
 pub use object::Object;
 pub use space::{Bounded, Space};
-pub use splay_protocol::Errno;
+pub use splay_model::Errno;
 pub use store::{Applied, ApplyError, Limits, PreparedTransaction, Statistics, Store, StoreError};
 pub use transaction::Transaction;

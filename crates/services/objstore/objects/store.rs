@@ -6,7 +6,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_protocol::Errno;
+use splay_model::Errno;
 
 use crate::objstore::objects::changes::{Changes, DecodeError, Mutation};
 use crate::objstore::objects::directory::{Directory, DirectoryError, Flush};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use splay_protocol::Errno;
+use splay_model::Errno;
 
 use crate::objstore::objects::changes::Mutation;
 use crate::objstore::objects::object::{Object, entry_bytes};

@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use splay_protocol::quantity::{duration, short_duration_text};
-use splay_protocol::seed::SplitMix64;
+use splay_model::quantity::{duration, short_duration_text};
+use splay_model::seed::SplitMix64;
 
 use crate::time::Time;
 

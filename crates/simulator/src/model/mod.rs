@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use splay_protocol::faults::{Fault, packets};
-use splay_protocol::seed::SplitMix64;
-use splay_protocol::topology::{NetworkPath, PathTable, Topology};
+use splay_model::faults::{Fault, packets};
+use splay_model::seed::SplitMix64;
+use splay_model::topology::{NetworkPath, PathTable, Topology};
 use splay_runtime::driver::Owner;
 use splay_transport::link_queue::datagram_loss;
 use splay_transport::tcp::CONNECTION_TIMEOUT;

@@ -1,6 +1,6 @@
 //! Mapping between the instances of the network and the nodes that faults name.
 
-use splay_protocol::faults::LinkSet;
+use splay_model::faults::LinkSet;
 use splay_runtime::driver::Owner;
 
 use crate::network::NO_OWNER;

@@ -1,7 +1,7 @@
 //! The way of a datagram from its host to another: the queue for limited links, and its fate.
 
 use rustc_hash::FxHashMap;
-use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
+use splay_model::topology::DEFAULT_QUEUE_PACKETS;
 use splay_runtime::driver::{Mark, Owner, Transport};
 use splay_transport::link_queue::{LinkQueue, datagram_size};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_protocol::faults::{CrashMode, Fault, FaultError, NodeSet};
+use splay_model::faults::{CrashMode, Fault, FaultError, NodeSet};
 use splay_runtime::driver::{Owner, SocketId, SocketOption};
 
 use super::datagrams::Datagram;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::scenario::ScenarioConfig;
-use splay_protocol::{ListType, Node};
+use splay_model::scenario::ScenarioConfig;
+use splay_model::{ListType, Node};
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 

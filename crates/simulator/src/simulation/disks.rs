@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 use splay_runtime::disk::{FileUse, OwnFolder, SimulatedDisk};
 
 /// Random stream of power failures; those of instances are far below it.

@@ -2,12 +2,12 @@
 
 use std::net::IpAddr;
 
-use splay_protocol::churn::{ChurnEvent, NodeAction};
-use splay_protocol::faults::{CrashMode, Fault};
-use splay_protocol::scenario::{
+use splay_model::churn::{ChurnEvent, NodeAction};
+use splay_model::faults::{CrashMode, Fault};
+use splay_model::scenario::{
     Due, FaultEvent, OccurrenceId, Order, ScenarioChange, ScenarioReport, StartOrder,
 };
-use splay_protocol::seed::instance_seed;
+use splay_model::seed::instance_seed;
 use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 

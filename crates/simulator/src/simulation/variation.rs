@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use splay_protocol::scenario::FaultPlan;
+use splay_model::scenario::FaultPlan;
 use splay_runtime::fork::SingleThread;
 use splay_runtime::real::thread_time;
 

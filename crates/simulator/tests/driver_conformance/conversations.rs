@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use splay_protocol::faults::{Fault, LinkSet};
-use splay_protocol::seed::SplitMix64;
-use splay_protocol::topology::Generator;
+use splay_model::faults::{Fault, LinkSet};
+use splay_model::seed::SplitMix64;
+use splay_model::topology::Generator;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
 

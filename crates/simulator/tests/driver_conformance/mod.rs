@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_protocol::Node;
-use splay_protocol::topology::Topology;
+use splay_model::Node;
+use splay_model::topology::Topology;
 use splay_runtime::driver::{
     Driver, Family, OptionName, Owner, OwnerLimits, Query, Resolved, SocketId, SocketOption, Transport, Wake,
     WatchMode,

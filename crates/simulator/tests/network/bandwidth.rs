@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use splay_protocol::seed::SplitMix64;
-use splay_protocol::topology::{Generator, Topology};
+use splay_model::seed::SplitMix64;
+use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{FairShares, FlowId, LinkId};
 
 use super::*;

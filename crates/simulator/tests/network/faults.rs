@@ -1,6 +1,6 @@
 //! Every fault affects the nodes it names, and no others, until it ends.
 
-use splay_protocol::faults::{CrashMode, Fault, LinkSet, NodeSet};
+use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
 use splay_runtime::driver::{Query, Wake};
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Ideal streams over links with loss, partitions and delay.
 
-use splay_protocol::faults::{Fault, LinkSet, NodeSet};
+use splay_model::faults::{Fault, LinkSet, NodeSet};
 
 use super::*;
 

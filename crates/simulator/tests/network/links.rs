@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use splay_protocol::topology::{Generator, Topology};
+use splay_model::topology::{Generator, Topology};
 
 use super::*;
 

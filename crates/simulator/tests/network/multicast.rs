@@ -1,6 +1,6 @@
 //! Multicast and broadcast pass the model once for each receiver.
 
-use splay_protocol::faults::{Fault, LinkSet};
+use splay_model::faults::{Fault, LinkSet};
 use splay_runtime::driver::SocketOption;
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::net::Shutdown;
 
-use splay_protocol::faults::{CrashMode, Fault, LinkSet, NodeSet};
+use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
 use splay_runtime::driver::{SocketOption, WatchMode};
 
 use super::*;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
-use splay_protocol::churn::stats::population_steps;
-use splay_protocol::churn::{ChurnStatistics, ChurnTrace};
+use splay_model::churn::stats::population_steps;
+use splay_model::churn::{ChurnStatistics, ChurnTrace};
 
 /// Size of the picture and height of its upper part, in pixels.
 const SIZE: (u32, u32) = (960, 560);
@@ -109,7 +109,7 @@ fn population(
 }
 
 fn turnover(area: &Area<'_>, stats: &ChurnStatistics, unit: &Unit, end: f64) -> DrawResult {
-    let most = |count: fn(&splay_protocol::churn::stats::IntervalStats) -> u64| {
+    let most = |count: fn(&splay_model::churn::stats::IntervalStats) -> u64| {
         stats.intervals.iter().map(count).max().unwrap_or(0) as f64
     };
     let (joins, leaves) = (most(|row| row.joins), most(|row| row.leaves));
@@ -137,7 +137,7 @@ fn turnover(area: &Area<'_>, stats: &ChurnStatistics, unit: &Unit, end: f64) -> 
         .y_labels(whole_labels(top + bottom).min(6))
         .draw()?;
     for (count, colour, sign) in [
-        ((|row| row.joins) as fn(&splay_protocol::churn::stats::IntervalStats) -> u64, JOINS, 1.0),
+        ((|row| row.joins) as fn(&splay_model::churn::stats::IntervalStats) -> u64, JOINS, 1.0),
         (|row| row.leaves, LEAVES, -1.0),
     ] {
         chart.draw_series(stats.intervals.iter().filter(|row| count(row) > 0).map(|row| {

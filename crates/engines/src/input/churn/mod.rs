@@ -8,10 +8,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use splay_protocol::churn::{ChurnTrace, ExpandOptions, expand, order_rules};
-use splay_protocol::quantity::duration;
-use splay_protocol::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, SourceError, SourceSpan};
-use splay_protocol::text;
+use splay_import::text;
+use splay_model::churn::{ChurnTrace, ExpandOptions, expand, order_rules};
+use splay_model::quantity::duration;
+use splay_model::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, SourceError, SourceSpan};
 
 use crate::failure::{Failure, complain};
 

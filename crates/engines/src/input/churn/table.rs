@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use splay_protocol::churn::ChurnStatistics;
-use splay_protocol::churn::stats::Distribution;
+use splay_model::churn::ChurnStatistics;
+use splay_model::churn::stats::Distribution;
 
 /// Length of the bar of the interval with the greatest population.
 const BAR: usize = 30;
@@ -72,7 +72,7 @@ fn figure(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splay_protocol::churn::ChurnTrace;
+    use splay_model::churn::ChurnTrace;
 
     use super::*;
 

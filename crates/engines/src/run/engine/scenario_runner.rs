@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use splay_protocol::NodeLists;
-use splay_protocol::churn::{ChurnEvent, NodeAction};
-use splay_protocol::faults::Fault;
-use splay_protocol::scenario::{
+use splay_model::NodeLists;
+use splay_model::churn::{ChurnEvent, NodeAction};
+use splay_model::faults::Fault;
+use splay_model::scenario::{
     Due, FaultEvent, OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioChange, ScenarioConfig, ScenarioReport,
 };
 use splay_runtime::emulation::EmulatedDriver;

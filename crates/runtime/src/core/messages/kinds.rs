@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
-use splay_protocol::message_kind;
+use splay_model::message_kind;
 
 use crate::host::MessageCounts;
 use crate::vm::prefetch::fetch;

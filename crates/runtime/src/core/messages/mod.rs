@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mlua::ffi;
-use splay_protocol::Job;
+use splay_model::Job;
 
 pub(crate) use kinds::{Kind, KindCounters, KindTable};
 pub(crate) use mailbox::{Mailbox, receive};
@@ -315,7 +315,7 @@ native! {
         let mut all = addresses_at(stack, Some(stack.top()).filter(|top| stack.kind(*top) == LuaType::Table).ok_or("job.nodes is no array")?)?;
         if let Some(count) = count {
             all.retain(|address| *address != me);
-            let drawn = splay_protocol::seed::draw(all.len() as u32, count, lists::drawing(stack, 2))?;
+            let drawn = splay_model::seed::draw(all.len() as u32, count, lists::drawing(stack, 2))?;
             all = drawn.into_iter().map(|index| all[index as usize]).collect();
         }
         push_nodes(stack, all.into_iter().map(Ok))

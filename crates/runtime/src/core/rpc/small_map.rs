@@ -80,7 +80,7 @@ impl<K: Copy + Eq + Hash, V> SmallMap<K, V> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use splay_protocol::seed::SplitMix64;
+    use splay_model::seed::SplitMix64;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};
 
 use rustc_hash::FxHasher;
-use splay_protocol::message_kind;
+use splay_model::message_kind;
 
 use crate::codec::benc::Items;
 use crate::host::CallStep;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
-use splay_protocol::seed::SplitMix64;
+use splay_model::seed::SplitMix64;
 
 use super::call::{Carrier, Common, Outgoing, encode_call, literal};
 use super::functions::shared_functions;

@@ -6,7 +6,7 @@ mod route;
 use std::net::SocketAddr;
 
 use slab::Slab;
-use splay_protocol::faults::NodeSet;
+use splay_model::faults::NodeSet;
 use splay_runtime::driver::Owner;
 use splay_transport::link_queue::MTU_BYTES;
 use splay_transport::tcp::{self, Connection, Failure, Side, State};

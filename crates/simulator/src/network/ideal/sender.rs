@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use splay_protocol::topology::DEFAULT_QUEUE_PACKETS;
+use splay_model::topology::DEFAULT_QUEUE_PACKETS;
 use splay_runtime::driver::{Owner, Transport};
 
 use super::IdealEnd;

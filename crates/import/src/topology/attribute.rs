@@ -1,0 +1,227 @@
+//! Names of edges' attributes: which property of a link they have, and in which unit. Programs have different names for the
+//! same property. Pure.
+
+use std::collections::HashMap;
+
+use super::heading::{Heading, Quantity};
+use splay_model::quantity::rate_unit;
+use splay_model::table::is_missing;
+
+/// Names without `_`, `-` and blanks, and milliseconds of one unit. Of several in an edge the first counts.
+const LATENCY: &[(&str, f64)] = &[
+    ("latencyms", 1.0),
+    ("latency", 1.0),
+    ("delay", 1.0),
+    ("delayms", 1.0),
+    ("intdelayms", 1.0),
+    ("linklatency", 1.0),
+    ("linkdelay", 1.0),
+];
+
+/// Names whose unit is no part of them, and bits per second of one unit; 0: the value needs a unit of its own.
+const BANDWIDTH: &[(&str, f64)] = &[
+    ("dblkbps", 1e3),
+    ("linkspeedraw", 1.0),
+    ("bandwidth", 0.0),
+    ("bw", 0.0),
+    ("capacity", 0.0),
+    ("datarate", 0.0),
+    ("linkbandwidth", 0.0),
+    ("speed", 0.0),
+];
+
+/// Words before a unit: `bandwidth_MBps`, `capacity (Gbit/s)`.
+const BEFORE_RATES: [&str; 8] =
+    ["link_bandwidth", "linkbandwidth", "bandwidth", "bw", "capacity", "data_rate", "datarate", "throughput"];
+
+const LOSS: &[(&str, f64)] = &[
+    ("loss", 1.0),
+    ("packetloss", 1.0),
+    ("plr", 1.0),
+    ("dblplr", 1.0),
+    ("lossrate", 1.0),
+    ("lossratio", 1.0),
+    ("lossprobability", 1.0),
+    ("packetlossrate", 1.0),
+    ("losspercent", 0.01),
+    ("packetlosspercent", 0.01),
+];
+
+const QUEUE: &[&str] =
+    &["queue", "queuepackets", "queuelength", "queuesize", "maxqueuesize", "qlen", "intqlen"];
+
+/// Attributes of edges that may be numbers and are no property of a link. Coordinates of the ends tell distances.
+const OTHER: &[&str] = &[
+    "key",
+    "id",
+    "label",
+    "linklabel",
+    "linkspeed",
+    "linknote",
+    "linktype",
+    "name",
+    "description",
+    "source",
+    "target",
+    "dist",
+    "distance",
+    "length",
+];
+
+/// What an attribute tells about a link. `rank`: of several attributes the one with the least counts.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Property {
+    Latency {
+        rank: usize,
+        milliseconds: f64,
+    },
+    /// A latency in a unit that is none.
+    UnknownUnit(String),
+    Bandwidth {
+        rank: usize,
+        bits: f64,
+    },
+    Loss(f64),
+    Queue,
+    Other,
+    Unknown,
+}
+
+impl Property {
+    fn of(name: &str) -> Property {
+        let plain: String =
+            name.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_ascii_lowercase();
+        let place = |names: &[(&str, f64)]| {
+            names.iter().position(|(known, _)| *known == plain).map(|rank| (rank, names[rank].1))
+        };
+        if let Some((rank, milliseconds)) = place(LATENCY) {
+            return Property::Latency { rank, milliseconds };
+        }
+        if let Some((rank, bits)) = place(BANDWIDTH) {
+            return Property::Bandwidth { rank: rank + 1, bits };
+        }
+        if let Some((_, factor)) = place(LOSS) {
+            return Property::Loss(factor);
+        }
+        if QUEUE.contains(&plain.as_str()) {
+            return Property::Queue;
+        }
+        if OTHER.contains(&plain.as_str()) {
+            return Property::Other;
+        }
+        if let Some(bits) = named_rate(name) {
+            return Property::Bandwidth { rank: 0, bits };
+        }
+        let heading = Heading::parse(name);
+        if !heading.is_latency() {
+            return Property::Unknown;
+        }
+        if let Some(unit) = heading.unknown_unit {
+            return Property::UnknownUnit(unit);
+        }
+        let milliseconds = heading.unit.unwrap_or(1e-3) * 1e3;
+        match heading.quantity {
+            Some(Quantity::RoundTrip) => {
+                Property::Latency { rank: 200 + heading.statistic as usize, milliseconds: milliseconds / 2.0 }
+            }
+            _ => Property::Latency { rank: 100 + heading.statistic as usize, milliseconds },
+        }
+    }
+}
+
+/// The unit in `bandwidth_MBps`, in bits per second.
+fn named_rate(name: &str) -> Option<f64> {
+    let lower = name.to_ascii_lowercase();
+    let start = BEFORE_RATES.iter().find(|word| lower.starts_with(*word)).map_or(0, |word| word.len());
+    let unit = name[start..].trim_matches([' ', '_', '-', '.', '(', ')', '[', ']']);
+    // If all letters are capital, they do not tell bytes from bits. Names usually mean bits.
+    let capital = !name.contains(|c: char| c.is_lowercase());
+    rate_unit(if capital { lower[start..].trim_matches([' ', '_', '-']) } else { unit })
+}
+
+/// Remembers the meaning of each name: thousands of edges have the same ones.
+#[derive(Debug, Default)]
+pub(super) struct Meanings(HashMap<String, Property>);
+
+/// The properties of an edge: name, value, and the factor of the name.
+#[derive(Debug, Default)]
+pub(super) struct Found<'a> {
+    pub latency: Option<(&'a str, &'a str, f64)>,
+    pub bandwidth: Option<(&'a str, &'a str, f64)>,
+    pub loss: Option<(&'a str, &'a str, f64)>,
+    pub queue: Option<(&'a str, &'a str, f64)>,
+    /// The name and unit of a latency that cannot be read. It matters if there is no other latency.
+    pub unknown_unit: Option<(&'a str, String)>,
+}
+
+impl Meanings {
+    pub(super) fn of(&mut self, name: &str) -> &Property {
+        if !self.0.contains_key(name) {
+            self.0.insert(name.to_owned(), Property::of(name));
+        }
+        &self.0[name]
+    }
+
+    pub(super) fn find<'a>(&mut self, attributes: impl Iterator<Item = (&'a str, &'a str)>) -> Found<'a> {
+        let mut found = Found::default();
+        let (mut latency, mut bandwidth) = (usize::MAX, usize::MAX);
+        for (name, value) in attributes.filter(|(_, value)| !is_missing(value)) {
+            match self.of(name) {
+                Property::Latency { rank, milliseconds } if *rank < latency => {
+                    (latency, found.latency) = (*rank, Some((name, value, *milliseconds)));
+                }
+                Property::Bandwidth { rank, bits } if *rank < bandwidth => {
+                    (bandwidth, found.bandwidth) = (*rank, Some((name, value, *bits)));
+                }
+                Property::Loss(factor) => found.loss = found.loss.or(Some((name, value, *factor))),
+                Property::Queue => found.queue = found.queue.or(Some((name, value, 1.0))),
+                Property::UnknownUnit(unit) => found.unknown_unit = Some((name, unit.clone())),
+                _ => {}
+            }
+        }
+        if found.latency.is_some() {
+            found.unknown_unit = None;
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_tell_property_and_unit() {
+        let latency = |name| match Property::of(name) {
+            Property::Latency { milliseconds, .. } => milliseconds,
+            other => panic!("{name}: {other:?}"),
+        };
+        for (name, milliseconds) in [
+            ("Latency", 1.0),
+            ("latency_s", 1e3),
+            ("delay (us)", 1e-3),
+            ("avgRtt", 0.5),
+            ("rtt_ms", 0.5),
+            ("delaysec", 1e3),
+        ] {
+            assert_eq!(latency(name), milliseconds, "{name}");
+        }
+        let rate = |name| match Property::of(name) {
+            Property::Bandwidth { bits, .. } => bits,
+            other => panic!("{name}: {other:?}"),
+        };
+        for (name, bits) in [
+            ("bandwidth_mbps", 1e6),
+            ("bandwidth_MBps", 8e6),
+            ("capacity (MB/s)", 8e6),
+            ("Gbps", 1e9),
+            ("BANDWIDTH_KBPS", 1e3),
+            ("bandwidthKbps", 1e3),
+            ("capacity", 0.0),
+        ] {
+            assert_eq!(rate(name), bits, "{name}");
+        }
+        assert_eq!(Property::of("latency_ticks"), Property::UnknownUnit("ticks".to_owned()));
+        assert_eq!([Property::of("jitter"), Property::of("weight")], [Property::Unknown, Property::Unknown]);
+    }
+}

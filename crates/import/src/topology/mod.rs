@@ -1,0 +1,59 @@
+//! Recognizes the format of a topology file, and passes it to its reader.
+
+mod attribute;
+mod brite;
+mod cells;
+mod columns;
+mod gml;
+mod graphml;
+mod heading;
+mod layout;
+mod matrix;
+mod pairs;
+mod raw_graph;
+mod sheet;
+
+use splay_model::topology::{FORMATS, Graph, Link, Role, Topology, TopologyError, Vertex, xml};
+
+/// Parses a topology in any format. `warnings` gets what the text says without effect.
+pub fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Topology, TopologyError> {
+    let text = &*crate::text::composed(text);
+    let start = text.trim_start_matches('\u{feff}').trim_start();
+    let graph = if start.is_empty() {
+        return Err(TopologyError::new(None, "file", "is empty"));
+    } else if start.starts_with('<') && start.contains("<graphml") {
+        graphml::parse(text, warnings)?
+    } else if start.starts_with('<') {
+        Graph::from_modelnet(text, warnings)?
+    } else if gml::is_gml(start) {
+        gml::parse(text, warnings)?
+    } else if brite::is_brite(start) {
+        brite::parse(text, warnings)?
+    } else if let Some(name) = other_format(start) {
+        return Err(TopologyError::new(None, "file", format!("is {name}. {FORMATS}")));
+    } else {
+        return matrix::parse(text, warnings).map(Topology::Matrix);
+    };
+    Topology::of_graph(graph)
+}
+
+/// Names the format of a file that looks like none of the others.
+fn other_format(start: &str) -> Option<&'static str> {
+    let has_word = |words: &[&str]| {
+        let first = start.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+        words.iter().any(|word| first.eq_ignore_ascii_case(word)) && start.contains('{')
+    };
+    match start.chars().next()? {
+        '{' | '[' => Some("JSON"),
+        '*' if start.to_lowercase().starts_with("*vertices") => Some("a network of Pajek"),
+        '%' if start.starts_with("%YAML") => Some("YAML"),
+        _ if start.starts_with("---\n") => Some("YAML"),
+        _ if has_word(&["graph", "digraph", "strict"]) => Some("a graph of Graphviz (DOT)"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod list_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,342 @@
+//! Traces: the sessions of each node. A line belongs to one node and has its start and stop times in seconds,
+//! in turn. `g` behind a stop time means that the node leaves gracefully. Blanks separate the times, or commas or semicolons,
+//! as spreadsheets write them: then empty cells may end a line.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::ChurnSchedule;
+use crate::script::{LeaveMode, MAX_TIME, SourceError, seconds_text, without_comments};
+use crate::table::{Separator, declared_separator, is_empty_row, is_missing, spreadsheet_error};
+
+/// A period in which a node is live.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeSession {
+    /// Time of the start.
+    pub start: Duration,
+    /// Time and kind of the stop; `None`: the node stays to the end of the run.
+    pub end: Option<(Duration, LeaveMode)>,
+}
+
+/// The sessions of each node. There is at least one node, each has at least one session, and the times of a
+/// node increase strictly, in whole microseconds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChurnTrace {
+    lines: Vec<Vec<NodeSession>>,
+}
+
+impl ChurnTrace {
+    /// Makes a trace of sessions; `None`: they break a rule of [`ChurnTrace`].
+    pub fn new(lines: Vec<Vec<NodeSession>>) -> Option<ChurnTrace> {
+        let whole = |at: Duration| at.subsec_nanos().is_multiple_of(1000) && at <= MAX_TIME;
+        let proper = |sessions: &Vec<NodeSession>| {
+            let mut previous: Option<Duration> = None;
+            let mut over = false;
+            let mut later = |at: Duration| {
+                let fine = whole(at) && previous.is_none_or(|before| before < at);
+                previous = Some(at);
+                fine
+            };
+            !sessions.is_empty()
+                && sessions.iter().all(|session| {
+                    let fine = !over && later(session.start);
+                    over = session.end.is_none();
+                    fine && session.end.is_none_or(|(at, _)| later(at))
+                })
+        };
+        let fits = !lines.is_empty() && u32::try_from(lines.len()).is_ok();
+        (fits && lines.iter().all(proper)).then_some(ChurnTrace { lines })
+    }
+
+    /// Parses a trace. Blank lines and comments (`#`, `//`, `/* */`) are skipped.
+    pub fn parse(text: &str) -> Result<ChurnTrace, SourceError> {
+        let mut lines = Vec::new();
+        let bare = without_comments(text)?;
+        let has = |mark: char| bare.iter().any(|line| line.contains(mark));
+        let separator = match [';', ','].into_iter().find(|&mark| has(mark)) {
+            Some(mark) => Separator::Character(mark),
+            None => Separator::Blanks,
+        };
+        let rows = (1..).zip(text.lines()).zip(&bare);
+        for ((number, original), line) in rows.filter(|((number, line), _)| !is_declaration(*number, line)) {
+            if let Some(error) = spreadsheet_error(original) {
+                let from = original.find(error).unwrap_or_default();
+                let message = format!("`{error}` is an error of a spreadsheet, not a time");
+                return Err(SourceError::at(number, original, from, from + error.len(), message));
+            }
+            if !is_empty_row(line) {
+                lines.push(parse_line(number, original, line, separator)?);
+            }
+        }
+        // R writes names of rows in quotes, and no times.
+        let is_named = |line: &str| line.trim_start().starts_with('"') && line.matches('"').count() == 2;
+        if let Some((number, line)) = (1..).zip(text.lines()).find(|(_, line)| !is_empty_row(line))
+            && lines.iter().any(|sessions| sessions[0].end.is_some())
+            && text.lines().filter(|line| !is_empty_row(line)).all(is_named)
+        {
+            let message = "the first column has names of rows, and no times: write the table without them";
+            return Err(SourceError::at(number, line, 0, line.len(), message));
+        }
+        if lines.is_empty() {
+            let (number, text) = (1..).zip(text.lines()).last().unwrap_or((1, ""));
+            return Err(SourceError::at(
+                number,
+                text,
+                text.len(),
+                text.len(),
+                "a trace needs at least one node",
+            ));
+        }
+        Ok(ChurnTrace { lines })
+    }
+
+    /// Whether a text looks like a trace rather than a script: its first word is a number.
+    pub fn is_trace(text: &str) -> bool {
+        let Ok(lines) = without_comments(text) else { return false };
+        let mut rows = (1..).zip(&lines).filter(|(number, line)| !is_declaration(*number, line));
+        rows.find_map(|(_, line)| line.split_whitespace().next()).is_some_and(|word| {
+            word.trim_start_matches('"')
+                .starts_with(|c: char| c.is_ascii_digit() || c == '.' || c == '-' || c == '+')
+        })
+    }
+
+    /// The sessions of each node, in the order of the nodes.
+    pub fn lines(&self) -> &[Vec<NodeSession>] {
+        &self.lines
+    }
+
+    /// Number of nodes.
+    pub fn nodes(&self) -> u32 {
+        self.lines.len() as u32
+    }
+
+    /// Returns the starts and stops in the order of time.
+    pub fn schedule(&self) -> ChurnSchedule {
+        ChurnSchedule::of(self)
+    }
+
+    /// Time of the last event.
+    pub fn end(&self) -> Duration {
+        let last = |sessions: &Vec<NodeSession>| {
+            sessions.last().map(|session| session.end.map_or(session.start, |(at, _)| at))
+        };
+        self.lines.iter().filter_map(last).max().unwrap_or_default()
+    }
+
+    /// Number of live nodes at a time. A node that stops at this time does not count.
+    pub fn population(&self, at: Duration) -> u32 {
+        let there =
+            |session: &NodeSession| session.start <= at && session.end.is_none_or(|(end, _)| end > at);
+        self.lines.iter().filter(|sessions| sessions.iter().any(there)).count() as u32
+    }
+}
+
+impl fmt::Display for ChurnTrace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for sessions in &self.lines {
+            for (index, session) in sessions.iter().enumerate() {
+                let space = if index == 0 { "" } else { " " };
+                write!(f, "{space}{}", seconds_text(session.start))?;
+                if let Some((at, leave)) = session.end {
+                    let mark = if leave == LeaveMode::Graceful { "g" } else { "" };
+                    write!(f, " {}{mark}", seconds_text(at))?;
+                }
+            }
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a line is Excel's `sep=;`, which comes first.
+fn is_declaration(number: u32, line: &str) -> bool {
+    number == 1 && declared_separator(line).is_some()
+}
+
+fn parse_line(
+    number: u32,
+    original: &str,
+    line: &str,
+    separator: Separator,
+) -> Result<Vec<NodeSession>, SourceError> {
+    let mut sessions: Vec<NodeSession> = Vec::new();
+    let mut previous: Option<(Duration, &str)> = None;
+    let mut cells = Vec::new();
+    separator.split(line, &mut cells);
+    while cells.len() > 1 && cells.last().is_some_and(|cell| is_missing(cell)) {
+        cells.pop();
+    }
+    for word in cells {
+        let from = word.as_ptr() as usize - line.as_ptr() as usize;
+        let wrong = |message: String| SourceError::at(number, original, from, from + word.len(), message);
+        let open = sessions.last_mut().filter(|session| session.end.is_none());
+        let (digits, leave) = match word.strip_suffix('g') {
+            Some(digits) => (digits, LeaveMode::Graceful),
+            None => (word, LeaveMode::Crash),
+        };
+        let at = read_seconds(digits).map_err(|why| wrong(format!("`{word}` {why}")))?;
+        if let Some((before, text)) = previous.filter(|(before, _)| *before >= at) {
+            let relation = if before == at { "again" } else { "after" };
+            return Err(wrong(format!(
+                "`{word}` comes {relation} `{text}`: times of a node increase strictly"
+            )));
+        }
+        match open {
+            Some(session) => session.end = Some((at, leave)),
+            None if leave == LeaveMode::Graceful => {
+                return Err(wrong(format!("`{word}` is a start, and only a stop can be graceful")));
+            }
+            None => sessions.push(NodeSession { start: at, end: None }),
+        }
+        previous = Some((at, word));
+    }
+    Ok(sessions)
+}
+
+const TOO_LATE: &str = "is later than a trace may go, 1000000000 seconds";
+
+/// Parses a time of a trace.
+fn read_seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = exact_seconds(text)?;
+    let fits = seconds.as_secs() <= MAX_TIME.as_secs();
+    if fits { Ok(seconds) } else { Err(TOO_LATE) }
+}
+
+/// Parses `100`, `0.25`, `0,25` or `5e-05`, rounded to microseconds.
+pub fn exact_seconds(text: &str) -> Result<Duration, &'static str> {
+    const WRONG: &str = "is not a time in seconds such as 100 or 0.25";
+    // Python writes small numbers with an exponent, and R writes 100000 as 1e+05.
+    if let Some((number, exponent)) = text.split_once(['e', 'E'])
+        && number.starts_with(|c: char| c.is_ascii_digit())
+        && !exponent.is_empty()
+    {
+        let seconds: f64 = text.replacen(',', ".", 1).parse().map_err(|_| WRONG)?;
+        let micros = (seconds * 1e6).round();
+        return if micros < 1e18 { Ok(Duration::from_micros(micros as u64)) } else { Err(TOO_LATE) };
+    }
+    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, "0"));
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !digits(whole) || !digits(fraction) {
+        return Err(WRONG);
+    }
+    let seconds = whole.parse::<u64>().ok().filter(|seconds| *seconds < u64::MAX / 2);
+    let seconds = seconds.ok_or(TOO_LATE)?;
+    let padded = format!("{fraction:0<7}");
+    let tenths_of_micros: u64 = padded[..7].parse().map_err(|_| WRONG)?;
+    Ok(Duration::from_secs(seconds) + Duration::from_micros((tenths_of_micros + 5) / 10))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MANUAL: &str =
+        "0 100 120 200     # up at 0, down at 100, up 120..200\n\n50                # joins\n0 7.5g\n";
+
+    #[test]
+    fn written_form_is_stable() {
+        let trace = ChurnTrace::parse(MANUAL).unwrap();
+        assert_eq!(trace.to_string(), "0 100 120 200\n50\n0 7.5g\n");
+        assert_eq!((trace.nodes(), trace.end()), (3, Duration::from_secs(200)));
+        let schedule = trace.schedule();
+        assert_eq!(
+            serde_json::to_string(&schedule).unwrap(),
+            concat!(
+                r#"{"nodes":3,"events":[{"at_us":0,"action":"start","node":1},"#,
+                r#"{"at_us":0,"action":"start","node":3},{"at_us":7500000,"action":"leave","node":3},"#,
+                r#"{"at_us":50000000,"action":"start","node":2},{"at_us":100000000,"action":"stop","node":1},"#,
+                r#"{"at_us":120000000,"action":"start","node":1},{"at_us":200000000,"action":"stop","node":1}]}"#
+            )
+        );
+        let again: ChurnSchedule = serde_json::from_str(&serde_json::to_string(&schedule).unwrap()).unwrap();
+        assert_eq!(again, schedule);
+    }
+
+    #[test]
+    fn times_are_rounded_to_microseconds() {
+        let trace = ChurnTrace::parse("\u{feff}7.21455320547546 194.0078139\n5.1e-05 0.9999999\n").unwrap();
+        assert_eq!(trace.to_string(), "7.214553 194.007814\n0.000051 1\n");
+    }
+
+    #[test]
+    fn programs_write_traces_in_their_ways() {
+        for (text, written) in [
+            ("0 250\n60 1e+05\n", "0 250\n60 100000\n"),
+            ("0,100,120,200\n50,,,\n0,7.25,,\n", "0 100 120 200\n50\n0 7.25\n"),
+            ("sep=;\n0;7,25g;\n50;NA;NA\n", "0 7.25g\n50\n"),
+            ("\"0\",\"100\"\n", "0 100\n"),
+        ] {
+            assert!(ChurnTrace::is_trace(text), "{text}");
+            assert_eq!(ChurnTrace::parse(text).unwrap().to_string(), written, "{text}");
+        }
+    }
+
+    #[test]
+    fn population_counts_live_nodes() {
+        let trace = ChurnTrace::parse(MANUAL).unwrap();
+        let at = |seconds: u64| trace.population(Duration::from_secs(seconds));
+        assert_eq!([at(0), at(7), at(8), at(50), at(100), at(120), at(200)], [2, 2, 1, 2, 1, 2, 1]);
+    }
+
+    #[test]
+    fn errors_name_their_place() {
+        for (text, line, column, part) in [
+            ("0 10\n# x\n5 3", 3, 3, "`3` comes after `5`"),
+            ("0 10 10", 1, 6, "`10` comes again `10`"),
+            ("0 ten", 1, 3, "`ten` is not a time"),
+            ("-1", 1, 1, "`-1` is not a time"),
+            ("0 1e", 1, 3, "is not a time"),
+            ("0 7,25", 1, 1, "`0 7` is not a time"),
+            ("0,,10", 1, 3, "is not a time"),
+            ("0,#DIV/0!,10", 1, 3, "is an error of a spreadsheet"),
+            ("\"1\" 5 250\n\"2\" 7 300", 1, 1, "names of rows"),
+            ("0 .5", 1, 3, "is not a time"),
+            ("5g", 1, 1, "only a stop can be graceful"),
+            ("0.1234564 0.1234561", 1, 11, "comes again"),
+            ("1000000001", 1, 1, "later than a trace may go"),
+            ("99999999999999999999999", 1, 1, "later than"),
+            ("/* é */ 5 x", 1, 11, "`x` is not"),
+            ("\n# nothing\n", 2, 10, "at least one node"),
+            ("", 1, 1, "at least one node"),
+        ] {
+            let error = ChurnTrace::parse(text).unwrap_err();
+            assert_eq!((error.line, error.column), (line, column), "{text}: {error}");
+            assert!(error.message.contains(part), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn stops_come_first_at_an_instant() {
+        let schedule = ChurnTrace::parse("0 10\n10 20\n0 10g").unwrap().schedule();
+        let order: Vec<_> = schedule.events()[2..5].iter().map(|event| (event.action, event.node)).collect();
+        assert_eq!(order, [(NodeAction::Stop, 1), (NodeAction::Leave, 3), (NodeAction::Start, 2)]);
+    }
+
+    use super::super::NodeAction;
+
+    #[test]
+    fn sessions_are_checked() {
+        let s = Duration::from_secs;
+        let session = |start, end: Option<u64>| NodeSession {
+            start: s(start),
+            end: end.map(|at| (s(at), LeaveMode::Crash)),
+        };
+        assert!(ChurnTrace::new(vec![vec![session(0, Some(1)), session(2, None)]]).is_some());
+        for bad in [
+            vec![],
+            vec![vec![]],
+            vec![vec![session(1, Some(1))]],
+            vec![vec![session(0, None), session(2, None)]],
+            vec![vec![session(0, Some(3)), session(3, None)]],
+            vec![vec![NodeSession { start: Duration::from_nanos(1), end: None }]],
+        ] {
+            assert!(ChurnTrace::new(bad.clone()).is_none(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn traces_and_scripts_are_distinguished() {
+        assert!(ChurnTrace::is_trace("# c\n\n0 5\n") && ChurnTrace::is_trace("50"));
+        assert!(!ChurnTrace::is_trace("at 5s join 3") && !ChurnTrace::is_trace(""));
+    }
+}

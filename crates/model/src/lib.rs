@@ -1,0 +1,28 @@
+//! The model that all engines share: nodes, jobs, node lists, scripts, churn, faults, topologies and quantities. Pure.
+//!
+//! `splay-import` reads the files of other programs into it, and `splay-protocol` sends it between machines.
+
+pub mod churn;
+pub mod errno;
+pub mod faults;
+pub mod job;
+pub mod limits;
+pub mod list;
+pub mod message_kind;
+pub mod node;
+pub mod quantity;
+pub mod scenario;
+pub mod script;
+pub mod seed;
+pub mod similarity;
+pub mod statistics;
+pub mod table;
+pub mod token_bucket;
+pub mod topology;
+pub mod view;
+
+pub use errno::Errno;
+pub use job::{Job, ListType};
+pub use limits::Limits;
+pub use list::{ListError, NodeList, NodeLists, loopback_nodes};
+pub use node::Node;

@@ -1,0 +1,90 @@
+//! The script language of churn and faults: one rule a line, one home for `splay run`, `splay sim` and
+//! the controller. This module reads and writes rules. [`crate::churn::expand()`] turns rules of churn into
+//! starts and stops, [`crate::scenario::FaultPlan`] turns rules of faults into events.
+
+mod churn_rule;
+mod cursor;
+mod fault_rule;
+mod parse;
+mod parse_faults;
+mod selector;
+mod source;
+
+use std::fmt;
+use std::time::Duration;
+
+pub use churn_rule::{ChurnAction, ChurnRate, ChurnRule, LeaveMode};
+pub use fault_rule::{FaultRule, NodeGroup, Repeat};
+pub use selector::{NodeAmount, NodeSelector};
+pub use source::without_comments;
+pub use source::{SourceError, SourceSpan};
+
+/// The latest time of a trace or script, about 31 years: far beyond any run, and far from where
+/// clocks overflow.
+pub const MAX_TIME: Duration = Duration::from_secs(1_000_000_000);
+
+/// A parsed script.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Script {
+    /// Rules of churn, in the order of the file.
+    pub churn: Vec<ChurnRule>,
+    /// Rules of faults, in the order of the file.
+    pub faults: Vec<FaultRule>,
+    /// Groups of nodes that faults may name.
+    pub groups: Vec<NodeGroup>,
+    /// `seed 42`: seed of the random choices, unless an option sets another.
+    pub seed: Option<u64>,
+}
+
+impl Script {
+    /// Parses a script. It has at least one rule.
+    pub fn parse(text: &str) -> Result<Script, SourceError> {
+        parse::script(text)
+    }
+}
+
+impl fmt::Display for Script {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(seed) = self.seed {
+            writeln!(f, "seed {seed}")?;
+        }
+        self.groups.iter().try_for_each(|group| writeln!(f, "{group}"))?;
+        self.churn.iter().try_for_each(|rule| writeln!(f, "{rule}"))?;
+        self.faults.iter().try_for_each(|rule| writeln!(f, "{rule}"))
+    }
+}
+
+/// When a rule applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RuleTime {
+    /// `at 30s`: at an instant.
+    At(Duration),
+    /// `from 5m to 10m`: during a period, which is longer than zero.
+    During(Duration, Duration),
+}
+
+impl RuleTime {
+    /// The instant, or the beginning of the period.
+    pub fn start(self) -> Duration {
+        match self {
+            RuleTime::At(at) | RuleTime::During(at, _) => at,
+        }
+    }
+}
+
+impl fmt::Display for RuleTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            RuleTime::At(at) => write!(f, "at {}s", seconds_text(at)),
+            RuleTime::During(from, to) => write!(f, "from {}s to {}s", seconds_text(from), seconds_text(to)),
+        }
+    }
+}
+
+/// Formats seconds as a trace has them: to the microsecond, without trailing zeros.
+pub fn seconds_text(at: Duration) -> String {
+    match at.subsec_micros() {
+        0 => at.as_secs().to_string(),
+        micros => format!("{}.{micros:06}", at.as_secs()).trim_end_matches('0').to_owned(),
+    }
+}

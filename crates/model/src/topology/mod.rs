@@ -1,0 +1,241 @@
+//! Topologies: graphs of vertices and directed links, or matrices of latencies. Their own text forms,
+//! generators, and the shortest paths. `splay-import` reads all other formats. Pure.
+//!
+//! A *place* is a vertex that hosts an instance: the instance at position 1 is at the first place and so on.
+
+mod generate;
+mod matrix;
+mod modelnet;
+mod paths;
+mod routes;
+mod sharing;
+pub mod xml;
+
+use std::time::Duration;
+
+pub use generate::{Generator, Link as LinkQuality, REGIONS, Shape, region_rtt_ms};
+pub use matrix::Matrix;
+pub use paths::{DEFAULT_QUEUE_PACKETS, NetworkPath, PathTable, placement};
+pub use routes::{Route, Routes};
+pub use sharing::{LinkLoad, shared};
+
+/// An error in a topology.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{element}: {problem}", line.map_or(String::new(), |line| format!("line {line}: ")))]
+pub struct TopologyError {
+    /// Line in the file, from 1.
+    pub line: Option<u32>,
+    /// The element or field, for example `<edge int_idx="4">`.
+    pub element: String,
+    /// The reason, a lower-case fragment.
+    pub problem: String,
+}
+
+impl TopologyError {
+    /// Makes an error of one line.
+    pub fn new(
+        line: impl Into<Option<u32>>,
+        element: impl Into<String>,
+        problem: impl Into<String>,
+    ) -> TopologyError {
+        // A name in the file may have line breaks, or codes for colours.
+        let plain = |text: String| {
+            if text.contains(char::is_control) { text.replace(char::is_control, " ") } else { text }
+        };
+        TopologyError { line: line.into(), element: plain(element.into()), problem: plain(problem.into()) }
+    }
+}
+
+/// Kinds of vertices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Hosts an instance (ModelNet's `virtnode`).
+    Host,
+    /// Only forwards packets (ModelNet's `gateway`).
+    Router,
+}
+
+/// A vertex of a graph.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Vertex {
+    /// Name in its file.
+    pub name: String,
+    /// Kind.
+    pub role: Role,
+    /// Coordinates in drawings, if the file has them: x to the right, y upwards.
+    pub at: Option<(f64, f64)>,
+}
+
+/// One direction of a link.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Link {
+    /// Index of the vertex at its beginning.
+    pub from: u32,
+    /// Index of the vertex at its end.
+    pub to: u32,
+    /// One-way delay.
+    pub latency: Duration,
+    /// Capacity in bits per second; `None`: unlimited.
+    pub bandwidth_bps: Option<u64>,
+    /// Probability from 0 to 1 that a packet is lost on it.
+    pub loss: f64,
+    /// Packets that it queues; `None`: the model's default.
+    pub queue_packets: Option<u32>,
+}
+
+/// A network of vertices and links.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Graph {
+    vertices: Vec<Vertex>,
+    links: Vec<Link>,
+    places: Vec<u32>,
+    /// The links from vertex v are `leaving[first[v]..first[v + 1]]`.
+    first: Vec<u32>,
+    leaving: Vec<u32>,
+}
+
+impl Graph {
+    /// Makes a graph with these places, in the order of positions. A link without a reverse gets one with the
+    /// same properties.
+    pub fn new(
+        vertices: Vec<Vertex>,
+        mut links: Vec<Link>,
+        places: Vec<u32>,
+    ) -> Result<Graph, TopologyError> {
+        let count = u32::try_from(vertices.len()).ok().filter(|&count| count < u32::MAX);
+        let count = count.ok_or_else(|| TopologyError::new(None, "graph", "too many vertices"))?;
+        let named = |index: u32| vertices[index as usize].name.as_str();
+        let mut known = std::collections::BTreeSet::new();
+        for link in &links {
+            assert!(link.from < count && link.to < count, "readers and generators know their vertices");
+            let element = || format!("link {} -> {}", named(link.from), named(link.to));
+            if link.from == link.to {
+                return Err(TopologyError::new(None, element(), "leads to where it comes from"));
+            }
+            if !known.insert((link.from, link.to)) {
+                return Err(TopologyError::new(None, element(), "is there twice"));
+            }
+        }
+        let missing = links.iter().filter(|link| !known.contains(&(link.to, link.from)));
+        let back = missing.map(|link| Link { from: link.to, to: link.from, ..link.clone() });
+        let back: Vec<Link> = back.collect();
+        links.extend(back);
+        let mut first = vec![0; vertices.len() + 1];
+        for link in &links {
+            first[link.from as usize + 1] += 1;
+        }
+        for index in 1..first.len() {
+            first[index] += first[index - 1];
+        }
+        let mut next = first.clone();
+        let mut leaving = vec![0; links.len()];
+        for (number, link) in links.iter().enumerate() {
+            let slot = &mut next[link.from as usize];
+            leaving[*slot as usize] = number as u32;
+            *slot += 1;
+        }
+        Ok(Graph { vertices, links, places, first, leaving })
+    }
+
+    /// All vertices.
+    pub fn vertices(&self) -> &[Vertex] {
+        &self.vertices
+    }
+
+    /// All links, each direction separately.
+    pub fn links(&self) -> &[Link] {
+        &self.links
+    }
+
+    /// Vertices that host instances, in the order of positions.
+    pub fn places(&self) -> &[u32] {
+        &self.places
+    }
+
+    /// Indices of the links from a vertex.
+    pub fn leaving(&self, vertex: u32) -> &[u32] {
+        &self.leaving[self.first[vertex as usize] as usize..self.first[vertex as usize + 1] as usize]
+    }
+
+    /// Returns a place that the first one does not reach, if there is one.
+    pub fn unreachable(&self) -> Option<&Vertex> {
+        let &start = self.places.first()?;
+        let mut seen = vec![false; self.vertices.len()];
+        let mut left = vec![start];
+        seen[start as usize] = true;
+        while let Some(vertex) = left.pop() {
+            for &link in self.leaving(vertex) {
+                let to = self.links[link as usize].to;
+                if !std::mem::replace(&mut seen[to as usize], true) {
+                    left.push(to);
+                }
+            }
+        }
+        let place = self.places.iter().find(|&&place| !seen[place as usize])?;
+        Some(&self.vertices[*place as usize])
+    }
+
+    /// Parses ModelNet XML. `warnings` gets what the text says without effect.
+    pub fn from_modelnet(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Graph, TopologyError> {
+        modelnet::parse(text, warnings)
+    }
+
+    /// Writes the graph as ModelNet XML, which [`Topology::parse`] reads.
+    pub fn to_modelnet(&self) -> String {
+        modelnet::write(self)
+    }
+}
+
+/// The end of messages about files in other formats.
+pub const FORMATS: &str = "SPLAY reads ModelNet XML, GraphML, GML, BRITE, and tables of latencies (a square, a triangle, or lines `from,to,ms`)";
+
+/// A network for a run.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Topology {
+    /// Vertices and links.
+    Graph(Graph),
+    /// Latencies between places only.
+    Matrix(Matrix),
+}
+
+impl Topology {
+    /// Parses what [`Topology::to_text`] writes: ModelNet XML, or a square of one-way milliseconds.
+    pub fn parse(text: &str) -> Result<Topology, TopologyError> {
+        if text.trim_start().starts_with('<') {
+            Topology::of_graph(Graph::from_modelnet(text, &mut Vec::new())?)
+        } else {
+            Matrix::from_csv(text).map(Topology::Matrix)
+        }
+    }
+
+    /// Checks that a graph has places, and that they reach each other.
+    pub fn of_graph(graph: Graph) -> Result<Topology, TopologyError> {
+        if graph.places.is_empty() {
+            return Err(TopologyError::new(None, "graph", "has no vertex that could host an instance"));
+        }
+        if let Some(vertex) = graph.unreachable() {
+            let element = format!("vertex {}", vertex.name);
+            return Err(TopologyError::new(None, element, "cannot be reached from the first place"));
+        }
+        Ok(Topology::Graph(graph))
+    }
+
+    /// Writes the topology without its names, in a form that has one meaning in every release.
+    pub fn to_text(&self) -> String {
+        match self {
+            Topology::Graph(graph) => graph.to_modelnet(),
+            Topology::Matrix(matrix) => matrix.to_csv(),
+        }
+    }
+
+    /// Number of places.
+    pub fn places(&self) -> usize {
+        match self {
+            Topology::Graph(graph) => graph.places.len(),
+            Topology::Matrix(matrix) => matrix.places(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

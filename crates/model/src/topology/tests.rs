@@ -1,0 +1,251 @@
+use super::*;
+use crate::quantity::duration;
+
+const MODELNET: &str = r#"<?xml version="1.0"?>
+<topology>
+  <vertices>
+    <vertex int_idx="1" role="virtnode" int_vn="1"/>
+    <vertex int_idx="2" role="virtnode" int_vn="2"/>
+    <vertex int_idx="3" role="gateway" int_vn="3"/>
+  </vertices>
+  <edges>
+    <edge int_idx="1" int_src="1" int_dst="3" specs="client-stub" int_delayms="5"/>
+    <edge int_idx="2" int_src="2" int_dst="3" specs="client-stub"/>
+    <edge int_idx="3" int_src="3" int_dst="2" specs="client-stub" int_delayms="7" dbl_kbps="768"/>
+  </edges>
+  <specs>
+    <client-stub dbl_plr="0.1" dbl_kbps="1024" int_delayms="50" int_qlen="10"/>
+  </specs>
+</topology>"#;
+
+fn graph(text: &str) -> Graph {
+    match Topology::parse(text).unwrap() {
+        Topology::Graph(graph) => graph,
+        Topology::Matrix(_) => panic!("a matrix"),
+    }
+}
+
+fn routes(text: &str) -> Routes {
+    Routes::new(graph(text))
+}
+
+fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+#[test]
+fn edges_override_specs_and_get_reverses() {
+    let mut routes = routes(MODELNET);
+    let [one, two] = routes.graph().places() else { panic!("two places") };
+    let (one, two) = (*one, *two);
+    let there = routes.route(one, two).unwrap();
+    assert_eq!((there.latency, there.bandwidth_bps), (ms(12), Some(768_000)));
+    assert!((there.loss - 0.19).abs() < 1e-12, "{}", there.loss);
+    assert_eq!(there.queue_packets, Some(10));
+    // Back: the spec's 50 ms, then the missing reverse of edge 1 with its 5.
+    assert_eq!(routes.route(two, one).unwrap().latency, ms(55));
+    assert!(routes.route(one, one).unwrap().links.is_empty());
+}
+
+#[test]
+fn virtual_nodes_count_from_zero_or_one() {
+    let zero = MODELNET.replace("int_vn=\"1\"", "int_vn=\"0\"").replace("int_vn=\"2\"", "int_vn=\"1\"");
+    assert_eq!(graph(&zero).places(), graph(MODELNET).places());
+    // Positions are in the order of the numbers, not in that of the file.
+    let turned = MODELNET.replace("\"virtnode\" int_vn=\"1\"", "\"virtnode\" int_vn=\"x\"");
+    let turned = turned.replace("int_vn=\"2\"", "int_vn=\"1\"").replace("int_vn=\"x\"", "int_vn=\"2\"");
+    assert_eq!(graph(&turned).places(), [1, 0]);
+}
+
+#[test]
+fn errors_tell_line_and_element() {
+    let cases = [
+        (
+            "int_dst=\"3\" specs=\"client-stub\" int_delayms=\"5\"",
+            "int_dst=\"9\"",
+            "line 9: <edge int_idx=\"1\">: `int_dst` is 9",
+        ),
+        (
+            "specs=\"client-stub\"/>",
+            "specs=\"nothing\"/>",
+            "line 10: <edge int_idx=\"2\">: no spec is called `nothing`",
+        ),
+        (
+            "int_delayms=\"7\"",
+            "int_delayms=\"soon\"",
+            "line 11: <edge int_idx=\"3\">: `int_delayms` is `soon`",
+        ),
+        ("int_delayms=\"7\"", "int_delayms=\"-7\"", "line 11: <edge int_idx=\"3\">: `int_delayms` is `-7`"),
+        (
+            "dbl_plr=\"0.1\"",
+            "dbl_plr=\"1.1\"",
+            "line 14: <client-stub dbl_plr=\"1.1\">: `dbl_plr` is more than 1",
+        ),
+        ("int_vn=\"2\"", "int_vn=\"1\"", "line 5: <vertex int_idx=\"2\">: another virtnode"),
+        ("int_idx=\"2\" role", "int_idx=\"1\" role", "line 5: <vertex int_idx=\"1\">: another vertex"),
+        ("<specs>", "<specs", "line "),
+    ];
+    for (good, bad, reported) in cases {
+        assert!(MODELNET.contains(good), "{good}");
+        let error = Topology::parse(&MODELNET.replacen(good, bad, 1)).unwrap_err().to_string();
+        assert!(error.starts_with(reported), "{bad}: {error}");
+        assert!(!error.contains('\n'), "{error}");
+    }
+}
+
+/// The topology, and the warnings as users see them.
+fn with_warnings(text: &str) -> (Routes, Vec<String>) {
+    let mut warnings = Vec::new();
+    let graph = Graph::from_modelnet(text, &mut warnings).unwrap();
+    (Routes::new(graph), warnings.iter().map(ToString::to_string).collect())
+}
+
+#[test]
+fn modelnet_files_are_read_as_by_the_original() {
+    let (mut routes, warnings) =
+        with_warnings(&MODELNET.replace("int_src=\"3\" int_dst=\"2\"", "int_src=\"2\" int_dst=\"3\""));
+    // The last of two edges counts: 7 ms instead of 50.
+    assert_eq!(routes.route(1, 0).unwrap().latency, ms(12));
+    let reported = "line 11: <edge int_idx=\"3\">: replaces the edge in line 10 between the same vertices";
+    assert_eq!(warnings, [reported]);
+    let (_, warnings) = with_warnings(&MODELNET.replace("gateway", "router"));
+    assert_eq!(
+        warnings,
+        ["line 6: <vertex int_idx=\"3\">: its role `router` is not virtnode: it is a router"]
+    );
+    let (routes, warnings) = with_warnings(
+        &MODELNET
+            .replace("gateway", "stub")
+            .replace("</edges>", "<edge int_src=\"1\" int_dst=\"1\"/></edges>"),
+    );
+    assert_eq!((routes.graph().links().len(), warnings), (4, vec![]));
+}
+
+#[test]
+fn modelnet_files_lose_machines() {
+    let text = r#"<topology><vertices>
+        <vertex int_idx="1" role="virtnode" int_vn="1"/>
+        <vertex int_idx="3" role="virtnode" int_vn="3"/>
+        <vertex int_idx="4" role="virtnode" int_vn="4"/></vertices><edges>
+        <edge int_idx="1" int_src="1" int_dst="2" int_delayms="12"/>
+        <edge int_idx="2" int_src="1" int_dst="3" int_delayms="31"/>
+        <edge int_idx="3" int_src="2" int_dst="4" int_delayms="11"/>
+        <edge int_idx="4" int_src="1" int_dst="4" int_delayms="18"/></edges></topology>"#;
+    let (mut routes, warnings) = with_warnings(text);
+    assert_eq!(routes.graph().places(), [0, 1, 2]);
+    assert_eq!(routes.route(0, 2).unwrap().latency, ms(18));
+    let expected = "line 5: <edge int_idx=\"1\">: `int_dst` is 2, which is no vertex's int_idx (2 such edges have no effect)";
+    assert_eq!(warnings, [expected]);
+}
+
+#[test]
+fn unconnected_places_are_errors() {
+    let cut = MODELNET.replace("<edge int_idx=\"2\" int_src=\"2\" int_dst=\"3\" specs=\"client-stub\"/>", "");
+    let cut = cut.replace("<edge int_idx=\"3\" int_src=\"3\" int_dst=\"2\" specs=\"client-stub\" int_delayms=\"7\" dbl_kbps=\"768\"/>", "");
+    assert_eq!(
+        Topology::parse(&cut).unwrap_err().to_string(),
+        "vertex 2: cannot be reached from the first place"
+    );
+}
+
+#[test]
+fn paths_are_the_shortest_and_remembered_within_bounds() {
+    let made: Generator = "scale-free:n=60,m=2".parse().unwrap();
+    let graph = made.generate(1, 5).unwrap();
+    let count = graph.vertices().len();
+    // Floyd and Warshall's algorithm computes the expected answers.
+    let mut best = vec![vec![u128::MAX / 4; count]; count];
+    (0..count).for_each(|vertex| best[vertex][vertex] = 0);
+    for link in graph.links() {
+        best[link.from as usize][link.to as usize] = link.latency.as_nanos();
+    }
+    for middle in 0..count {
+        for from in 0..count {
+            for to in 0..count {
+                best[from][to] = best[from][to].min(best[from][middle] + best[middle][to]);
+            }
+        }
+    }
+    let places = graph.places().to_vec();
+    let mut routes = Routes::with_sources(graph, 7);
+    for &from in &places {
+        for &to in &places {
+            let path = routes.route(from, to).unwrap();
+            assert_eq!(path.latency.as_nanos(), best[from as usize][to as usize]);
+        }
+        assert!(routes.remembered() <= 7);
+    }
+    assert_eq!(routes.computed(), places.len() as u64);
+}
+
+#[test]
+fn generators_follow_their_parameters() {
+    for (text, places, vertices) in [
+        ("star", 9, 10),
+        ("dumbbell:n=5", 5, 7),
+        ("transit-stub:n=40,transits=3,transit-size=2,stubs=2,stub-size=3", 40, 40 + 3 * 2 * 7),
+        ("scale-free:n=30,m=3", 30, 60),
+        ("regions:regions=4", 9, 13),
+    ] {
+        let made: Generator = text.parse().unwrap();
+        let graph = made.generate(9, 3).unwrap();
+        assert_eq!((graph.places().len(), graph.vertices().len()), (places, vertices), "{text}");
+        assert_eq!(graph.unreachable(), None, "{text}");
+        assert_eq!(graph, made.generate(9, 3).unwrap(), "{text}");
+        // The written text is parsed into the same graph, except for names and coordinates.
+        let again = self::graph(&graph.to_modelnet());
+        assert_eq!((again.links(), again.places()), (graph.links(), graph.places()), "{text}");
+    }
+    let seeded = |seed| "scale-free:n=30".parse::<Generator>().unwrap().generate(1, seed).unwrap();
+    assert_ne!(seeded(1), seeded(2));
+}
+
+#[test]
+fn scale_free_graphs_have_hubs() {
+    let graph = "scale-free:n=2000,m=2".parse::<Generator>().unwrap().generate(1, 1).unwrap();
+    let mut degrees: Vec<usize> = (0..2000).map(|router| graph.leaving(router).len() - 1).collect();
+    degrees.sort_unstable();
+    // Of 2 (n - 2) + 1 links each counts twice: 4 per router on average. In a random graph of that mean
+    // (Poisson) no router would have more than about 15 links; the greatest degree here is about m sqrt(n) =
+    // 89.
+    assert_eq!(degrees.iter().sum::<usize>(), 2 * (2 * (2000 - 2) + 1));
+    assert!(degrees[1999] > 45, "{}", degrees[1999]);
+    assert!(degrees[0] >= 1 && degrees[1000] <= 3, "half of all have few");
+}
+
+#[test]
+fn regions_are_as_far_apart_as_documented() {
+    for a in 0..REGIONS.len() {
+        for b in 0..REGIONS.len() {
+            for over in 0..REGIONS.len() {
+                let detour = region_rtt_ms(a, over) + region_rtt_ms(over, b);
+                assert!(region_rtt_ms(a, b) <= detour, "{a} {b} over {over}");
+            }
+        }
+    }
+    let graph = "regions".parse::<Generator>().unwrap().generate(16, 1).unwrap();
+    let places = graph.places().to_vec();
+    let mut routes = Routes::new(graph);
+    // us-east to eu-west: 68 ms for a round trip, and four times a quarter of a millisecond.
+    let (there, back) =
+        (routes.route(places[0], places[2]).unwrap(), routes.route(places[2], places[0]).unwrap());
+    assert_eq!(there.latency + back.latency, ms(69));
+    assert_eq!(routes.route(places[0], places[8]).unwrap().latency, duration("500us").unwrap());
+}
+
+#[test]
+fn bad_generators_are_errors() {
+    let cases = [
+        ("ring", "topology `ring`: is not one of star, dumbbell"),
+        ("star:n", "star: `n`: is not of the form KEY=VALUE"),
+        ("star:n=0", "star: n: `0` is not a number from 1 on"),
+        ("star:m=2", "star: m: is not one of n, latency"),
+        ("star:latency=fast", "star: latency: `fast` is not a duration"),
+        ("regions:regions=9", "regions: regions: there are only 8"),
+    ];
+    for (text, reported) in cases {
+        let error = text.parse::<Generator>().unwrap_err().to_string();
+        assert!(error.starts_with(reported), "{text}: {error}");
+    }
+    assert!("scale-free:n=9000000".parse::<Generator>().unwrap().generate(1, 1).is_err());
+}
