@@ -30,7 +30,7 @@ pub struct Interrupt {
 
 impl Interrupt {
     /// Handles signals on an OS thread of its own. The first signal stops the computation. If the process still runs
-    /// after [`STOP_TIMEOUT`], because native code computes, `conclude` is called repeatedly: it writes the results
+    /// after `STOP_TIMEOUT`, because native code computes, `conclude` is called repeatedly: it writes the results
     /// and exits, if it can. A second signal ends the process at once.
     pub fn listen(&self, mut conclude: impl FnMut() + Send + 'static) -> io::Result<()> {
         let interrupt = self.clone();

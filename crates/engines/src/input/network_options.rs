@@ -213,7 +213,7 @@ fn check_generator_units(topology: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Does the same as [`read_topology`] for a topology that the user has just written.
+/// Does the same as `read_topology` for a topology that the user has just written.
 pub fn load_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopology, Failure> {
     check_generator_units(topology)?;
     read_topology(topology, places, seed)
