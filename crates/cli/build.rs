@@ -10,24 +10,11 @@ fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("set by cargo")).join("../..");
     let root = root.canonicalize().expect("the folder of the sources");
-    let out = PathBuf::from(env::var_os("OUT_DIR").expect("set by cargo"));
-    fs::write(out.join("service_tests.rs"), service_tests(&root.join("crates/services")))
-        .expect("write the generated list");
     let commit = commit(&root).map_or(String::new(), |commit| format!(" ({commit})"));
     println!(
         "cargo:rustc-env=SPLAY_VERSION={}{commit}",
         env::var("CARGO_PKG_VERSION").expect("set by cargo")
     );
-}
-
-/// Declares the tests of the services' commands as modules. Only tests of this package can run `splay`.
-fn service_tests(services: &Path) -> String {
-    println!("cargo:rerun-if-changed={}", services.join("lib.rs").display());
-    let declare = |entry: fs::DirEntry| {
-        let file = entry.path().join("tests/command/mod.rs");
-        file.is_file().then(|| format!("#[path = {file:?}]\nmod {};\n", entry.file_name().display()))
-    };
-    fs::read_dir(services).expect("read the folder of the services").flatten().filter_map(declare).collect()
 }
 
 /// The commit of the sources, if it is known.

@@ -1,9 +1,8 @@
 //! Services that programs and people can use beside SPLAY's own libraries. The runtime knows none of them: a host program
 //! calls [`init`] when it starts.
 //!
-//! Each service has a folder with its core, the native modules over it, its Lua files in `lua`, its command of `splay`,
-//! and its tests. To remove one, delete its folder and its line below. The build script finds the folders.
-//! etcd's store is a crate of its own, because the controller and `splay run` serve it to jobs.
+//! Each service has a folder of its name in `src/` (its core, native modules and command), in `lua/` and in `tests/`.
+//! etcd's store is a crate of its own, because the controller serves it to jobs.
 
 pub mod etcd;
 pub mod nbd;
@@ -11,27 +10,29 @@ pub mod objstore;
 pub mod traffic;
 
 mod failure;
-#[cfg(test)]
-mod tests;
 mod tls_options;
 
 use std::process::ExitCode;
 
 use clap::{ArgMatches, FromArgMatches};
-use splay_runtime::registry::Extension;
+use splay_runtime::registry::{Extension, add_libraries};
 
 pub use failure::{Failure, STATUS_BROKEN, complain};
 
-include!(concat!(env!("OUT_DIR"), "/services.rs"));
+/// All services.
+pub static SERVICES: &[Service] = &[etcd::SERVICE, nbd::SERVICE, objstore::SERVICE, traffic::SERVICE];
 
 /// Adds the libraries of all services to the runtime, before its first use. Further calls do nothing.
 pub fn init() {
-    splay_runtime::registry::add_libraries(EXTENSIONS);
+    let libraries: Vec<Extension> = SERVICES.iter().map(|service| service.libraries).collect();
+    add_libraries(&libraries);
 }
 
-/// What the `splay` command needs to know of a service.
+/// The libraries and the command of a service.
 #[derive(Debug)]
 pub struct Service {
+    /// Its native modules and Lua files.
+    libraries: Extension,
     /// Its command, such as `splay nbd`.
     pub command: ServiceCommand,
     /// Scripts that its command or its libraries run.

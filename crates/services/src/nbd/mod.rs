@@ -5,12 +5,16 @@ mod command;
 pub mod protocol;
 
 use clap::Args;
-use splay_runtime::registry::Part;
-use splay_runtime::vm::NativeModule;
+use splay_runtime::registry::{Extension, Part};
 
 use crate::{Service, ServiceCommand, parsed};
 
 pub const SERVICE: Service = Service {
+    libraries: Extension {
+        modules: &[binding::MODULE],
+        sources: include!(concat!(env!("OUT_DIR"), "/nbd.rs")),
+        parts: PARTS,
+    },
     command: ServiceCommand {
         name: "nbd",
         define: command::NbdArgs::augment_args,
@@ -19,9 +23,7 @@ pub const SERVICE: Service = Service {
     scripts: None,
 };
 
-pub const MODULES: &[NativeModule] = &[binding::MODULE];
-
-pub const PARTS: &[Part] = &[
+const PARTS: &[Part] = &[
     Part::methods("splay.nbd_client", &["splay.nbd"]),
     Part::hidden("splay.nbd_command"),
     Part::hidden("splay.nbd_connection"),

@@ -4,16 +4,18 @@ mod binding;
 mod command;
 mod nested;
 pub mod objects;
-#[cfg(test)]
-mod tests;
 
 use clap::Args;
-use splay_runtime::registry::Part;
-use splay_runtime::vm::NativeModule;
+use splay_runtime::registry::{Extension, Part};
 
 use crate::{Scripts, Service, ServiceCommand, parsed};
 
 pub const SERVICE: Service = Service {
+    libraries: Extension {
+        modules: &[binding::MODULE],
+        sources: include!(concat!(env!("OUT_DIR"), "/objstore.rs")),
+        parts: PARTS,
+    },
     command: ServiceCommand {
         name: "objstore",
         define: command::ObjstoreArgs::augment_args,
@@ -26,9 +28,7 @@ pub const SERVICE: Service = Service {
     }),
 };
 
-pub const MODULES: &[NativeModule] = &[binding::MODULE];
-
-pub const PARTS: &[Part] = &[
+const PARTS: &[Part] = &[
     Part::methods("splay.objstore_replica", &["splay.objstore"]),
     Part::hidden("splay.objstore_access"),
     Part::hidden("splay.objstore_tls"),

@@ -1,10 +1,13 @@
 //! Runs the Lua tests of all services: over real sockets, in the sandbox and in simulation.
 //! `LUALIB_TEST=nbd` runs `nbd_test.lua` only.
 
-#[path = "../runtime/tests/side_by_side/mod.rs"]
+#[path = "../../runtime/tests/side_by_side/mod.rs"]
 mod side_by_side;
-#[path = "../runtime/tests/sandbox/stage.rs"]
-pub mod stage;
+#[path = "../../runtime/tests/sandbox/stage.rs"]
+mod stage;
+
+mod objstore;
+mod traffic;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,27 +17,22 @@ use splay_runtime::driver::Driver;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;
-use splay_runtime::registry::add_libraries;
 use splay_runtime::standalone::{ProgramOutput, run_program_over};
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
 use self::side_by_side::side_by_side;
 use self::stage::Stage;
 
-/// Adds the services before the first test, as the `main` of a host program does.
-#[used]
-#[unsafe(link_section = ".init_array")]
-static START: extern "C" fn() = {
-    extern "C" fn start() {
-        add_libraries(crate::EXTENSIONS);
-    }
-    start
-};
-
 /// Tests of functions that the sandbox removes.
 const NOT_IN_SANDBOX: [&str; 2] = ["nbd_client_test.lua", "objstore_directory_test.lua"];
 
-/// The files `SERVICE/tests/NAME_test.lua`.
+/// A sandbox whose programs have the libraries of the services.
+fn new_stage() -> Stage {
+    splay_services::init();
+    Stage::new()
+}
+
+/// The files `tests/SERVICE/NAME_test.lua`.
 fn test_files() -> Vec<PathBuf> {
     let entries = |folder: &Path| {
         let entries = std::fs::read_dir(folder).into_iter().flatten();
@@ -42,9 +40,8 @@ fn test_files() -> Vec<PathBuf> {
     };
     let wanted = std::env::var("LUALIB_TEST")
         .map_or_else(|_| "_test.lua".to_owned(), |name| format!("/{name}_test.lua"));
-    let services = entries(Path::new(env!("CARGO_MANIFEST_DIR")));
-    let mut files: Vec<PathBuf> =
-        services.iter().flat_map(|service| entries(&service.join("tests"))).collect();
+    let services = entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests"));
+    let mut files: Vec<PathBuf> = services.iter().flat_map(|service| entries(service)).collect();
     files.retain(|file| file.to_string_lossy().ends_with(&wanted));
     files.sort();
     assert!(!files.is_empty(), "no test file");
@@ -75,6 +72,7 @@ fn failure(file: &Path, driver: Box<dyn Driver>, limit: Duration) -> Option<Stri
 
 #[test]
 fn libraries_work_over_real_sockets() {
+    splay_services::init();
     let failures = side_by_side(&test_files(), |file| {
         failure(file, Box::new(RealDriver::new().expect("driver")), Duration::from_secs(120))
     });
@@ -84,6 +82,7 @@ fn libraries_work_over_real_sockets() {
 
 #[test]
 fn libraries_work_in_simulation() {
+    splay_services::init();
     let driver = || Box::new(VirtualDriver::new(1, &NetworkConfig::default()));
     let run = |file: &PathBuf| failure(file, driver(), Duration::from_secs(3600));
     let failures: Vec<String> = test_files().iter().filter_map(run).collect();
@@ -97,7 +96,7 @@ fn libraries_work_in_the_sandbox() {
     let outputs = side_by_side(&files, |file| {
         let name = file.file_name().expect("has a name").to_string_lossy();
         let source = std::fs::read(file).expect("readable");
-        Stage::new().run_freely(&name, &source, file.parent().expect("in a folder"))
+        new_stage().run_freely(&name, &source, file.parent().expect("in a folder"))
     });
     let wrong = |lines: &Vec<String>| {
         let ended = lines.last().is_some_and(|line| line.starts_with("1 END Exit("));

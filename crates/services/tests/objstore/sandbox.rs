@@ -1,10 +1,10 @@
 //! Object stores in the sandbox.
 
-use crate::tests::stage::Stage;
+use crate::new_stage;
 
 #[test]
 fn object_stores_share_the_quota_of_files() {
-    let stage = Stage::new();
+    let stage = new_stage();
     let program = r#"
         local objstore = require "splay.objstore"
         local kept = assert(objstore.open { directory = "../../escape", flush = "never" })

@@ -17,7 +17,6 @@ mod signal;
 mod worker;
 
 #[cfg(test)]
-#[path = "tests/workloads.rs"]
 mod tests;
 
 pub use error::Error;

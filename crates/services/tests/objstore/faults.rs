@@ -24,6 +24,7 @@ fn seconds(seconds: f64) -> Duration {
 /// Runs the app with faults that end before 20 s, when the result is checked. Returns the lines and the
 /// recording's hash.
 fn run(faults: &str, seed: u64) -> (Vec<String>, Vec<EndReason>, u128) {
+    splay_services::init();
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps/objstore.lua");
     let program = Arc::new(Program::load(&file).expect("program loads"));
     let lines = Rc::new(RefCell::new(Vec::new()));

@@ -1,10 +1,10 @@
 //! Traffic in the sandbox takes a grant, and counts against the limits of the instance.
 
-use crate::tests::stage::Stage;
+use crate::new_stage;
 
 #[test]
 fn traffic_takes_a_grant() {
-    let stage = Stage::new();
+    let stage = new_stage();
     let refused = r#"
         local traffic = require "splay.traffic"
         print(traffic.run { host = "127.0.0.1" })
@@ -18,7 +18,7 @@ fn traffic_takes_a_grant() {
 
 #[test]
 fn traffic_keeps_within_limits() {
-    let stage = Stage::new();
+    let stage = new_stage();
     let program = r#"
         require "splay.base"
         local traffic = require "splay.traffic"

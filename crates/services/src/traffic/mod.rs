@@ -3,17 +3,19 @@
 mod binding;
 mod command;
 pub mod engine;
-#[cfg(test)]
-mod tests;
 
 use clap::Args;
-use splay_runtime::registry::Part;
-use splay_runtime::vm::NativeModule;
+use splay_runtime::registry::{Extension, Part};
 
 use self::engine::hooks::Hook;
 use crate::{Scripts, Service, ServiceCommand, parsed};
 
 pub const SERVICE: Service = Service {
+    libraries: Extension {
+        modules: &[binding::MODULE],
+        sources: include!(concat!(env!("OUT_DIR"), "/traffic.rs")),
+        parts: PARTS,
+    },
     command: ServiceCommand {
         name: "traffic",
         define: command::TrafficArgs::augment_args,
@@ -22,9 +24,7 @@ pub const SERVICE: Service = Service {
     scripts: Some(Scripts { has_global: is_hook, globals: command::script_globals }),
 };
 
-pub const MODULES: &[NativeModule] = &[binding::MODULE];
-
-pub const PARTS: &[Part] = &[Part::hidden("splay.traffic_flows")];
+const PARTS: &[Part] = &[Part::hidden("splay.traffic_flows")];
 
 /// Whether a script registers hooks with this function, such as `client_close`.
 fn is_hook(name: &str) -> bool {
