@@ -1,6 +1,7 @@
 //! Reduces a history that no order explains to a few operations that already contradict each other.
 
-use crate::search::is_violated;
+use crate::OperationKind::{Cas, Get, Put, Read, Write};
+use crate::check::is_violated;
 use crate::{Model, Operation, Outcome, Value};
 
 /// Steps of all searches together. A result that is not minimal is still right.
@@ -9,7 +10,7 @@ const MAX_STEPS: u64 = 1_000_000;
 /// Returns operations that no order explains, as few as possible, in the order of their calls.
 pub(crate) fn smallest<'a>(model: Model, operations: &[&'a Operation]) -> Vec<&'a Operation> {
     let mut reduction = Reduction { model, left: MAX_STEPS, kept: operations.to_vec() };
-    let compares = |operation: &&Operation| operation.name == "cas";
+    let compares = |operation: &&Operation| operation.kind == Cas;
     if matches!(model, Model::Register | Model::Map) && !operations.iter().any(compares) {
         reduction.remove_by(|operation| value_of(operation).cloned());
     }
@@ -35,7 +36,7 @@ impl<'a> Reduction<'a> {
 
     /// Removes operations that change nothing.
     fn remove_reads(&mut self) {
-        let reads = |operation: &&&Operation| ["read", "get", "contains"].contains(&operation.name.as_str());
+        let reads = |operation: &&&Operation| operation.kind.is_read();
         let reads: Vec<u64> = self.kept.iter().filter(reads).map(|operation| operation.called).collect();
         self.remove(reads, |operation, removed| removed.binary_search(&operation.called).is_ok());
     }
@@ -64,9 +65,9 @@ impl<'a> Reduction<'a> {
 
 /// The value that an operation of a register or a key writes or returns.
 fn value_of(operation: &Operation) -> Option<&Value> {
-    match (operation.name.as_str(), &operation.outcome) {
-        ("write" | "put", _) => operation.arguments.last().filter(|value| !value.is_empty()),
-        ("read" | "get", Outcome::Ok(results)) => results.first().filter(|value| !value.is_empty()),
+    match (operation.kind, &operation.outcome) {
+        (Write | Put, _) => operation.arguments.last().filter(|value| !value.is_empty()),
+        (Read | Get, Outcome::Ok(results)) => results.first().filter(|value| !value.is_empty()),
         _ => None,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::transactions::same_steps;
 use crate::value::canonical;
-use crate::{Model, Value};
+use crate::{Model, OperationKind, Value};
 
 /// The known result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,8 +22,7 @@ pub enum Outcome {
 pub struct Operation {
     /// Number of the client that called it.
     pub client: u32,
-    /// Name: `read`, `write` ...
-    pub name: String,
+    pub kind: OperationKind,
     /// Arguments.
     pub arguments: Vec<Value>,
     /// Result.
@@ -121,11 +120,11 @@ impl History {
         match phase {
             Phase::Invoke { name, arguments } => {
                 let arguments: Vec<Value> = arguments.iter().map(canonical).collect();
-                self.model.accepts(&name, &arguments)?;
+                let kind = self.model.accepts(&name, &arguments)?;
                 self.open.insert((client, number), self.operations.len());
                 self.operations.push(Operation {
                     client,
-                    name,
+                    kind,
                     arguments,
                     outcome: Outcome::Unknown,
                     called: now,
@@ -140,8 +139,9 @@ impl History {
                 match end {
                     Phase::Ok(results) => {
                         let results: Vec<Value> = results.iter().map(canonical).collect();
-                        self.model.accepts_result(&operation.name, &results)?;
-                        if operation.name == "txn" && !same_steps(&operation.arguments, &results) {
+                        self.model.accepts_result(operation.kind.name(), &results)?;
+                        if operation.kind == OperationKind::Txn && !same_steps(&operation.arguments, &results)
+                        {
                             return Err(HistoryError::OtherSteps(number, client));
                         }
                         operation.outcome = Outcome::Ok(results);

@@ -3,8 +3,10 @@
 //! order of events.
 
 mod blocks;
+mod check;
 mod contradiction;
 mod history;
+mod kind;
 mod model;
 mod queue;
 mod register;
@@ -13,9 +15,10 @@ mod set;
 mod transactions;
 mod value;
 
+pub use check::{Budget, Verdict, Violation, check};
 pub use history::{History, HistoryError, Operation, Outcome, Phase};
+pub use kind::OperationKind;
 pub use model::Model;
-pub use search::{Budget, Verdict, Violation, check};
 
 pub use value::show;
 

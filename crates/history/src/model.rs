@@ -3,6 +3,9 @@
 use rpds::{HashTrieMap, HashTrieSet, Queue};
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::OperationKind::{
+    self, Add, Cas, Contains, Delete, Dequeue, Enqueue, Get, Put, Read, Remove, Txn, Write,
+};
 use crate::transactions::{Action, Step, appended};
 use crate::value::{FALSE, NIL, TRUE, items};
 use crate::{HistoryError, Operation, Outcome, Value};
@@ -44,45 +47,47 @@ impl Model {
         }
     }
 
-    fn operations(self) -> (&'static [(&'static str, usize)], &'static str) {
+    fn operations(self) -> (&'static [(OperationKind, usize)], &'static str) {
         match self {
-            Model::Register => {
-                (&[("read", 0), ("write", 1), ("cas", 2)], "read(), write(value), cas(old, new)")
-            }
+            Model::Register => (&[(Read, 0), (Write, 1), (Cas, 2)], "read(), write(value), cas(old, new)"),
             Model::Map => (
-                &[("get", 1), ("put", 2), ("delete", 1), ("cas", 3)],
+                &[(Get, 1), (Put, 2), (Delete, 1), (Cas, 3)],
                 "get(key), put(key, value), delete(key), cas(key, old, new)",
             ),
             Model::Set => (
-                &[("add", 1), ("remove", 1), ("contains", 1), ("read", 0)],
+                &[(Add, 1), (Remove, 1), (Contains, 1), (Read, 0)],
                 "add(value), remove(value), contains(value), read()",
             ),
-            Model::Queue => (&[("enqueue", 1), ("dequeue", 0)], "enqueue(value), dequeue()"),
+            Model::Queue => (&[(Enqueue, 1), (Dequeue, 0)], "enqueue(value), dequeue()"),
             Model::Append | Model::Registers => (&[], "txn(step, ...)"),
         }
     }
 
-    /// Checks that the model has such an operation.
-    pub fn accepts(self, name: &str, arguments: &[Value]) -> Result<(), HistoryError> {
+    /// Returns the kind of an operation, if the model has it.
+    pub fn accepts(self, name: &str, arguments: &[Value]) -> Result<OperationKind, HistoryError> {
         let (operations, known) = self.operations();
-        let is_transaction = operations.is_empty() && name == "txn" && !arguments.is_empty();
-        if !is_transaction && !operations.contains(&(name, arguments.len())) {
-            let (name, arguments) = (name.to_owned(), arguments.len());
-            return Err(HistoryError::NoOperation { model: self.name(), name, arguments, known });
+        if operations.is_empty() && name == Txn.name() && !arguments.is_empty() {
+            return self.accepts_steps(arguments).map(|()| Txn);
         }
-        if is_transaction { self.accepts_steps(arguments) } else { Ok(()) }
+        let found = operations.iter().find(|(kind, count)| kind.name() == name && *count == arguments.len());
+        found.map(|(kind, _)| *kind).ok_or_else(|| {
+            let (name, arguments) = (name.to_owned(), arguments.len());
+            HistoryError::NoOperation { model: self.name(), name, arguments, known }
+        })
     }
 
     /// Checks the type of an operation's results. A missing result is that of an operation which succeeded.
     pub fn accepts_result(self, name: &str, results: &[Value]) -> Result<(), HistoryError> {
         let wrong = |wanted| Err(HistoryError::NoResult { operation: name.to_owned(), wanted });
-        match (name, results) {
-            ("txn", []) => Ok(()),
-            ("txn", _) => self.accepts_steps(results),
-            ("cas" | "contains", [result, ..]) if ![NIL, TRUE, FALSE].contains(&&result[..]) => {
+        let mut kinds = self.operations().0.iter().map(|(kind, _)| *kind).chain([Txn]);
+        let Some(kind) = kinds.find(|kind| kind.name() == name) else { return Ok(()) };
+        match (kind, results) {
+            (Txn, []) => Ok(()),
+            (Txn, _) => self.accepts_steps(results),
+            (Cas | Contains, [result, ..]) if ![NIL, TRUE, FALSE].contains(&&result[..]) => {
                 wrong("true or false")
             }
-            ("read", [result, ..]) if self == Model::Set && result.starts_with(b"d") => {
+            (Read, [result, ..]) if self == Model::Set && result.starts_with(b"d") => {
                 wrong("an array of all elements")
             }
             _ => Ok(()),
@@ -179,18 +184,18 @@ impl State {
         match self {
             State::Cell(held) => {
                 // The first argument of a map's operations is the key.
-                let values = match operation.name.as_str() {
-                    "get" | "delete" | "put" => &arguments[1..],
-                    "cas" => &arguments[arguments.len() - 2..],
+                let values = match operation.kind {
+                    Get | Delete | Put => &arguments[1..],
+                    Cas => &arguments[arguments.len() - 2..],
                     _ => &arguments[..],
                 };
-                match operation.name.as_str() {
-                    "read" | "get" => {
+                match operation.kind {
+                    Read | Get => {
                         let fits = results.is_none_or(|results| value(results) == held.as_ref());
                         fits.then(|| self.clone())
                     }
-                    "write" | "put" => Some(State::Cell(value(values).cloned())),
-                    "delete" => Some(State::Cell(None)),
+                    Write | Put => Some(State::Cell(value(values).cloned())),
+                    Delete => Some(State::Cell(None)),
                     _ => {
                         let same = value(&values[..1]) == held.as_ref();
                         let next =
@@ -209,10 +214,10 @@ impl State {
                     return fits.then(|| self.clone());
                 };
                 let there = values.contains(element);
-                match operation.name.as_str() {
-                    "contains" => gave(there).then(|| self.clone()),
-                    "add" if there => Some(self.clone()),
-                    "add" => Some(State::Set {
+                match operation.kind {
+                    Contains => gave(there).then(|| self.clone()),
+                    Add if there => Some(self.clone()),
+                    Add => Some(State::Set {
                         values: values.insert(element.clone()),
                         hash: hash.wrapping_add(xxh3_128(element)),
                     }),

@@ -3,7 +3,8 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::search::Finding;
+use crate::OperationKind::{Dequeue, Enqueue};
+use crate::check::Finding;
 use crate::{Operation, Outcome, Value};
 
 /// The life of a value in the queue.
@@ -18,7 +19,7 @@ struct Life<'a> {
 /// Looks for the patterns.
 pub(crate) fn patterns<'a>(operations: &[&'a Operation]) -> Finding<'a> {
     let mut lives: FxHashMap<&Value, Life<'a>> = FxHashMap::default();
-    for put in operations.iter().filter(|operation| operation.name == "enqueue") {
+    for put in operations.iter().filter(|operation| operation.kind == Enqueue) {
         let put_answered = put.answered.unwrap_or(u64::MAX);
         let life = Life { put, put_answered, taken: None, take_called: u64::MAX };
         if lives.insert(&put.arguments[0], life).is_some() {
@@ -26,7 +27,7 @@ pub(crate) fn patterns<'a>(operations: &[&'a Operation]) -> Finding<'a> {
         }
     }
     let (mut empty, mut unseen) = (Vec::new(), Vec::new());
-    for &take in operations.iter().filter(|operation| operation.name == "dequeue") {
+    for &take in operations.iter().filter(|operation| operation.kind == Dequeue) {
         let Outcome::Ok(results) = &take.outcome else {
             unseen.push(take.called);
             continue;

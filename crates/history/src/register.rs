@@ -2,9 +2,10 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::OperationKind::{Delete, Get, Put, Read, Write};
 use crate::blocks::{Access, blocks, disorder, overlap};
+use crate::check::Finding;
 use crate::model::answered;
-use crate::search::Finding;
 use crate::value::NIL;
 use crate::{Operation, Outcome};
 
@@ -29,13 +30,13 @@ impl<'a> Effect<'a> {
             Outcome::Ok(results) => Some(&results[..]),
             Outcome::Unknown | Outcome::Failed => None,
         };
-        match operation.name.as_str() {
-            "read" | "get" => Effect {
+        match operation.kind {
+            Read | Get => Effect {
                 read: results.map(|results| results.first().map_or(NIL, |value| &value[..])),
                 ..none
             },
-            "write" | "put" => Effect { written: Some(last(1)), ..none },
-            "delete" => Effect { written: Some(NIL), ..none },
+            Write | Put => Effect { written: Some(last(1)), ..none },
+            Delete => Effect { written: Some(NIL), ..none },
             _ if results.is_none_or(answered) => {
                 Effect { read: Some(last(2)), written: Some(last(1)), ..none }
             }

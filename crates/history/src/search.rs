@@ -1,153 +1,59 @@
-//! Searches for an order that explains a history: the algorithm of Wing and Gong (1993) with the cache of
-//! Lowe (2017). Independent parts of an object are searched separately.
-
-use std::collections::BTreeMap;
+//! Searches for an order that explains a history: the algorithm of Wing and Gong (1993) with the cache of Lowe (2017).
+//!
+//! ```text
+//! A: |------- write(1) -------|
+//! B:    |-- read() -> 1 --|
+//! C:                             |-- read() -> nil --|
+//! ```
+//! An operation may come next if it was called before any remaining one was answered: at first A or B. B does not fit the
+//! empty register, so the search takes A, then B. C does not fit after them, and no other choice is left: no order exists.
+//! The cache holds each set of chosen operations with its state, so that the search never continues twice from there.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use crate::contradiction::smallest;
+use crate::OperationKind::{
+    Add, Cas, Contains, Delete, Dequeue, Enqueue, Get, Put, Read, Remove, Txn, Write,
+};
 use crate::model::{State, elements};
-use crate::{History, Model, Operation, Outcome, Value, queue, register, set};
-
-/// Bound of a search, since the problem is NP-complete.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Budget {
-    /// Steps of about 200 ns.
-    pub steps: u64,
-}
-
-impl Default for Budget {
-    fn default() -> Self {
-        Budget { steps: 50_000_000 }
-    }
-}
-
-/// The result of a search.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Verdict {
-    /// Some order explains all results.
-    Linearizable,
-    /// No order does.
-    Violated(Violation),
-    /// The budget was too small.
-    Undecided,
-}
-
-/// The evidence that no order exists.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Violation {
-    /// The key or element, if operations touch a single one.
-    pub part: Option<Value>,
-    /// The longest order that explains its operations.
-    pub explained: Vec<Operation>,
-    /// Operations that could follow, none of which fits.
-    pub unexplained: Vec<Operation>,
-    /// Few operations that already contradict each other.
-    pub contradiction: Vec<Operation>,
-    /// For transactions: the name of the anomaly.
-    pub anomaly: Option<&'static str>,
-    /// For transactions: why, with the operations numbered from 1.
-    pub reasons: Vec<String>,
-}
-
-/// What is known of operations without a search.
-pub(crate) enum Finding<'a> {
-    /// Some order explains them.
-    Fine,
-    /// These operations contradict each other.
-    Violated(Vec<&'a Operation>),
-    /// Only a search tells.
-    Unknown,
-}
-
-fn patterns<'a>(model: Model, operations: &[&'a Operation]) -> Finding<'a> {
-    match model {
-        Model::Register | Model::Map => register::patterns(operations),
-        Model::Set => set::patterns(operations),
-        Model::Queue => queue::patterns(operations),
-        Model::Append | Model::Registers => Finding::Unknown,
-    }
-}
-
-/// Checks a history.
-pub fn check(history: &History, budget: Budget) -> Verdict {
-    let model = history.model();
-    if matches!(model, Model::Append | Model::Registers) {
-        return crate::transactions::check(history, budget);
-    }
-    let whole = history.operations().any(|operation| operation.arguments.is_empty());
-    let mut parts: BTreeMap<Option<Value>, Vec<&Operation>> = BTreeMap::new();
-    for operation in history.operations() {
-        parts.entry(model.part(operation, whole)).or_default().push(operation);
-    }
-    let mut left = budget.steps;
-    let mut undecided = false;
-    for (part, operations) in parts {
-        let operations = needed(model, operations);
-        match find_order(model, &operations, &mut left) {
-            Ok(None) => {}
-            Ok(Some(violation)) => return Verdict::Violated(Violation { part, ..violation }),
-            Err(OutOfBudget) => undecided = true,
-        }
-    }
-    if undecided { Verdict::Undecided } else { Verdict::Linearizable }
-}
-
-/// Looks for an order that explains the operations. Takes the steps of the search from `left`. Returns `None` if there is
-/// one.
-pub(crate) fn find_order(
-    model: Model,
-    operations: &[&Operation],
-    left: &mut u64,
-) -> Result<Option<Violation>, OutOfBudget> {
-    let owned = |list: Vec<&Operation>| list.into_iter().cloned().collect::<Vec<Operation>>();
-    match patterns(model, operations) {
-        Finding::Fine => return Ok(None),
-        Finding::Violated(wrong) => {
-            let contradiction = match model {
-                Model::Register | Model::Map => owned(smallest(model, &wrong)),
-                _ => owned(wrong),
-            };
-            return Ok(Some(Violation {
-                unexplained: contradiction.clone(),
-                contradiction,
-                ..Violation::default()
-            }));
-        }
-        Finding::Unknown => {}
-    }
-    let found = Search::new(model, operations.to_vec()).run(left)?;
-    Ok(found.map(|(explained, unexplained)| {
-        let contradiction = owned(smallest(model, operations));
-        Violation { explained, unexplained, contradiction, ..Violation::default() }
-    }))
-}
-
-/// Whether no order explains the operations. Takes the steps of the search from `left`; without enough of them
-/// the answer is no.
-pub(crate) fn is_violated(model: Model, operations: &[&Operation], left: &mut u64) -> bool {
-    *left = left.saturating_sub(operations.len() as u64);
-    match patterns(model, operations) {
-        Finding::Fine => false,
-        Finding::Violated(_) => true,
-        Finding::Unknown => matches!(Search::new(model, operations.to_vec()).run(left), Ok(Some(_))),
-    }
-}
+use crate::{Model, Operation, Outcome, Value};
 
 /// The search took too many steps.
 pub(crate) struct OutOfBudget;
+
+/// The farthest point of a search that found no order.
+pub(crate) struct DeadEnd {
+    /// The longest order that explains its operations.
+    pub explained: Vec<Operation>,
+    /// The operations that could follow it, none of which fits.
+    pub unexplained: Vec<Operation>,
+}
+
+/// A choice of the search, with everything that undoing it needs.
+struct Frame {
+    operation: usize,
+    state_before: State,
+    /// The operations that are still to be tried in its place.
+    alternatives: Vec<usize>,
+}
+
+/// The call or the answer of an operation.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Event {
+    at: u64,
+    operation: usize,
+    is_answer: bool,
+}
 
 /// The end of the list of events.
 const NONE: usize = usize::MAX;
 
 /// Events of calls and answers in the order of time. They form a list, from which operations are removed and
 /// to which they return. Event 0 is its head.
-struct Search<'a> {
+pub(crate) struct Search<'a> {
     model: Model,
     operations: Vec<&'a Operation>,
-    /// By event: its operation, and whether it is the answer.
-    events: Vec<(usize, bool)>,
+    events: Vec<Event>,
     next: Vec<usize>,
     previous: Vec<usize>,
     /// By operation: its two events.
@@ -156,32 +62,25 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(model: Model, operations: Vec<&'a Operation>) -> Search<'a> {
-        let mut order: Vec<(u64, usize, bool)> = Vec::with_capacity(2 * operations.len());
+    pub(crate) fn new(model: Model, operations: Vec<&'a Operation>) -> Search<'a> {
+        let mut events = vec![Event { at: 0, operation: NONE, is_answer: false }];
         for (index, operation) in operations.iter().enumerate() {
-            order.push((operation.called, index, false));
             // An operation without an answer may happen at any later time.
-            order.push((operation.answered.unwrap_or(u64::MAX), index, true));
+            let answered = operation.answered.unwrap_or(u64::MAX);
+            events.push(Event { at: operation.called, operation: index, is_answer: false });
+            events.push(Event { at: answered, operation: index, is_answer: true });
         }
-        order.sort_unstable_by_key(|&(at, index, answer)| (at, index, answer));
-        let mut search = Search {
-            model,
-            call: vec![0; operations.len()],
-            answer: vec![0; operations.len()],
-            operations,
-            events: vec![(NONE, false)],
-            next: Vec::new(),
-            previous: Vec::new(),
-        };
-        for (_, index, answer) in order {
-            let places = if answer { &mut search.answer } else { &mut search.call };
-            places[index] = search.events.len();
-            search.events.push((index, answer));
+        events[1..].sort_unstable();
+        let mut call = vec![0; operations.len()];
+        let mut answer = vec![0; operations.len()];
+        for (position, event) in events.iter().enumerate().skip(1) {
+            let positions = if event.is_answer { &mut answer } else { &mut call };
+            positions[event.operation] = position;
         }
-        let count = search.events.len();
-        search.next = (1..=count).map(|at| if at < count { at } else { NONE }).collect();
-        search.previous = (0..count).map(|at| at.checked_sub(1).unwrap_or(NONE)).collect();
-        search
+        let count = events.len();
+        let next = (1..count).chain([NONE]).collect();
+        let previous = [NONE].into_iter().chain(0..count - 1).collect();
+        Search { model, operations, events, next, previous, call, answer }
     }
 
     fn unlink(&mut self, event: usize) {
@@ -200,16 +99,13 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns `None` if an order exists; otherwise the longest order, and the operations that do not fit
-    /// behind it.
-    #[allow(clippy::type_complexity)] // two lists, named where they are used
-    fn run(mut self, left: &mut u64) -> Result<Option<(Vec<Operation>, Vec<Operation>)>, OutOfBudget> {
+    /// Takes its steps from `left`. Returns `None` if an order exists.
+    pub(crate) fn run(mut self, left: &mut u64) -> Result<Option<DeadEnd>, OutOfBudget> {
         let hints = self.hints();
         let seen = self.distinct().then(|| observed(&self.operations));
         let mut state = self.model.initial();
         let mut visited: FxHashSet<(u128, u128)> = FxHashSet::default();
-        // The chosen operations, each with the state before it and the alternatives.
-        let mut chosen: Vec<(usize, State, Vec<usize>)> = Vec::new();
+        let mut chosen: Vec<Frame> = Vec::new();
         // Hash of the set of chosen operations.
         let mut hash = 0u128;
         let (mut longest, mut blocked) = (Vec::new(), Vec::new());
@@ -229,7 +125,8 @@ impl<'a> Search<'a> {
                 if !visited.insert((with, after.hash())) {
                     continue;
                 }
-                chosen.push((index, std::mem::replace(&mut state, after), candidates));
+                let state_before = std::mem::replace(&mut state, after);
+                chosen.push(Frame { operation: index, state_before, alternatives: candidates });
                 hash = with;
                 self.unlink(self.call[index]);
                 self.unlink(self.answer[index]);
@@ -240,20 +137,20 @@ impl<'a> Search<'a> {
                 continue;
             }
             if chosen.len() > longest.len() || blocked.is_empty() {
-                longest = chosen.iter().map(|(index, ..)| *index).collect();
+                longest = chosen.iter().map(|frame| frame.operation).collect();
                 blocked = self.candidates(&hints).unwrap_or_default();
             }
-            let Some((last, before, others)) = chosen.pop() else {
+            let Some(frame) = chosen.pop() else {
                 let owned = |list: Vec<usize>| {
                     list.into_iter().map(|index| self.operations[index].clone()).collect::<Vec<_>>()
                 };
-                return Ok(Some((owned(longest), owned(blocked))));
+                return Ok(Some(DeadEnd { explained: owned(longest), unexplained: owned(blocked) }));
             };
-            (state, candidates) = (before, others);
-            hash = hash.wrapping_sub(identity(last));
+            (state, candidates) = (frame.state_before, frame.alternatives);
+            hash = hash.wrapping_sub(identity(frame.operation));
             // In the reverse order of their removal.
-            self.link(self.answer[last]);
-            self.link(self.call[last]);
+            self.link(self.answer[frame.operation]);
+            self.link(self.call[frame.operation]);
         }
     }
 
@@ -295,7 +192,7 @@ impl<'a> Search<'a> {
         let mut found = Vec::new();
         let mut event = self.next[0];
         while event != NONE {
-            let (index, is_answer) = self.events[event];
+            let Event { operation: index, is_answer, .. } = self.events[event];
             if is_answer {
                 if matches!(self.operations[index].outcome, Outcome::Unknown) {
                     return None;
@@ -307,7 +204,7 @@ impl<'a> Search<'a> {
             let operation = self.operations[index];
             let alike = |&other: &usize| {
                 let other = self.operations[other];
-                (&other.name, &other.arguments) == (&operation.name, &operation.arguments)
+                (other.kind, &other.arguments) == (operation.kind, &operation.arguments)
                     && other.outcome == Outcome::Unknown
             };
             if operation.outcome != Outcome::Unknown || !found.iter().any(alike) {
@@ -320,24 +217,21 @@ impl<'a> Search<'a> {
 }
 
 /// The value that an operation writes.
-fn written(operation: &Operation) -> Option<&Value> {
-    match operation.name.as_str() {
-        "write" | "put" | "enqueue" | "add" | "cas" => operation.arguments.last(),
-        _ => None,
-    }
+pub(crate) fn written(operation: &Operation) -> Option<&Value> {
+    operation.arguments.last().filter(|_| operation.kind.stores_value())
 }
 
 /// Returns the values that were seen, each with the index of the first answer that has it.
-fn observed<'a>(operations: &[&'a Operation]) -> FxHashMap<&'a [u8], u64> {
+pub(crate) fn observed<'a>(operations: &[&'a Operation]) -> FxHashMap<&'a [u8], u64> {
     let mut seen = FxHashMap::default();
     for operation in operations {
         let Outcome::Ok(results) = &operation.outcome else { continue };
-        let values: Vec<&[u8]> = match operation.name.as_str() {
+        let values: Vec<&[u8]> = match operation.kind {
             // That of a set has no arguments and returns all elements; a register's value may be a list.
-            "read" => elements(results).into_iter().chain(results.iter().map(|value| &value[..])).collect(),
-            "get" | "dequeue" => results.iter().map(|value| &value[..]).collect(),
-            "contains" => operation.arguments.iter().map(|value| &value[..]).collect(),
-            _ => continue,
+            Read => elements(results).into_iter().chain(results.iter().map(|value| &value[..])).collect(),
+            Get | Dequeue => results.iter().map(|value| &value[..]).collect(),
+            Contains => operation.arguments.iter().map(|value| &value[..]).collect(),
+            Write | Cas | Put | Delete | Add | Remove | Enqueue | Txn => continue,
         };
         for value in values {
             let at = operation.answered.unwrap_or(u64::MAX);
@@ -345,21 +239,6 @@ fn observed<'a>(operations: &[&'a Operation]) -> FxHashMap<&'a [u8], u64> {
         }
     }
     seen
-}
-
-/// Removes operations with an unknown result whose effect no client saw. If an order with such an operation
-/// explains the history, so does the order without it. A comparison that may have failed because of it is an
-/// exception.
-fn needed(model: Model, operations: Vec<&Operation>) -> Vec<&Operation> {
-    let compared = operations.iter().any(|operation| operation.name == "cas");
-    let seen = observed(&operations);
-    let idle = |operation: &Operation| match written(operation) {
-        Some(value) => !compared && !seen.contains_key(&value[..]),
-        None if model == Model::Set => ["contains", "read"].contains(&operation.name.as_str()),
-        None => ["read", "get"].contains(&operation.name.as_str()),
-    };
-    let keep = |operation: &&Operation| operation.outcome != Outcome::Unknown || !idle(operation);
-    operations.iter().copied().filter(keep).collect()
 }
 
 /// A number per operation, so that sums identify sets.

@@ -3,8 +3,9 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::OperationKind::{Add, Contains, Read, Remove};
+use crate::check::Finding;
 use crate::model::{answered, elements};
-use crate::search::Finding;
 use crate::{Operation, Outcome};
 
 /// What an operation saw of the elements that are never removed.
@@ -24,11 +25,10 @@ struct Added<'a> {
 
 /// Looks for operations that contradict each other.
 pub(crate) fn patterns<'a>(operations: &[&'a Operation]) -> Finding<'a> {
-    let named =
-        |name: &'static str| operations.iter().copied().filter(move |operation| operation.name == name);
-    let removed: FxHashSet<&[u8]> = named("remove").map(|operation| &operation.arguments[0][..]).collect();
+    let of_kind = |kind| operations.iter().copied().filter(move |operation| operation.kind == kind);
+    let removed: FxHashSet<&[u8]> = of_kind(Remove).map(|operation| &operation.arguments[0][..]).collect();
     let mut additions: FxHashMap<&[u8], Added<'a>> = FxHashMap::default();
-    for add in named("add").filter(|operation| !removed.contains(&operation.arguments[0][..])) {
+    for add in of_kind(Add).filter(|operation| !removed.contains(&operation.arguments[0][..])) {
         let first = Added { called: add, answered: None };
         let added = additions.entry(&add.arguments[0]).or_insert(first);
         if add.called < added.called.called {
@@ -44,13 +44,13 @@ pub(crate) fn patterns<'a>(operations: &[&'a Operation]) -> Finding<'a> {
     let mut observations = Vec::new();
     for operation in operations {
         let Outcome::Ok(results) = &operation.outcome else { continue };
-        let seen = match operation.name.as_str() {
-            "read" => elements(results),
+        let seen = match operation.kind {
+            Read => elements(results),
             // It saw the whole set.
-            "contains" if is_on_one && removed.is_empty() => {
+            Contains if is_on_one && removed.is_empty() => {
                 operation.arguments.iter().filter(|_| answered(results)).map(|value| &value[..]).collect()
             }
-            "contains" => {
+            Contains => {
                 is_complete = false;
                 continue;
             }

@@ -13,7 +13,8 @@ mod steps;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::search::{OutOfBudget, find_order};
+use crate::check::find_order;
+use crate::search::OutOfBudget;
 use crate::value::{items, show};
 use crate::{Budget, History, Model, Operation, Outcome, Value, Verdict, Violation};
 use graph::{Cycle, Graph};

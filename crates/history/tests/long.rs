@@ -97,7 +97,7 @@ fn a_lost_element_is_found_in_a_long_history() {
     };
     assert_eq!(read(&added), Verdict::Linearizable);
     let Verdict::Violated(found) = read(&added[1..]) else { panic!("an element is lost") };
-    let names: Vec<&str> = found.contradiction.iter().map(|operation| operation.name.as_str()).collect();
+    let names: Vec<&str> = found.contradiction.iter().map(|operation| operation.kind.name()).collect();
     assert_eq!(names, ["add", "read"]);
 }
 

@@ -92,7 +92,7 @@ fn explains(model: Model, operation: &Operation, state: &mut State) -> bool {
         Model::Map => (arguments[0].clone(), &arguments[1..]),
         _ => (String::new(), &arguments[..]),
     };
-    if operation.name == "txn" {
+    if operation.kind.name() == "txn" {
         let steps = results.filter(|results| !results.is_empty()).unwrap_or(&operation.arguments);
         return steps.iter().all(|step| {
             let step = text(step);
@@ -116,7 +116,7 @@ fn explains(model: Model, operation: &Operation, state: &mut State) -> bool {
     let current = held.first().cloned().unwrap_or("nil".to_owned());
     let mut set =
         |value: &String| *held = Some(value.clone()).into_iter().filter(|value| value != "nil").collect();
-    match operation.name.as_str() {
+    match operation.kind.name() {
         "read" if model == Model::Set => {
             let mut seen: Vec<String> = match results.and_then(|results| results.first()) {
                 Some(list) => text(list).trim_matches(['{', '}']).split(", ").map(str::to_owned).collect(),

@@ -62,7 +62,7 @@ fn a_violation_names_few_operations_that_contradict_each_other() {
     let Verdict::Violated(violation) = check(&history(Model::Register, &events), Budget::default()) else {
         panic!("a stale read")
     };
-    let names: Vec<&str> = violation.contradiction.iter().map(|operation| operation.name.as_str()).collect();
+    let names: Vec<&str> = violation.contradiction.iter().map(|operation| operation.kind.name()).collect();
     assert_eq!(names, ["write", "write", "read"], "{violation:?}");
     assert_eq!(violation.contradiction[0].arguments, [value("v20")]);
     assert_eq!(violation.contradiction[2].client, 3);
@@ -102,7 +102,7 @@ fn a_violation_names_what_does_not_fit() {
     let history = history(Model::Map, "1 put x a, 1 ok, 2 put y b, 2 ok, 1 get y, 1 ok b, 2 get x, 2 ok c");
     let Verdict::Violated(violation) = check(&history, Budget::default()) else { panic!("violated") };
     assert_eq!(violation.part, Some(value("x")));
-    let names: Vec<&str> = violation.contradiction.iter().map(|operation| operation.name.as_str()).collect();
+    let names: Vec<&str> = violation.contradiction.iter().map(|operation| operation.kind.name()).collect();
     assert_eq!(names, ["get"]);
 }
 

@@ -240,7 +240,11 @@ fn format_operation(operation: &Operation, times: &[Duration]) -> String {
     let time = |event: u64| times.get(event as usize - 1).map_or(0.0, Duration::as_secs_f64);
     let until = operation.answered.map_or(String::new(), |event| format!(" to {:.3} s", time(event)));
     let from = time(operation.called);
-    format!("[{}] {}({arguments}) -> {result}, from {from:.3} s{until}", operation.client, operation.name)
+    format!(
+        "[{}] {}({arguments}) -> {result}, from {from:.3} s{until}",
+        operation.client,
+        operation.kind.name()
+    )
 }
 
 fn shown(value: &[u8]) -> String {
