@@ -2,6 +2,9 @@
 
 use std::collections::VecDeque;
 
+use petgraph::algo::{kosaraju_scc, toposort};
+use petgraph::graph::{DiGraph, NodeIndex};
+
 use crate::value::show;
 
 /// Why one transaction came before another.
@@ -58,7 +61,7 @@ pub(super) struct Cycle<'a> {
     pub(super) anomaly: &'static str,
 }
 
-/// Longer searches for the shortest cycle begin at so many transactions only.
+/// Longer searches for the shortest cycle begin at this number of transactions only.
 const MAX_STARTS: usize = 500;
 
 pub(super) struct Graph<'a> {
@@ -108,20 +111,20 @@ impl<'a> Graph<'a> {
 
     /// The nodes in an order that all relations allow; `None`: there is a cycle.
     pub(super) fn order(&self) -> Option<Vec<usize>> {
-        let mut before = vec![0_u32; self.next.len()];
-        self.next.iter().flatten().for_each(|(to, _)| before[*to] += 1);
-        let mut order: Vec<usize> = (0..self.next.len()).filter(|&node| before[node] == 0).collect();
-        let mut at = 0;
-        while let Some(&node) = order.get(at) {
-            at += 1;
-            for (to, _) in &self.next[node] {
-                before[*to] -= 1;
-                if before[*to] == 0 {
-                    order.push(*to);
-                }
+        let order = toposort(&self.with_relations(&|_| true), None).ok()?;
+        Some(order.into_iter().map(NodeIndex::index).collect())
+    }
+
+    /// The same nodes with the allowed relations only.
+    fn with_relations(&self, allowed: &dyn Fn(&Relation<'a>) -> bool) -> DiGraph<(), ()> {
+        let mut graph = DiGraph::new();
+        let nodes: Vec<NodeIndex> = self.next.iter().map(|_| graph.add_node(())).collect();
+        for (from, next) in self.next.iter().enumerate() {
+            for (to, _) in next.iter().filter(|(_, relation)| allowed(relation)) {
+                graph.add_edge(nodes[from], nodes[*to], ());
             }
         }
-        (order.len() == self.next.len()).then_some(order)
+        graph
     }
 
     /// The worst cycle, as short as possible.
@@ -160,33 +163,14 @@ impl<'a> Graph<'a> {
         shortest
     }
 
-    /// Nodes that are in a cycle or between two: those that stay when all without a predecessor or successor are
-    /// removed, again and again.
+    /// The nodes that are on a cycle, in ascending order.
     fn circular(&self, allowed: &dyn Fn(&Relation<'a>) -> bool) -> Vec<usize> {
-        let count = self.next.len();
-        let (mut forward, mut backward) = (vec![Vec::new(); count], vec![Vec::new(); count]);
-        for (from, next) in self.next.iter().enumerate() {
-            for (to, _) in next.iter().filter(|(_, relation)| allowed(relation)) {
-                forward[from].push(*to);
-                backward[*to].push(from);
-            }
-        }
-        let mut left = vec![true; count];
-        for (into, out) in [(&backward, &forward), (&forward, &backward)] {
-            let mut open: Vec<usize> =
-                into.iter().map(|from| from.iter().filter(|&&node| left[node]).count()).collect();
-            let mut done: Vec<usize> = (0..count).filter(|&node| left[node] && open[node] == 0).collect();
-            while let Some(node) = done.pop() {
-                left[node] = false;
-                for &to in &out[node] {
-                    open[to] -= usize::from(left[to]);
-                    if left[to] && open[to] == 0 {
-                        done.push(to);
-                    }
-                }
-            }
-        }
-        (0..count).filter(|&node| left[node]).collect()
+        // `tarjan_scc` is recursive, and a long history would overflow the stack.
+        let components = kosaraju_scc(&self.with_relations(allowed));
+        let cycles = components.into_iter().filter(|component| component.len() > 1);
+        let mut nodes: Vec<usize> = cycles.flatten().map(NodeIndex::index).collect();
+        nodes.sort_unstable();
+        nodes
     }
 
     /// The shortest cycle through a transaction. Other nodes on the way do not count.
