@@ -2,7 +2,7 @@
 //! links it has.
 
 mod forces;
-mod layout;
+pub(crate) mod layout;
 mod space;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,19 +1,20 @@
 //! Draws a topology as SVG. Pure: a graph in, SVG out.
 
 use std::collections::BTreeSet;
-use std::f64::consts::TAU;
 use std::fmt::Write;
 
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
-use splay_model::topology::{Graph, Role};
+use splay_model::topology::{Graph, Link, Role};
+
+use crate::graph::layout::place_nodes;
+use crate::svg::escape;
 
 /// Side of the picture and margin inside of it, in pixels.
 const PICTURE_SIDE: f64 = 800.0;
 const MARGIN: f64 = 40.0;
 
-/// With more vertices than this, the force-directed layout is skipped: it would take too long and show
-/// little.
-const MAX_LAYOUT_VERTICES: usize = 600;
+const HOST_RADIUS: f64 = 4.0;
+const ROUTER_RADIUS: f64 = 6.0;
 
 /// With more vertices than this, names are omitted.
 const MAX_NAMED_VERTICES: usize = 80;
@@ -56,10 +57,10 @@ pub fn draw(graph: &Graph, marked: &[u32]) -> String {
     }
     for (index, vertex) in graph.vertices().iter().enumerate() {
         let (x, y) = points[index];
-        let name = escaped(&vertex.name);
+        let name = escape(&vertex.name);
         let (radius, fill) = match vertex.role {
-            Role::Host => (4, "#1f77b4"),
-            Role::Router => (6, "#ff7f0e"),
+            Role::Host => (HOST_RADIUS, "#1f77b4"),
+            Role::Router => (ROUTER_RADIUS, "#ff7f0e"),
         };
         let _ = writeln!(
             svg,
@@ -73,53 +74,17 @@ pub fn draw(graph: &Graph, marked: &[u32]) -> String {
     svg
 }
 
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
-}
-
-/// Positions from the file, or else a force-directed layout (Fruchterman and Reingold).
+/// Positions from the file, or else a force-directed layout.
 fn points(graph: &Graph) -> Vec<(f64, f64)> {
     let given: Option<Vec<(f64, f64)>> = graph.vertices().iter().map(|vertex| vertex.at).collect();
     if let Some(given) = given {
         // The y axis of SVG points down.
         return given.into_iter().map(|(x, y)| (x, -y)).collect();
     }
-    let count = graph.vertices().len();
-    let start = |index: usize| {
-        let angle = TAU * index as f64 / count as f64;
-        (angle.cos(), angle.sin())
-    };
-    let mut points: Vec<(f64, f64)> = (0..count).map(start).collect();
-    if count > MAX_LAYOUT_VERTICES {
-        return points;
-    }
-    let ideal = (4.0 / count as f64).sqrt();
-    for step in 0..150 {
-        let furthest = 0.2 * (1.0 - f64::from(step) / 150.0);
-        let mut forces = vec![(0.0, 0.0); count];
-        for a in 0..count {
-            for b in 0..a {
-                let (x, y) = (points[a].0 - points[b].0, points[a].1 - points[b].1);
-                let push = ideal * ideal / (x * x + y * y).max(1e-6);
-                forces[a] = (forces[a].0 + x * push, forces[a].1 + y * push);
-                forces[b] = (forces[b].0 - x * push, forces[b].1 - y * push);
-            }
-        }
-        for link in graph.links() {
-            let (from, to) = (link.from as usize, link.to as usize);
-            let (x, y) = (points[to].0 - points[from].0, points[to].1 - points[from].1);
-            // The graph has each link twice, once for each direction.
-            let pull = x.hypot(y) / ideal / 2.0;
-            forces[from] = (forces[from].0 + x * pull, forces[from].1 + y * pull);
-            forces[to] = (forces[to].0 - x * pull, forces[to].1 - y * pull);
-        }
-        for (point, (x, y)) in points.iter_mut().zip(forces) {
-            let length = x.hypot(y).max(1e-9);
-            let moved = length.min(furthest) / length;
-            *point = (point.0 + x * moved, point.1 + y * moved);
-        }
-    }
-    points
+    // The two directions of a link count once.
+    let ends = |link: &Link| (link.from.min(link.to) as usize, link.from.max(link.to) as usize);
+    let links: BTreeSet<(usize, usize)> = graph.links().iter().map(ends).collect();
+    place_nodes(&vec![ROUTER_RADIUS; graph.vertices().len()], &Vec::from_iter(links), PICTURE_SIDE)
 }
 
 /// Scales the points to fill the picture.
@@ -142,9 +107,11 @@ fn fitted(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use splay_model::topology::{Generator, Routes, Topology};
+    use std::time::Duration;
 
-    use super::draw;
+    use splay_model::topology::{Generator, Routes, Vertex};
+
+    use super::*;
 
     #[test]
     fn every_vertex_and_link_is_drawn_once() {
@@ -161,10 +128,18 @@ mod tests {
 
     #[test]
     fn vertices_without_places_are_spread_out() {
-        let text = r#"<graphml><graph edgedefault="undirected"><node id="a&lt;"/><node id="b"/><node id="c"/>
-            <edge source="b" target="c"><data key="l">1</data></edge>
-            <edge source="a&lt;" target="b"><data key="l">1</data></edge></graph><key id="l" attr.name="latency_ms"/></graphml>"#;
-        let Topology::Graph(graph) = Topology::parse(text).unwrap() else { panic!("a graph") };
+        let vertex = |name: &str| Vertex { name: name.to_owned(), role: Role::Host, at: None };
+        let link = |from, to| Link {
+            from,
+            to,
+            latency: Duration::from_millis(1),
+            bandwidth_bps: None,
+            loss: 0.0,
+            queue_packets: None,
+        };
+        let graph =
+            Graph::new(["a<", "b", "c"].map(vertex).into(), vec![link(0, 1), link(1, 2)], vec![0, 1, 2])
+                .unwrap();
         let svg = draw(&graph, &[]);
         assert!(!svg.contains("NaN") && svg.contains("a&lt;"), "{svg}");
     }
