@@ -30,7 +30,7 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
     let row = CounterRow {
         seconds: 1,
         live: small,
-        idle_cripples: small,
+        idle_broken: small,
         messages: number,
         sent_bytes: number,
         calls: number,

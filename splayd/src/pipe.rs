@@ -166,7 +166,8 @@ pub enum FromJobd {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct JobWork {
     /// Live instances whose first thread has died of an error, and that only messages can wake.
-    pub idle_cripples: u32,
+    #[serde(rename = "idle_cripples")]
+    pub idle_broken: u32,
     pub messages: u64,
     pub sent_bytes: u64,
     pub calls: u64,

@@ -165,7 +165,7 @@ impl Check {
     }
 
     fn counters(&mut self, row: &mut CounterRow) {
-        let CounterRow { seconds: _, live: _, idle_cripples: _, messages, sent_bytes, calls, cpu_us } = row;
+        let CounterRow { seconds: _, live: _, idle_broken: _, messages, sent_bytes, calls, cpu_us } = row;
         for (name, value) in
             [("messages", messages), ("sent_bytes", sent_bytes), ("calls", calls), ("cpu_us", cpu_us)]
         {

@@ -155,7 +155,7 @@ impl State {
         let Some(started) = job.progress.start_at_us else { return };
         if let Some(host) = job.hosts.get_mut(splayd) {
             for row in &rows {
-                let broken = row.live > 0 && row.idle_cripples >= row.live && row.messages == 0;
+                let broken = row.live > 0 && row.idle_broken >= row.live && row.messages == 0;
                 host.broken_since = host.broken_since.filter(|_| broken).or(broken.then_some(now));
             }
             if host.broken_since.is_some() {

@@ -67,7 +67,7 @@ impl JobCounters {
         self.rows.push(CounterRow {
             seconds,
             live: live as u32,
-            idle_cripples: until.idle_cripples,
+            idle_broken: until.idle_broken,
             messages: until.messages.saturating_sub(before.messages),
             sent_bytes: until.sent_bytes.saturating_sub(before.sent_bytes),
             calls: until.calls.saturating_sub(before.calls),

@@ -65,7 +65,7 @@ pub struct ReportWriter {
     /// abandons the worker.
     running: Arc<Mutex<BTreeMap<u32, u64>>>,
     /// Instances whose first thread has died of an error, while others go on.
-    pub crippled: BTreeSet<u32>,
+    pub broken: BTreeSet<u32>,
     views: ViewBuffer,
 }
 
@@ -78,7 +78,7 @@ impl ReportWriter {
     ) -> ReportWriter {
         ReportWriter {
             running,
-            crippled: BTreeSet::new(),
+            broken: BTreeSet::new(),
             views: ViewBuffer::default(),
             instances: HashMap::new(),
             output: LogBuffer::new(limits.max_log_bytes),
@@ -204,7 +204,7 @@ impl ReportWriter {
                 self.add_text(at, instance, &error);
                 if lives_on {
                     self.add_text(at, instance, INSTANCE_CONTINUES);
-                    self.crippled.insert(instance);
+                    self.broken.insert(instance);
                 }
                 if cut {
                     let allowed = u64::from(self.limits.slice_milliseconds);
@@ -275,7 +275,7 @@ impl ReportWriter {
             self.instance_started(position, at_us);
         }
         let Some(instance) = self.instances.remove(&position) else { return };
-        self.crippled.remove(&position);
+        self.broken.remove(&position);
         if self.running().remove(&position).is_none() {
             // The watchdog has already reported its end.
             return;

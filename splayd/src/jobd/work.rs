@@ -28,7 +28,7 @@ impl WorkCounter {
         let mut work = JobWork::default();
         for worker in &self.workers {
             let load = worker.activity.load();
-            work.idle_cripples += worker.idle_cripples.load(Ordering::Relaxed);
+            work.idle_broken += worker.idle_broken.load(Ordering::Relaxed);
             work.messages += load.messages;
             work.sent_bytes += load.sent_bytes;
             work.calls += load.calls;

@@ -64,7 +64,7 @@ pub struct WorkerState {
     /// Number of the instance at each position; empty once the worker is abandoned.
     pub instances: Arc<Mutex<BTreeMap<u32, u64>>>,
     /// Number of instances whose first thread has died of an error, and that only messages can wake.
-    pub idle_cripples: Arc<AtomicU32>,
+    pub idle_broken: Arc<AtomicU32>,
     /// Thread identifier in the kernel.
     pub kernel_id: i32,
 }
@@ -95,8 +95,8 @@ pub fn start(
     let (end, ended) = bounded::<()>(1);
     let blocked = Arc::new(AtomicBool::new(false));
     let instances = Arc::<Mutex<BTreeMap<u32, u64>>>::default();
-    let idle_cripples = Arc::<AtomicU32>::default();
-    let (numbers, blocked_flag, idle_count) = (instances.clone(), blocked.clone(), idle_cripples.clone());
+    let idle_broken = Arc::<AtomicU32>::default();
+    let (numbers, blocked_flag, idle_count) = (instances.clone(), blocked.clone(), idle_broken.clone());
     let is_delivering = Arc::new(AtomicBool::new(false));
     let delivering_flag = is_delivering.clone();
     let slice = Duration::from_millis(context.setup.limits.slice_milliseconds.into());
@@ -110,7 +110,7 @@ pub fn start(
         let mut job_worker = JobWorker {
             worker,
             reports,
-            idle_cripples: idle_count,
+            idle_broken: idle_count,
             context,
             planned: BTreeMap::new(),
             plan_count: 0,
@@ -143,7 +143,7 @@ pub fn start(
         waker,
         ended,
         is_delivering,
-        state: WorkerState { activity, blocked, instances, idle_cripples, kernel_id },
+        state: WorkerState { activity, blocked, instances, idle_broken, kernel_id },
     })
 }
 
@@ -158,8 +158,8 @@ enum PlannedAction {
 struct JobWorker {
     worker: Worker,
     reports: Rc<RefCell<ReportWriter>>,
-    /// See [`WorkerState::idle_cripples`].
-    idle_cripples: Arc<AtomicU32>,
+    /// See [`WorkerState::idle_broken`].
+    idle_broken: Arc<AtomicU32>,
     context: Arc<JobContext>,
     planned: BTreeMap<(Instant, u64), PlannedAction>,
     plan_count: u64,
@@ -272,7 +272,7 @@ impl JobWorker {
                 self.stop_all("", Duration::ZERO);
             }
             self.run_due_actions();
-            self.count_idle_cripples();
+            self.count_idle_broken();
             self.look.go_on(&self.worker, &self.reports);
             let now = Instant::now();
             let flush_at = self.reports.borrow().flush_at();
@@ -373,11 +373,10 @@ impl JobWorker {
         }
     }
 
-    fn count_idle_cripples(&self) {
+    fn count_idle_broken(&self) {
         let reports = self.reports.borrow();
-        let idle =
-            reports.crippled.iter().filter(|position| self.worker.waits_for_messages_alone(**position));
-        self.idle_cripples.store(idle.count() as u32, Ordering::Relaxed);
+        let idle = reports.broken.iter().filter(|position| self.worker.waits_for_messages_alone(**position));
+        self.idle_broken.store(idle.count() as u32, Ordering::Relaxed);
     }
 
     /// Cancels all planned actions. Splayd gets a report for every instance that it ordered.

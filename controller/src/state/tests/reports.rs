@@ -201,7 +201,7 @@ fn event() -> impl Strategy<Value = Event> {
                 let row = CounterRow {
                     seconds,
                     live,
-                    idle_cripples: live,
+                    idle_broken: live,
                     messages,
                     sent_bytes: sent,
                     calls,

@@ -400,7 +400,8 @@ pub struct CounterRow {
     /// Instances that run at that time.
     pub live: u32,
     /// Instances among them whose first thread has died of an error, and that only messages can wake.
-    pub idle_cripples: u32,
+    #[serde(rename = "idle_cripples")]
+    pub idle_broken: u32,
     /// Datagrams and pieces of streams sent.
     pub messages: u64,
     /// Their payload.
