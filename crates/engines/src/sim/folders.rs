@@ -123,19 +123,8 @@ impl InstanceFolders {
         Some(FilesSnapshot { parent, open })
     }
 
-    /// Leaves the temporary folder to the process of which this one is a copy.
-    pub fn disown(&mut self) {
-        std::mem::forget(self.temporary.take());
-    }
-
-    /// Continues with the files of a snapshot, also those that are open. `temporary` is its folder, if that is one.
-    pub fn switch_to(
-        &mut self,
-        snapshot: &FilesSnapshot,
-        temporary: Option<TemporaryFolder>,
-    ) -> io::Result<()> {
-        self.disown();
-        self.temporary = temporary;
+    /// Continues with the files of a snapshot, also those that are open.
+    pub fn switch_to(&self, snapshot: &FilesSnapshot) -> io::Result<()> {
         replace_descriptor(self.parent.as_raw_fd(), File::open(&snapshot.parent)?)?;
         snapshot.open.iter().try_for_each(|open| {
             let mut file =

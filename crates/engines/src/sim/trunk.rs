@@ -175,8 +175,8 @@ impl Branch {
         results: &Path,
         reporter: &mut RunReporter,
     ) -> Result<(InstanceFolders, Simulation), Failure> {
-        let Trunk { mut simulation, mut files, reports, reported, .. } = self.trunk;
-        let switched = self.snapshot.copy_to(results).and_then(|copy| files.switch_to(&copy, None));
+        let Trunk { mut simulation, files, reports, reported, .. } = self.trunk;
+        let switched = self.snapshot.copy_to(results).and_then(|copy| files.switch_to(&copy));
         switched.map_err(|source| Failure::Write { path: results.to_owned(), source })?;
         self.started.write_all(&std::process::id().to_ne_bytes()).map_err(Failure::Worker)?;
         unshare_large_pages();

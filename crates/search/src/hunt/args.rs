@@ -97,8 +97,8 @@ pub struct HuntArgs {
     /// Processes that run simulations [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// Make every run from its start, also if an earlier one had the same beginning. The results are the same.
-    #[arg(long)]
+    /// Has no effect: scripts for release 0.2.0 pass it.
+    #[arg(long, hide = true)]
     pub from_start: bool,
     /// Print the result as JSON.
     #[arg(long)]

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use splay_engines::report::check_results::{Undecided, VerdictState};
 
 use super::aim::Aim;
-use super::checkpoint::Checkpoint;
 use super::generate::FaultGenerator;
 use super::moments::MomentKind;
 
@@ -30,10 +29,6 @@ pub struct RunRequest {
     pub aims: Vec<Aim>,
     /// Decides which faults the aims may add.
     pub generator: FaultGenerator,
-    /// An earlier run that equals this one up to there.
-    pub resume: Option<Checkpoint>,
-    /// Whether the run leaves checkpoints.
-    pub keeps_checkpoints: bool,
 }
 
 /// A violated check.
@@ -98,9 +93,6 @@ pub struct RunOutcome {
     pub strikes: Vec<(Aim, String)>,
     /// A sentence for each fault that began at a step.
     pub struck_moments: Vec<String>,
-    pub checkpoints: Vec<Checkpoint>,
-    /// Virtual time that the run has taken over from a checkpoint.
-    pub shared: Duration,
     /// Present if the request asked for it.
     pub detail: Option<RunDetail>,
 }

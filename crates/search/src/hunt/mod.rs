@@ -5,8 +5,6 @@
 mod aim;
 pub mod args;
 mod assumptions;
-mod beginnings;
-mod checkpoint;
 mod corpus;
 mod coverage;
 mod coverage_page;
@@ -42,7 +40,6 @@ use splay_runtime::program::Program;
 
 use aim::Aim;
 use args::{DEFAULT_RUNS, HuntArgs};
-use beginnings::Beginnings;
 use corpus::Corpus;
 use generate::FaultGenerator;
 use kind::{DEFAULT_KINDS, REORDERING_KINDS};
@@ -141,7 +138,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if args.kinds.is_empty() {
         assumptions::apply(&first.assumptions, &mut pool.generator)?;
     }
-    pool.beginnings = (!args.from_start).then(Beginnings::new);
     let generator = pool.generator.clone();
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
     let control = SearchControl { interrupt: &interrupt, bar: bar.as_ref() };
@@ -188,7 +184,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if let Some(bar) = &bar {
         bar.finish_and_clear();
     }
-    report.stats.shared = pool.shared;
     drop(pool);
     report.print()?;
     Ok(ExitCode::from(match () {

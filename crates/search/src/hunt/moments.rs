@@ -76,13 +76,16 @@ pub struct Moments {
 
 impl Moments {
     pub fn new(generator: FaultGenerator, rules: Vec<FaultRule>, aims: Vec<Aim>) -> Moments {
-        let (calls, previous, counts, strikes, sentences) = Default::default();
-        Moments { generator, calls, previous, counts, aims, rules, strikes, sentences }
-    }
-
-    /// Continues as a run with these rules and without aims.
-    pub fn continue_with(&mut self, rules: Vec<FaultRule>) {
-        (self.rules, self.aims, self.strikes) = (rules, Vec::new(), Vec::new());
+        Moments {
+            generator,
+            calls: Calls::default(),
+            previous: BTreeMap::new(),
+            counts: BTreeMap::new(),
+            aims,
+            rules,
+            strikes: Vec::new(),
+            sentences: Vec::new(),
+        }
     }
 
     /// Handles the moment before a step. Returns the rule of a fault that begins at it.

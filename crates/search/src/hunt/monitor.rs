@@ -45,89 +45,29 @@ pub fn observe(
     detailed: bool,
     prepare: impl FnOnce(&mut Simulation),
 ) -> Result<RunOutcome, Failure> {
-    let mut run = ObservedRun::new(config, judgement, detailed)?;
-    prepare(&mut run.simulation);
-    while run.advance(limit)? {}
-    Ok(run.finish())
-}
+    let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
+    let observed = coverage.clone();
+    let mut recorder = Recorder::new();
+    recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
+    let reports = Rc::new(RefCell::new(VecDeque::new()));
+    let sink = reports.clone();
+    let mut simulation =
+        Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
+    prepare(&mut simulation);
 
-/// A run that is under way.
-pub struct ObservedRun {
-    pub simulation: Simulation,
-    coverage: Rc<RefCell<RunObserver>>,
-    reports: Rc<RefCell<VecDeque<Report>>>,
-    monitor: RunMonitor,
-    check_time: Duration,
-}
-
-impl ObservedRun {
-    /// See [`observe`].
-    pub fn new(
-        config: SimulationConfig,
-        judgement: Judgement,
-        detailed: bool,
-    ) -> Result<ObservedRun, Failure> {
-        let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
-        let observed = coverage.clone();
-        let mut recorder = Recorder::new();
-        recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
-        let reports = Rc::new(RefCell::new(VecDeque::new()));
-        let sink = reports.clone();
-        let simulation =
-            Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
-        let monitor = RunMonitor {
-            failures: judgement.failures,
-            verdict_after: judgement.verdict_after,
-            ..RunMonitor::default()
-        };
-        Ok(ObservedRun { simulation, coverage, reports, monitor, check_time: judgement.check_time })
-    }
-
-    /// Advances the run a little. Returns whether it goes on.
-    pub fn advance(&mut self, limit: Duration) -> Result<bool, Failure> {
-        self.monitor.check_results.needs_verdict =
-            self.monitor.verdict_after.is_some_and(|after| after < limit);
-        let simulation = &mut self.simulation;
-        let progress = if simulation.unstarted() > 0 {
-            simulation.start_next();
-            Progress::Going
-        } else {
-            simulation.steps(self.monitor.end(limit), STEPS_PER_CHECK).map_err(Failure::Worker)?
-        };
-        let is_violated = self.monitor.take_reports(simulation, &self.reports);
-        Ok(!is_violated && progress == Progress::Going && simulation.now() < self.monitor.end(limit))
-    }
-
-    /// Stops the instances and judges the run.
-    pub fn finish(self) -> RunOutcome {
-        let ObservedRun { mut simulation, coverage, reports, mut monitor, check_time } = self;
-        simulation.stop();
-        monitor.take_reports(&mut simulation, &reports);
-        monitor.conclude(simulation.now(), check_time);
-        let events = FaultEvents { strikes: monitor.strikes, messages: coverage.borrow().affected };
-        let concerned = monitor.found.as_ref().map_or(&[][..], |found| &found.concerned);
-        let (states, mut detail) = coverage.borrow_mut().finish(concerned);
-        if let Some(detail) = &mut detail {
-            detail.faults = monitor.faults;
-        }
-        RunOutcome {
-            found: monitor.found,
-            events,
-            now: simulation.now(),
-            recording: format!("{:032x}", simulation.fingerprint().1),
-            states,
-            goals: monitor.goals.into_iter().collect(),
-            checks: simulation.has_checks() || monitor.checked,
-            histories: monitor.histories.into_iter().collect(),
-            undecided: monitor.check_results.undecided().to_vec(),
-            longest_wait: monitor.longest_wait,
-            verdict: monitor.check_results.verdict(),
-            assumptions: monitor.assumptions.into_iter().collect(),
-            seen: coverage.borrow_mut().take_labels(),
-            detail,
-            ..RunOutcome::default()
-        }
-    }
+    let mut monitor = RunMonitor {
+        failures: judgement.failures,
+        verdict_after: judgement.verdict_after,
+        ..RunMonitor::default()
+    };
+    monitor.check_results.needs_verdict = judgement.verdict_after.is_some_and(|after| after < limit);
+    while monitor.advance(&mut simulation, &reports, limit)? {}
+    // Stopping the instances has no injection points.
+    simulation.strike(Box::new(|_| None));
+    simulation.stop();
+    monitor.take_reports(&mut simulation, &reports);
+    monitor.conclude(simulation.now(), judgement.check_time);
+    Ok(monitor.into_outcome(&simulation, &mut coverage.borrow_mut()))
 }
 
 /// Collects violations and faults of a run.
@@ -171,6 +111,48 @@ fn affected_nodes(fault: &Fault, population: u32) -> u32 {
 }
 
 impl RunMonitor {
+    /// Advances the run a little. Returns whether it goes on.
+    fn advance(
+        &mut self,
+        simulation: &mut Simulation,
+        reports: &RefCell<VecDeque<Report>>,
+        limit: Duration,
+    ) -> Result<bool, Failure> {
+        let progress = if simulation.unstarted() > 0 {
+            simulation.start_next();
+            Progress::Going
+        } else {
+            simulation.steps(self.end(limit), STEPS_PER_CHECK).map_err(Failure::Worker)?
+        };
+        let is_violated = self.take_reports(simulation, reports);
+        Ok(!is_violated && progress == Progress::Going && simulation.now() < self.end(limit))
+    }
+
+    fn into_outcome(self, simulation: &Simulation, coverage: &mut RunObserver) -> RunOutcome {
+        let concerned = self.found.as_ref().map_or(&[][..], |found| &found.concerned);
+        let (states, mut detail) = coverage.finish(concerned);
+        if let Some(detail) = &mut detail {
+            detail.faults = self.faults;
+        }
+        RunOutcome {
+            found: self.found,
+            events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
+            now: simulation.now(),
+            recording: format!("{:032x}", simulation.fingerprint().1),
+            states,
+            goals: self.goals.into_iter().collect(),
+            checks: simulation.has_checks() || self.checked,
+            histories: self.histories.into_iter().collect(),
+            undecided: self.check_results.undecided().to_vec(),
+            longest_wait: self.longest_wait,
+            verdict: self.check_results.verdict(),
+            assumptions: self.assumptions.into_iter().collect(),
+            seen: coverage.take_labels(),
+            detail,
+            ..RunOutcome::default()
+        }
+    }
+
     /// The time at which the run stops: at its limit, unless a verdict is due by then and still missing.
     fn end(&self, limit: Duration) -> Duration {
         let due = match self.check_results.verdict() {

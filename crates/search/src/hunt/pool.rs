@@ -10,11 +10,9 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use splay_engines::failure::Failure;
 use splay_engines::sim::TemporaryFolder;
-use splay_engines::sim::fork::adopt_orphans;
 use splay_model::script::Script;
 
 use super::TestCase;
-use super::beginnings::Beginnings;
 use super::generate::FaultGenerator;
 use super::messages::{RunOutcome, RunRequest, write_line};
 
@@ -39,10 +37,6 @@ pub struct RunnerPool {
     pub judge_after: Option<Duration>,
     /// See [`RunRequest`].
     pub needs_verdict: bool,
-    /// `None`: every run begins at its start.
-    pub beginnings: Option<Beginnings>,
-    /// Virtual time that runs have taken over from earlier ones.
-    pub shared: Duration,
     /// Contains the temporary folders of the runners.
     folder: TemporaryFolder,
 }
@@ -69,12 +63,8 @@ impl RunnerPool {
             judge_after: None,
             needs_verdict: false,
             generator,
-            beginnings: None,
-            shared: Duration::ZERO,
             folder: TemporaryFolder::create("hunt")?,
         };
-        // Without that, ended checkpoints are left to the first process of the machine.
-        let _ = adopt_orphans();
         for number in 0..count {
             let mut command = command()?;
             command.env("TMPDIR", pool.folder.path());
@@ -100,7 +90,6 @@ impl RunnerPool {
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
     pub fn submit(&mut self, case: TestCase, detailed: bool) -> Result<RunId, Failure> {
-        let beginnings = self.beginnings.as_mut().filter(|_| !detailed);
         let request = RunRequest {
             seed: case.seed,
             instances: case.instances,
@@ -112,8 +101,6 @@ impl RunnerPool {
             detailed,
             aims: case.aims.clone(),
             generator: FaultGenerator { nodes: case.instances, ..self.generator.clone() },
-            keeps_checkpoints: beginnings.is_some(),
-            resume: beginnings.and_then(|beginnings| beginnings.find(&case)),
         };
         let runner = self.runners.iter_mut().find(|runner| runner.run.is_none());
         let runner = runner.expect("the caller has asked whether one is free");
@@ -127,19 +114,14 @@ impl RunnerPool {
     pub fn next_outcome(&mut self, timeout: Duration) -> Result<Option<FinishedRun>, Failure> {
         match self.answers.recv_timeout(timeout) {
             Ok((number, outcome)) => {
-                let mut outcome = outcome.map_err(Failure::Worker)?;
+                let outcome = outcome.map_err(Failure::Worker)?;
                 let runner = &mut self.runners[number];
                 let (id, mut case) = runner.run.take().expect("it answers what it was asked");
-                while let Ok(Some(_)) = waitpgid(runner.group, WaitOptions::NOHANG) {}
                 case.aims.clear();
                 for (_, rule) in &outcome.strikes {
                     case.script
                         .faults
                         .extend(Script::parse(rule).expect("a written rule can be read").faults);
-                }
-                self.shared += outcome.shared;
-                if let Some(beginnings) = &mut self.beginnings {
-                    beginnings.keep(&case, std::mem::take(&mut outcome.checkpoints));
                 }
                 Ok(Some(FinishedRun { id, case, outcome }))
             }

@@ -190,7 +190,8 @@ impl<'a> HuntReport<'a> {
         let all = json!({
             "runs": self.stats.runs,
             "virtual_seconds": rounded_seconds(self.stats.virtual_time),
-            "shared_virtual_seconds": rounded_seconds(self.stats.shared),
+            // Runs share no prefix, but readers of the file expect the field.
+            "shared_virtual_seconds": 0.0,
             "states": self.stats.states.len(),
             "verdicts": self.stats.verdicts,
             "never_reached": unreached,

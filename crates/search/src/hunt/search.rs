@@ -78,8 +78,6 @@ pub struct SearchStats {
     pub seen: BTreeMap<String, u64>,
     /// Number of runs, and of states that they had reached, each time that it grew.
     pub growth: Vec<(u64, usize)>,
-    /// Virtual time that runs have taken over from earlier ones, also while shrinking.
-    pub shared: Duration,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
 }
