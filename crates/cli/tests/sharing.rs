@@ -10,7 +10,7 @@ use crate::support::{Outcome, Workspace};
 /// Has files open for writing and for reading, and depends on the addresses of its tables.
 const PROGRAM: &str = r#"require "splay.base"
 local rpc, measure, check = require "splay.urpc", require "splay.measure", require "splay.check"
-local p = require("splay.cli").parameters { work = 0, pipe = false, most = 1e9 }
+local p = require("splay.cli").parameters { pipe = false, most = 1e9 }
 local log, seen = assert(io.open("log", "a")), {}
 local reader, pipe = assert(io.open("log")), p.pipe and io.popen("echo x")
 function tell(number)
@@ -24,7 +24,6 @@ events.run(function()
   local failures = 0
   while true do
     events.sleep(math.random())
-    for _ = 1, p.work do end
     local answer = rpc.call(misc.random_pick(job.nodes), { "tell", math.random(1000) }, 0.7)
     measure("answer", answer or 0)
     print(reader:read("*l"), io.type(pipe))

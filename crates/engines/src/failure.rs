@@ -176,8 +176,12 @@ pub enum Failure {
     Testbed(String),
     #[error("read the password: {0}")]
     Password(#[source] io::Error),
+    /// A worker, which hosts instances, cannot start or continue.
     #[error("start a worker: {}{}", .0, advice_on_limits(.0))]
     Worker(#[source] io::Error),
+    /// A call of the operating system failed, or a child process broke down.
+    #[error("{action}: {source}{}", advice_on_limits(source))]
+    System { action: &'static str, source: io::Error },
     #[error(
         "{instances} instances need about {needed} of memory, and {available} are available: simulate fewer"
     )]
@@ -206,6 +210,11 @@ pub struct ReservedPorts {
 }
 
 impl Failure {
+    /// Makes the failure of an action, such as "start git", from its error.
+    pub fn system<E: Into<io::Error>>(action: &'static str) -> impl Fn(E) -> Failure {
+        move |error| Failure::System { action, source: error.into() }
+    }
+
     pub fn status(&self) -> u8 {
         match self {
             Failure::NotFound(_) => 1,
@@ -242,8 +251,8 @@ impl Failure {
             Failure::Testbed(_) => 14,
             Failure::Interrupted => STATUS_INTERRUPTED,
             Failure::Memory { .. } => STATUS_MACHINE,
-            Failure::Worker(error) if is_limited(error) => STATUS_MACHINE,
-            Failure::Worker(_) => STATUS_BROKEN,
+            Failure::Worker(source) | Failure::System { source, .. } if is_limited(source) => STATUS_MACHINE,
+            Failure::Worker(_) | Failure::System { .. } => STATUS_BROKEN,
         }
     }
 
@@ -270,6 +279,7 @@ impl From<splay_services::Failure> for Failure {
             Service::Write { path, source } => Failure::Write { path, source },
             Service::Output(source) => Failure::Output(source),
             Service::Worker(source) => Failure::Worker(source),
+            Service::System { action, source } => Failure::System { action, source },
             Service::Own { status, message } => Failure::Service { status, message },
         }
     }

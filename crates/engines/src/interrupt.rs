@@ -1,24 +1,21 @@
 //! Handles Ctrl-C and SIGTERM.
 
-use std::io;
-use std::process::{Child, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 pub use splay_runtime::signals::watch;
 use splay_runtime::worker::Halt;
 
-use crate::failure::STATUS_INTERRUPTED;
+use crate::failure::{Failure, STATUS_INTERRUPTED};
 
 /// Time that a computation has to stop after the first signal.
 const STOP_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// Interval between two checks for signals and ended processes.
+/// Interval between two checks for a second signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Tells a computation to stop after a signal.
@@ -32,9 +29,11 @@ impl Interrupt {
     /// Handles signals on an OS thread of its own. The first signal stops the computation. If the process still runs
     /// after `STOP_TIMEOUT`, because native code computes, `conclude` is called repeatedly: it writes the results
     /// and exits, if it can. A second signal ends the process at once.
-    pub fn listen(&self, mut conclude: impl FnMut() + Send + 'static) -> io::Result<()> {
-        let interrupt = self.clone();
-        let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    pub fn listen(mut conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+        let failed = Failure::system("handle signals");
+        let listening = Interrupt::default();
+        let interrupt = listening.clone();
+        let mut signals = Signals::new([SIGINT, SIGTERM]).map_err(&failed)?;
         let listen = move || {
             signals.forever().next();
             interrupt.request();
@@ -50,7 +49,8 @@ impl Interrupt {
                 std::thread::sleep(POLL_INTERVAL);
             }
         };
-        std::thread::Builder::new().name("signals".to_owned()).spawn(listen).map(drop)
+        std::thread::Builder::new().name("signals".to_owned()).spawn(listen).map_err(failed)?;
+        Ok(listening)
     }
 
     /// Sets the halt of a worker: after a signal, it interrupts the instances.
@@ -71,26 +71,4 @@ impl Interrupt {
     pub fn is_requested(&self) -> bool {
         self.requested.load(Ordering::SeqCst)
     }
-
-    /// Waits for a process of this command, which has a process group of its own. The first signal is passed on
-    /// to it.
-    pub fn wait(&self, child: &mut Child) -> io::Result<ExitStatus> {
-        let mut terminated = false;
-        loop {
-            if let Some(status) = child.try_wait()? {
-                return Ok(status);
-            }
-            if self.is_requested() && !terminated {
-                terminated = true;
-                terminate(child);
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-}
-
-/// Sends SIGTERM to a process.
-pub fn terminate(child: &Child) {
-    // The process may have ended already.
-    let _ = kill_process(Pid::from_child(child), Signal::TERM);
 }

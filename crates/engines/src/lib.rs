@@ -2,17 +2,19 @@
 //! and [`replay`] repeats a recording. This crate knows no experiment, no hunt and no controller.
 //!
 //! Each module uses only those after it: `replay`, `sim`, `run`, `viewer`, `prompt`, `report`, `docs`, `input`,
-//! `interrupt`, `failure`, `shipped`, `excerpt`.
+//! `pool`, `interrupt`, `temporary`, `failure`, `shipped`, `excerpt`.
 
 pub mod docs;
 pub mod excerpt;
 pub mod failure;
 pub mod input;
 pub mod interrupt;
+pub mod pool;
 pub mod prompt;
 pub mod replay;
 pub mod report;
 pub mod run;
 pub mod shipped;
 pub mod sim;
+pub mod temporary;
 pub mod viewer;

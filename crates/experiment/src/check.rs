@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use splay_engines::failure::Failure;
-use splay_engines::sim::TemporaryFolder;
+use splay_engines::pool::own_command;
+use splay_engines::report::summary::first_error;
+use splay_engines::temporary::TemporaryFolder;
 
 use crate::Loaded;
 use crate::factor::{Factor, Level, Role};
 use crate::file::{Engine, Experiment};
 use crate::plan::option_word;
+use crate::record::{RESULTS, results_in};
 
 /// The command line of `splay`, against which the keys of an experiment are checked.
 pub trait CommandLine {
@@ -147,16 +150,6 @@ fn check_engine(
     Err(wrong(experiment, first, message))
 }
 
-/// The parameter that `splay.cli` has refused, and its message.
-fn refused_parameter(errors: &str) -> Option<(String, String)> {
-    let line = errors.lines().find(|line| line.contains("parameter `"))?;
-    let begin = line.find("unknown parameter `").or_else(|| line.find("parameter `"))?;
-    let message =
-        line[begin..].strip_suffix(')').filter(|_| line.contains("(error: ")).unwrap_or(&line[begin..]);
-    let name = message.split('`').nth(1)?;
-    Some((name.to_owned(), message.to_owned()))
-}
-
 impl Loaded {
     /// Checks each level as the engine's command does, and the files that it names.
     pub fn check_levels(&self) -> Result<(), Failure> {
@@ -204,23 +197,26 @@ impl Loaded {
             }
             let app = std::path::absolute(&run.app)
                 .map_err(|source| Failure::Read { path: run.app.clone(), source })?;
-            let mut command = Command::new(std::env::current_exe().map_err(Failure::Worker)?);
-            command.arg("sim").arg(app).args(["--for=1us", "--quiet", "--no-progress", "--"]);
+            let mut command = own_command()?;
+            command.arg("sim").arg(app).args([
+                "--for=1us",
+                "--quiet",
+                "--no-progress",
+                "--runs",
+                RESULTS,
+                "--",
+            ]);
             // Whatever the program writes is removed with this folder.
             command.args(&run.arguments).current_dir(temporary.path()).stdin(Stdio::null());
-            let output = command.output().map_err(Failure::Worker)?;
-            // The program may need more instances or time, so other errors say nothing.
-            let Some((name, message)) = refused_parameter(&String::from_utf8_lossy(&output.stderr)) else {
-                continue;
+            command.output().map_err(Failure::system("start a process"))?;
+            let Some(message) = first_error(&results_in(temporary.path(), &run.app)) else { continue };
+            // `splay.cli` names a refused parameter. Other errors say nothing: the program may need more instances or time.
+            let is_refused = |factor: &&Factor| {
+                factor.role == Role::Argument && message.contains(&format!("parameter `{}`", factor.name))
             };
-            let sets = self
-                .experiment
-                .factors
-                .iter()
-                .flat_map(|factor| &factor.levels)
-                .flat_map(|level| &level.sets);
-            let factor = self.experiment.factors.iter().chain(sets).find(|factor| factor.name == name);
-            if let Some(factor) = factor.filter(|factor| factor.role == Role::Argument) {
+            let factors = &self.experiment.factors;
+            let sets = factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
+            if let Some(factor) = factors.iter().chain(sets).find(is_refused) {
                 return Err(wrong(&self.experiment, factor, message));
             }
         }
@@ -234,21 +230,5 @@ impl Loaded {
             let own = input.file.clone().unwrap_or_else(|| PathBuf::from("script"));
             message.replace(&copy.display().to_string(), &own.display().to_string())
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn refused_parameters_are_found_in_messages() {
-        let name = |errors: &str| refused_parameter(errors).map(|(name, _)| name);
-        let line = "[1] 0.000 E: DIE (error: unknown parameter `rouns`; did you mean `rounds`? there are: rounds (4))";
-        let (parameter, message) = refused_parameter(line).unwrap();
-        assert_eq!(parameter, "rouns");
-        assert_eq!(message, "unknown parameter `rouns`; did you mean `rounds`? there are: rounds (4)");
-        assert_eq!(name("splay: parameter `k`: `x` is not a number"), Some("k".to_owned()));
-        assert_eq!(name("a.lua:3: attempt to index a nil value"), None);
     }
 }

@@ -13,10 +13,10 @@ use crate::check::CommandLine;
 use crate::figures::Estimate;
 use crate::loaded::Selection;
 use crate::plan::PlannedRun;
-use crate::run::Signals;
+use crate::runner::Signals;
 use crate::store::RunRecord;
 use crate::table::aligned;
-use crate::{FileArgs, Loaded, RunOptions, carry_out};
+use crate::{FileArgs, Loaded, RunOptions, execute_missing};
 
 #[derive(Debug, Args)]
 pub struct CompareArgs {
@@ -48,7 +48,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         }
         loaded.check_levels()?;
         let planned: Vec<&PlannedRun> = loaded.planned.iter().collect();
-        if carry_out(&loaded, &planned, &args.options, false, &signals)?.was_interrupted {
+        if execute_missing(&loaded, &planned, &args.options, true, &signals)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
         let report = loaded.report()?;
@@ -165,7 +165,8 @@ fn program_of(version: &str, loaded: &Loaded) -> Result<PathBuf, Failure> {
     let target = loaded.store.folder().join("versions").join(&revision);
     let name = app.file_name().unwrap_or_default();
     if !target.join(name).is_file() {
-        let archive = git(&["archive", "--format=tar", &revision, "."]).map_err(Failure::Worker)?;
+        let archive =
+            git(&["archive", "--format=tar", &revision, "."]).map_err(Failure::system("start git"))?;
         let unpacked = tar::Archive::new(&archive.stdout[..]).unpack(&target);
         unpacked.map_err(|source| Failure::Write { path: target.clone(), source })?;
     }

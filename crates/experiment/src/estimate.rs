@@ -36,6 +36,15 @@ fn size(instances: Option<&String>) -> u64 {
     instances.and_then(|text| text.parse().ok()).unwrap_or(1)
 }
 
+/// A time for people.
+pub fn short(time: Duration) -> String {
+    match time.as_secs() {
+        seconds if seconds < 100 => format!("{seconds} s"),
+        seconds if seconds < 6000 => format!("{} min", seconds.div_ceil(60)),
+        seconds => format!("{:.1} h", seconds as f64 / 3600.0),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

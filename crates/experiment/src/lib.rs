@@ -6,23 +6,24 @@ mod clean;
 mod compare;
 mod estimate;
 mod factor;
+mod families;
 mod figures;
 mod file;
 mod loaded;
 mod own_figures;
 mod plan;
 mod plot;
+mod record;
 mod reference;
 mod report;
-mod run;
+mod runner;
+mod scheduler;
 mod series;
 mod session;
-mod sharing;
 mod store;
 mod table;
 mod tables;
 mod testbed;
-mod trunks;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -37,7 +38,7 @@ use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED
 use estimate::RunTimes;
 use loaded::{Loaded, Selection};
 use plan::{PlannedRun, part_of};
-use run::{Carried, Runner, Signals};
+use runner::{Executed, Runner, Signals};
 use table::Format;
 
 pub use check::CommandLine;
@@ -188,17 +189,17 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         return list(&loaded, &loaded.missing(&own, &args.options), &args.options);
     }
     let signals = Signals::listen()?;
-    let carried = carry_out(&loaded, &own, &args.options, args.part == Some(Part::Any), &signals)?;
+    let executed = execute_missing(&loaded, &own, &args.options, args.part != Some(Part::Any), &signals)?;
     let failed = match args.part {
-        _ if carried.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
+        _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
         None => return show(&loaded, Format::Text),
         Some(Part::Fixed(..)) => {
             let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
             failed.count()
         }
-        Some(Part::Any) => carried.failed,
+        Some(Part::Any) => executed.failed,
     };
-    complain(&format!("this part: {} runs, {failed} failed", carried.runs));
+    complain(&format!("this part: {} runs, {failed} failed", executed.runs));
     if loaded.records().len() < loaded.planned.len() {
         complain(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
     } else if let Err(failure) = show(&loaded, Format::Text) {
@@ -232,18 +233,17 @@ impl Loaded {
 
 impl RunOptions {
     fn jobs(&self, loaded: &Loaded) -> usize {
-        self.jobs.map_or_else(|| run::default_jobs(loaded.experiment.engine), usize::from)
+        self.jobs.map_or_else(|| runner::default_jobs(loaded.experiment.engine), usize::from)
     }
 }
 
-/// Carries out the missing runs of these.
-fn carry_out(
+fn execute_missing(
     loaded: &Loaded,
     own: &[&PlannedRun],
     options: &RunOptions,
-    shares: bool,
+    awaits_others: bool,
     signals: &Signals,
-) -> Result<Carried, Failure> {
+) -> Result<Executed, Failure> {
     let missing = loaded.missing(own, options);
     complain(&format!("{} runs, {} of them missing", own.len(), missing.len()));
     loaded.warn_of_earlier_model();
@@ -251,31 +251,32 @@ fn carry_out(
         missing.iter().try_for_each(|run| loaded.store.remove(run))?;
     }
     if missing.is_empty() {
-        return Ok(Carried::default());
+        return Ok(Executed::default());
     }
     clean::note_file(loaded)?;
     let jobs = options.jobs(loaded);
     let runner = Runner {
         loaded,
         jobs,
-        shares,
+        awaits_others,
         from_start: options.from_start,
         show_progress: !options.no_progress,
         signals,
+        check_first: mistakes,
     };
-    // A mistake in a plot or in figures.lua is told after one run, not after all.
-    let carried = runner.carry_out(&missing, || {
-        let report = loaded.report()?;
-        let mistakes =
-            report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous());
-        Ok(mistakes
-            .map(|(line, message)| format!("{}:{line}: {message}", loaded.experiment.path.display()))
-            .collect())
-    })?;
-    if carried.was_interrupted {
+    let executed = runner.execute(&missing)?;
+    if executed.was_interrupted {
         complain("interrupted; the same command continues");
     }
-    Ok(carried)
+    Ok(executed)
+}
+
+/// Finds mistakes in plots and in figures.lua after one run, not after all.
+fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
+    let report = loaded.report()?;
+    let mistakes = report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous());
+    let path = loaded.experiment.path.display();
+    Ok(mistakes.map(|(line, message)| format!("{path}:{line}: {message}")).collect())
 }
 
 fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Result<ExitCode, Failure> {
@@ -286,7 +287,7 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     }
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let estimate = match loaded.times().estimate(missing.iter().copied(), options.jobs(loaded)) {
-        Some(time) => format!("about {}", run::short(time)),
+        Some(time) => format!("about {}", estimate::short(time)),
         None => "no estimate before a run is there".to_owned(),
     };
     complain(&format!("{} runs are missing: {estimate}", missing.len()));

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::process::Command;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
 use splay_engines::input::program_files::read_file;
+use splay_engines::pool::own_command;
 
 use crate::figures::{self, Sample};
 use crate::store::{RunRecord, Store};
@@ -108,9 +108,8 @@ pub fn add(
         lines.push(b'\n');
     }
     store.write(&input, &lines)?;
-    let own = std::env::current_exe().map_err(Failure::Worker)?;
-    let output =
-        Command::new(own).arg("lua").arg(&runner).arg(file).arg(&input).output().map_err(Failure::Worker)?;
+    let output = own_command()?.arg("lua").arg(&runner).arg(file).arg(&input).output();
+    let output = output.map_err(Failure::system("start a process"))?;
     // Made anew each time.
     let _ = std::fs::remove_dir_all(&folder);
     if !output.status.success() {

@@ -325,7 +325,7 @@ fn machine() -> String {
     let model = processors
         .lines()
         .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = splay_engines::pool::cores();
     let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown processor"), system.trim())
 }

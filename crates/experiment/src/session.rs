@@ -129,8 +129,10 @@ impl Session {
                 let _ = touch(&mark);
             }
         };
-        let heartbeat =
-            std::thread::Builder::new().name("heartbeat".to_owned()).spawn(beat).map_err(Failure::Worker)?;
+        let heartbeat = std::thread::Builder::new()
+            .name("heartbeat".to_owned())
+            .spawn(beat)
+            .map_err(Failure::system("start a thread"))?;
         let held = Mutex::default();
         let session = Session { under_way, claims, token, owner, held, heartbeat: Some((stop, heartbeat)) };
         session.clean();

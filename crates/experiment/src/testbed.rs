@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Command;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use splay_engines::failure::Failure;
+use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
 use splay_plot::Overlay;
@@ -134,8 +134,7 @@ fn write_counters(folder: &Path, rows: &[JobCounters]) -> Result<(), Failure> {
 /// Returns what `splay job` prints about a job. Nothing if the controller does not answer any more, or is of a
 /// release that has no such data.
 fn ask<T: DeserializeOwned>(job: &str, option: &str) -> Option<T> {
-    let own = std::env::current_exe().ok()?;
-    let output = Command::new(own).args(["job", job, option, "--json"]).output().ok()?;
+    let output = own_command().ok()?.args(["job", job, option, "--json"]).output().ok()?;
     serde_json::from_slice(&output.stdout).ok()
 }
 

@@ -11,7 +11,8 @@ use flate2::read::{GzDecoder, MultiGzDecoder};
 use rand::seq::IteratorRandom;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 use splay_engines::input::program_files::read_file;
-use splay_engines::sim::{TemporaryFolder, release};
+use splay_engines::sim::release;
+use splay_engines::temporary::TemporaryFolder;
 
 use crate::archive::{INDEX, Index, RESULTS};
 use crate::check::CommandLine;
@@ -19,7 +20,7 @@ use crate::figures::OF_ENGINE;
 use crate::file::{Engine, Experiment};
 use crate::plan::PlannedRun;
 use crate::report::{FIXED_COLUMNS, Report, quoted};
-use crate::run::{Runner, Signals, default_jobs};
+use crate::runner::{Runner, Signals, default_jobs};
 use crate::store::{DEFINITIONS, RunRecord, Store};
 use crate::table::aligned;
 use crate::{Loaded, tables};
@@ -74,12 +75,13 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     let runner = Runner {
         loaded: &loaded,
         jobs,
-        shares: false,
+        awaits_others: true,
         from_start: true,
         show_progress: !verify.no_progress,
         signals: &signals,
+        check_first: |_| Ok(Vec::new()),
     };
-    if runner.carry_out(&chosen, || Ok(Vec::new()))?.was_interrupted {
+    if runner.execute(&chosen)?.was_interrupted {
         return Ok(ExitCode::from(STATUS_INTERRUPTED));
     }
     let now = loaded.report()?;

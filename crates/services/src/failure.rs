@@ -24,6 +24,9 @@ pub enum Failure {
     Output(#[source] io::Error),
     #[error("start a worker: {0}")]
     Worker(#[source] io::Error),
+    /// A call of the operating system failed.
+    #[error("{action}: {source}")]
+    System { action: &'static str, source: io::Error },
     /// An error of the service itself.
     #[error("{message}")]
     Own { status: u8, message: String },

@@ -73,7 +73,7 @@ pub fn execute(args: CheckArgs) -> Result<ExitCode, Failure> {
     for bytes in &STACK_BYTES[1..] {
         reader = reader.or_else(|_| start(*bytes));
     }
-    match reader.map_err(Failure::Worker)?.join() {
+    match reader.map_err(Failure::system("start a thread"))?.join() {
         Ok(outcome) => outcome,
         Err(panic) => std::panic::resume_unwind(panic),
     }

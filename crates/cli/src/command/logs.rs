@@ -168,7 +168,8 @@ fn follow(
     let (updates, received) = unbounded();
     let client = Arc::new(client);
     let interrupts = updates.clone();
-    interrupt::watch(move || drop(interrupts.send(JobUpdate::Interrupt))).map_err(Failure::Worker)?;
+    interrupt::watch(move || drop(interrupts.send(JobUpdate::Interrupt)))
+        .map_err(Failure::system("handle signals"))?;
     follow::lines(client.clone(), args.id.clone(), args.query(), args.tail, updates);
     loop {
         match received.recv().expect("signals keep the channel open") {

@@ -156,7 +156,7 @@ impl Drop for SavedSession {
 pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM, SIGHUP] {
-        signal_hook::flag::register(signal, stop.clone()).map_err(Failure::Worker)?;
+        signal_hook::flag::register(signal, stop.clone()).map_err(Failure::system("handle signals"))?;
     }
     let stopped = || stop.load(Ordering::SeqCst);
     let folder = Folder::make(args.keep.as_ref())?;

@@ -49,7 +49,8 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
     let (updates, received) = unbounded();
     let client = Arc::new(client);
     let interrupts = updates.clone();
-    interrupt::watch(move || drop(interrupts.send(JobUpdate::Interrupt))).map_err(Failure::Worker)?;
+    interrupt::watch(move || drop(interrupts.send(JobUpdate::Interrupt)))
+        .map_err(Failure::system("handle signals"))?;
     follow::events(client.clone(), id.to_owned(), updates.clone());
     let lines = options.wait && !(options.quiet && options.json);
     if lines {

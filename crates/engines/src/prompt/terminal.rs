@@ -113,7 +113,8 @@ pub fn run_prompt(
     let on_end = restorer.clone();
     let ends = spawn_presenter(events, screen, move |message, status| on_end.exit(message, status));
     let interrupts = Arc::new(AtomicU32::new(0));
-    watch_signals(session.clone(), restorer, interrupts.clone()).map_err(Failure::Worker)?;
+    watch_signals(session.clone(), restorer, interrupts.clone())
+        .map_err(Failure::system("handle signals"))?;
 
     loop {
         let code = match editor.readline("> ") {

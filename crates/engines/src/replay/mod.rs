@@ -182,7 +182,6 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     }
     let limit = setup.limit();
     let (mut simulation, scratch) = setup.begin()?;
-    let interrupt = Interrupt::default();
     let files = scratch.temporary_path();
     let leave = move || {
         // Nothing depends on the folder being gone.
@@ -190,7 +189,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
         complain("interrupted");
         std::process::exit(STATUS_INTERRUPTED.into());
     };
-    interrupt.listen(leave).map_err(Failure::Worker)?;
+    let interrupt = Interrupt::listen(leave)?;
     interrupt.set_halt(simulation.worker().halt());
     run_to(&mut simulation, limit)?;
     if interrupt.is_requested() && !simulation.differs() {

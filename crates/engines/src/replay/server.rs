@@ -33,8 +33,8 @@ use super::repeat::{StartedRun, repeat_run};
 use crate::failure::{Failure, complain};
 use crate::report::options::Options;
 use crate::shipped::without_folder;
-use crate::sim::TemporaryFolder;
 use crate::sim::options;
+use crate::temporary::TemporaryFolder;
 use crate::viewer::{PageHead, document, exact_looks};
 
 /// The server ends when no page has been open for this time: a page that is loaded again is away for a moment.
@@ -69,10 +69,10 @@ struct Site {
 /// Serves the page until it is closed, or until Ctrl-C.
 pub fn serve(options: Options, program: Arc<Program>, data: String) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    runtime.map_err(Failure::Worker)?.block_on(async {
+    runtime.map_err(Failure::system("start the server"))?.block_on(async {
         let listener = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await;
-        let listener = listener.map_err(Failure::Worker)?;
-        let port = listener.local_addr().map_err(Failure::Worker)?.port();
+        let listener = listener.map_err(Failure::system("listen on loopback"))?;
+        let port = listener.local_addr().map_err(Failure::system("listen on loopback"))?.port();
         let secret = hex::encode(rand::random::<[u8; 16]>());
         let faults = PageHead::new(&options).faults;
         let site = Arc::new(Site {
@@ -101,7 +101,7 @@ pub fn serve(options: Options, program: Arc<Program>, data: String) -> Result<()
             }
         };
         tokio::select! {
-            served = async { axum::serve(listener, routes).await } => served.map_err(Failure::Worker),
+            served = async { axum::serve(listener, routes).await } => served.map_err(Failure::system("serve the trace viewer")),
             () = until_closed => Ok(()),
         }
     })
@@ -308,7 +308,10 @@ async fn watch(
         started.simulation.worker().watch_states(watcher, Some(instance), looks);
         started.run_to(options.time_limit.unwrap_or(Duration::MAX))?;
         started.simulation.stop();
-        let mut values = received.try_iter().collect::<io::Result<Vec<_>>>().map_err(Failure::Worker)?;
+        let mut values = received
+            .try_iter()
+            .collect::<io::Result<Vec<_>>>()
+            .map_err(Failure::system("read the states of instances"))?;
         values.dedup_by(|later, earlier| later.1 == earlier.1);
         Ok(values)
     };

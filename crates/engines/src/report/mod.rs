@@ -23,6 +23,6 @@ pub mod run_folder;
 pub mod run_state;
 pub mod samples;
 pub mod source_errors;
-mod summary;
+pub mod summary;
 pub mod terminal;
 pub mod views;

@@ -15,6 +15,11 @@ pub struct Results {
 }
 
 impl Results {
+    /// Creates the folder of a command that begins now.
+    pub fn begin(root: &Path, name: &str) -> Result<Results, Failure> {
+        Results::create(root, name, Timestamp::now(), &format!("{:04x}", rand::random::<u16>()))
+    }
+
     /// Creates `root/name/time-id/` and points `root/name/latest` to it.
     pub fn create(root: &Path, name: &str, started: Timestamp, id: &str) -> Result<Results, Failure> {
         let parent = root.join(name);

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use serde_json::Value;
 use splay_model::churn::stats::Distribution;
 use splay_model::quantity::size_text;
 use splay_runtime::host::{InstanceNumber, MessageCounts};
@@ -287,4 +288,13 @@ fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
         churn_late_seconds: run_state.lateness(),
         per_instance: listed(run_state).map(row).collect(),
     }
+}
+
+/// Reads the error of the first instance that has one from the summary.json of another process.
+pub fn first_error(results: &Path) -> Option<String> {
+    let summary: Value = serde_json::from_slice(&std::fs::read(results.join("summary.json")).ok()?).ok()?;
+    summary["per_instance"].as_array()?.iter().find_map(|row| {
+        let error = row["first_thread_error"].as_str().or(row["ending"]["message"].as_str())?;
+        Some(first_line(error).to_owned())
+    })
 }

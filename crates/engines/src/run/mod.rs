@@ -55,7 +55,7 @@ pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
     // The ports are reserved until the end of the run.
     let (nodes, _ports) = reserve_ports(&mut options, args.first_port.is_some())?;
     if args.output.profile {
-        start_profiler().map_err(Failure::Worker)?;
+        start_profiler().map_err(Failure::system("start the profiler"))?;
     }
 
     let folder = RunFolder::create(&args.results, &options, scenario.churn.as_ref())?;
@@ -68,7 +68,8 @@ pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
 
     let (inputs, received) = crossbeam_channel::bounded(DispatcherInput::QUEUE);
     let interrupts = inputs.clone();
-    interrupt::watch(move || drop(interrupts.send(DispatcherInput::Interrupt))).map_err(Failure::Worker)?;
+    interrupt::watch(move || drop(interrupts.send(DispatcherInput::Interrupt)))
+        .map_err(Failure::system("handle signals"))?;
     let dispatcher = Dispatcher::new(run_plan(&options, &program));
     let lists = NodeLists::new(folder.id.clone(), nodes, options.list_type, options.list_size, options.seed)?
         .with_etcd(&job_store::open()?)

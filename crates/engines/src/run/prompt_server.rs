@@ -110,7 +110,7 @@ impl PromptServer {
             state: Mutex::default(),
         });
         let listening = shared.clone();
-        spawn("attach", move || listening.accept(&listener)).map_err(Failure::Worker)?;
+        spawn("attach", move || listening.accept(&listener)).map_err(Failure::system("start a thread"))?;
         Ok(PromptServer { shared, _run_socket: run_socket })
     }
 

@@ -1,8 +1,8 @@
 //! `splay sim --verify`: runs a simulation twice and reports the first difference.
 
+use std::ffi::OsStr;
 use std::io;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 use splay_runtime::program::Program;
@@ -14,7 +14,9 @@ use super::listing::format_entry;
 use super::recording;
 use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
 use crate::interrupt::Interrupt;
+use crate::pool::{execute_all, own_command};
 use crate::report::options::Options;
+use crate::temporary::TemporaryFolder;
 
 /// Two runs of the same simulation differ.
 pub const STATUS_DIFFERS: u8 = 9;
@@ -23,51 +25,15 @@ pub const STATUS_DIFFERS: u8 = 9;
 /// addresses differ.
 const PADDING_BYTES: usize = 4321;
 
-/// A temporary folder that is removed when dropped.
-pub struct TemporaryFolder(PathBuf);
-
-impl TemporaryFolder {
-    pub fn create(what: &str) -> Result<TemporaryFolder, Failure> {
-        let name = format!("splay-{what}-{}-{:08x}", std::process::id(), rand::random::<u32>());
-        let path = std::env::temp_dir().join(name);
-        match std::fs::create_dir_all(&path) {
-            Ok(()) => Ok(TemporaryFolder(path)),
-            Err(source) => Err(Failure::Write { path, source }),
-        }
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for TemporaryFolder {
-    fn drop(&mut self) {
-        // A remaining folder does no harm.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
-/// The command that runs one simulation with these options in a process of its own.
-pub fn command(options: &Options, runs: &Path) -> Result<Command, Failure> {
-    let own = std::env::current_exe().map_err(Failure::Worker)?;
-    let mut command = Command::new(own);
+/// The command that runs one simulation with these options in a process of its own. `more` are further options.
+pub fn command(options: &Options, runs: &Path, more: &[&OsStr]) -> Result<Command, Failure> {
+    let mut command = own_command()?;
     let words = &options.command_line[1..];
     // The application's arguments come last.
-    let split = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    command.args(&words[..split]).arg("--runs").arg(runs).args(["--quiet", "--no-progress"]);
+    let (own, arguments) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    command.args(own).arg("--runs").arg(runs).args(["--quiet", "--no-progress"]).args(more).args(arguments);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Ctrl-C is for the command that waits, which passes it on once.
-    command.process_group(0);
     Ok(command)
-}
-
-/// Adds the application's arguments to a complete command.
-pub fn with_arguments(mut command: Command, options: &Options) -> Command {
-    if !options.arguments.is_empty() {
-        command.arg("--").args(&options.arguments);
-    }
-    command
 }
 
 pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
@@ -78,23 +44,18 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
     let temporary = TemporaryFolder::create("verify")?;
     let file = |name: &str| temporary.path().join(format!("{name}.rec"));
     let start = |name: &str| {
-        let mut command = command(&options, &temporary.path().join(name))?;
-        command.arg("--record").arg(file(name));
+        let mut command =
+            command(&options, &temporary.path().join(name), &["--record".as_ref(), file(name).as_ref()])?;
         if name == "second" {
             command.env("SPLAY_PADDING", "x".repeat(PADDING_BYTES)).env("TZ", "Asia/Tokyo");
         }
-        with_arguments(command, &options).spawn().map_err(Failure::Worker)
+        Ok(command)
     };
-    let interrupt = Interrupt::default();
-    interrupt.listen(|| {}).map_err(Failure::Worker)?;
-    let mut first = start("first")?;
-    let mut second = start("second")?;
-    let ends = [interrupt.wait(&mut first), interrupt.wait(&mut second)];
-    let mut statuses = Vec::new();
-    for end in ends {
-        statuses.push(end.map_err(Failure::Worker)?.code().unwrap_or(STATUS_INTERRUPTED.into()));
-    }
-    if statuses.contains(&i32::from(STATUS_INTERRUPTED)) {
+    let interrupt = Interrupt::listen(|| {})?;
+    let exits = execute_all(["first", "second"].into_iter().map(start), 2, &interrupt, None)?;
+    let statuses: Vec<i32> =
+        exits.iter().map(|exit| exit.code().unwrap_or(STATUS_INTERRUPTED.into())).collect();
+    if statuses.len() < 2 || statuses.contains(&i32::from(STATUS_INTERRUPTED)) {
         return Ok(ExitCode::from(STATUS_INTERRUPTED));
     }
     let unreadable = |source| Failure::Recording { path: file("second"), source };

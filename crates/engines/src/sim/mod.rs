@@ -10,14 +10,14 @@ pub(crate) mod listing;
 mod memory;
 pub mod notable;
 pub mod options;
+pub mod prefix;
 pub mod recording;
 pub mod release;
 pub mod run;
 mod run_reporter;
 pub mod seeds;
-pub mod trunk;
 
-pub use compare::{TemporaryFolder, command, with_arguments};
+pub use compare::command;
 
 use std::process::ExitCode;
 
@@ -40,5 +40,5 @@ pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
     if args.verify {
         return compare::verify(&args);
     }
-    if args.trunk { trunk::serve(&args) } else { run::run(&args, None) }
+    if args.trunk { prefix::serve(&args) } else { run::run(&args, None) }
 }

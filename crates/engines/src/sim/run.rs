@@ -17,8 +17,8 @@ use super::capture::Capture;
 use super::folders::InstanceFolders;
 use super::listing::{format_entry, notable_entries};
 use super::memory::{self, MemoryForecast};
+use super::prefix::ForkedRun;
 use super::run_reporter::{RunReporter, lock, sink};
-use super::trunk::Branch;
 use super::{options, recording};
 use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
 use crate::interrupt::Interrupt;
@@ -43,7 +43,7 @@ const PAGE_FILE: &str = "page.html";
 pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 
 /// Makes a run from its start, or from the beginning that it shares with others.
-pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> {
+pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
     let options = Options::simulated(args)?;
     let program = Arc::new(Program::load(&options.app)?);
     if options.churn.is_none() {
@@ -65,7 +65,7 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
         recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
     }
     if args.output.profile {
-        start_profiler().map_err(Failure::Worker)?;
+        start_profiler().map_err(Failure::system("start the profiler"))?;
     }
     let folder = RunFolder::create(&args.world.results, &options, scenario.churn.as_ref())?;
     let results = &folder.results;
@@ -79,10 +79,10 @@ pub fn run(args: &SimArgs, branch: Option<Branch>) -> Result<ExitCode, Failure> 
     let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), reporters)?;
     let reporter = Arc::new(Mutex::new(reporter));
     let interrupt = listen(&reporter)?;
-    let (_files, mut simulation) = match branch {
-        Some(branch) => {
+    let (_files, mut simulation) = match forked {
+        Some(forked) => {
             let faults = scenario.plan_or_empty(options.instances, options.seed)?;
-            branch.adopt(faults, results.folder(), &mut lock(&reporter))?
+            forked.adopt(faults, results.folder(), &mut lock(&reporter))?
         }
         None => {
             let files = InstanceFolders::within(results.folder(), args.own_files)?;
@@ -161,7 +161,7 @@ fn observe_both(mut first: Observer, second: Option<Observer>) -> Observer {
 /// Stops the run after a signal. Native code and the end of thousands of instances may delay that: then the
 /// results up to this point are written, and the process exits.
 fn listen(reporter: &Arc<Mutex<RunReporter>>) -> Result<Interrupt, Failure> {
-    let (interrupt, reporter) = (Interrupt::default(), reporter.clone());
+    let reporter = reporter.clone();
     let conclude = move || {
         // The lock is taken while the results are written.
         if let Ok(mut reporter) = reporter.try_lock()
@@ -170,8 +170,7 @@ fn listen(reporter: &Arc<Mutex<RunReporter>>) -> Result<Interrupt, Failure> {
             std::process::exit(STATUS_INTERRUPTED.into());
         }
     };
-    interrupt.listen(conclude).map_err(Failure::Worker)?;
-    Ok(interrupt)
+    Interrupt::listen(conclude)
 }
 
 /// Starts the instances and runs them. Returns why the run was ended, if it did not end by itself.

@@ -1,26 +1,22 @@
 //! `splay sim --seeds`: runs one simulation for each seed, in parallel processes.
 
-use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::{Child, ExitCode};
-use std::time::Duration;
+use std::process::ExitCode;
 
 use indicatif::ProgressBar;
-use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
-use super::compare::{command, with_arguments};
+use super::compare::command;
 use crate::failure::{Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
-use crate::interrupt::{Interrupt, terminate};
+use crate::interrupt::Interrupt;
+use crate::pool::{cores, execute_all};
 use crate::report::options::Options;
 use crate::report::progress;
 use crate::report::results::Results;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The result of a seed in seeds.json.
 #[derive(Debug, Serialize)]
@@ -77,11 +73,9 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     }
     Program::load(&options.app)?;
     super::options::network(&options)?;
-    let id = format!("{:04x}", rand::random::<u16>());
-    let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
+    let results = Results::begin(&args.world.results.runs, &options.name)?;
     results.write_json("options.json", &options)?;
-    let interrupt = Interrupt::default();
-    interrupt.listen(|| {}).map_err(Failure::Worker)?;
+    let interrupt = Interrupt::listen(|| {})?;
 
     let bar = if args.world.results.no_progress { None } else { progress::bar() };
     let ran = run_all(args, seeds, &results, &interrupt, bar.as_ref());
@@ -116,45 +110,19 @@ fn run_all(
     interrupt: &Interrupt,
     bar: Option<&ProgressBar>,
 ) -> Result<Vec<SeedResult>, Failure> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut waiting: VecDeque<u64> = seeds.list().iter().copied().collect();
-    let mut running: Vec<(u64, Child)> = Vec::new();
-    let mut rows = Vec::new();
-    let mut ended = false;
     let folder = |seed: u64| results.folder().join("seeds").join(seed.to_string());
-    loop {
-        while running.len() < cores && !interrupt.is_requested() {
-            let Some(seed) = waiting.pop_front() else { break };
-            let mut args = args.clone();
-            args.world.seed = seed;
-            let options = Options::simulated(&args)?;
-            let command = with_arguments(command(&options, &folder(seed))?, &options);
-            running.push((seed, { command }.spawn().map_err(Failure::Worker)?));
-        }
-        if running.is_empty() {
-            return Ok(rows);
-        }
-        if interrupt.is_requested() && !std::mem::replace(&mut ended, true) {
-            running.iter().for_each(|(_, child)| terminate(child));
-        }
-        let mut still = Vec::new();
-        for (seed, mut child) in running {
-            match child.try_wait().map_err(Failure::Worker)? {
-                None => still.push((seed, child)),
-                Some(status) => {
-                    let status = status.code().map_or(STATUS_INTERRUPTED, |code| code as u8);
-                    let name = &args.world.app.file_stem().unwrap_or_default();
-                    rows.push(SeedResult::read(seed, status, &folder(seed).join(name).join("latest")));
-                }
-            }
-        }
-        running = still;
-        if let Some(bar) = bar {
-            bar.set_message(format!("{} of {} seeds", rows.len(), seeds.list().len()));
-            bar.tick();
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
+    let commands = seeds.list().iter().map(|&seed| {
+        let mut args = args.clone();
+        args.world.seed = seed;
+        command(&Options::simulated(&args)?, &folder(seed), &[])
+    });
+    let exits = execute_all(commands, cores(), interrupt, bar.map(|bar| (bar, "seeds")))?;
+    let name = args.world.app.file_stem().unwrap_or_default();
+    let rows = seeds.list().iter().zip(exits).map(|(&seed, exit)| {
+        let status = exit.code().map_or(STATUS_INTERRUPTED, |code| code as u8);
+        SeedResult::read(seed, status, &folder(seed).join(name).join("latest"))
+    });
+    Ok(rows.collect())
 }
 
 fn table(rows: &[SeedResult]) -> String {

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, setpgid, waitpid};
 use serde_json::json;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 use splay_engines::interrupt::Interrupt;
+use splay_engines::pool::cores;
 use splay_engines::report::event::rounded_seconds;
 use splay_engines::report::options::{Options, shell_line};
 use splay_engines::report::progress;
@@ -57,21 +57,19 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     let program = Arc::new(Program::load(&options.app)?);
     let files = InstanceFolders::temporary("explore", true)?;
     let config = configuration(&options, program, &files)?;
-    let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u16);
-    let shared = Shared::create().map_err(Failure::Worker)?;
+    let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
     let exploration = Exploration {
         shared,
         config: config.clone(),
         limit: args.time_limit,
         judgement: args.judgement(),
-        processes: args.jobs.unwrap_or(cores),
+        processes: args.jobs.unwrap_or(cores() as u16),
     };
-    let searcher = match fork().map_err(Failure::Worker)? {
+    let searcher = match fork().map_err(Failure::system("fork the exploration"))? {
         None => leave(search(&exploration, args.depth.into())),
         Some(searcher) => searcher,
     };
-    let id = format!("{:04x}", rand::random::<u16>());
-    let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
+    let results = Results::begin(&args.world.results.runs, &options.name)?;
     let end = watch(args, shared, searcher)?;
     if writes_files(&files.path()) {
         return Err(Failure::Usage(format!(
@@ -105,7 +103,7 @@ fn configuration(
 
 /// The process that searches, with a process group for all its copies.
 fn search(exploration: &Exploration, deepest: u32) -> i32 {
-    let searched = setpgid(None, None).map_err(|error| Failure::Worker(error.into()));
+    let searched = setpgid(None, None).map_err(Failure::system("create a process group"));
     match searched.and_then(|()| exploration.run(deepest)) {
         Ok(()) => 0,
         Err(failure) => {
@@ -117,15 +115,19 @@ fn search(exploration: &Exploration, deepest: u32) -> i32 {
 
 /// Shows progress until the search ends, its time is over or the user interrupts it.
 fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Failure> {
-    let interrupt = Interrupt::default();
-    interrupt.listen(|| {}).map_err(Failure::Worker)?;
+    let interrupt = Interrupt::listen(|| {})?;
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
     let begun = Instant::now();
     let end = loop {
         match waitpid(Some(searcher), WaitOptions::NOHANG) {
             Ok(None) => {}
             Ok(Some((_, status))) if status.exit_status() == Some(0) => break End::Done,
-            _ => return Err(Failure::Worker(io::Error::other("the exploration broke down"))),
+            _ => {
+                return Err(Failure::System {
+                    action: "explore",
+                    source: io::Error::other("its process broke down"),
+                });
+            }
         }
         let is_over = begun.elapsed() >= args.budget;
         if is_over || interrupt.is_requested() {
@@ -177,7 +179,10 @@ impl Violation {
         let config = SimulationConfig { schedule: Some(path.to_vec()), ..config };
         let outcome = observe(config, args.time_limit, args.judgement(), true, |_| ())?;
         let RunOutcome { found: Some(found), detail, .. } = outcome else {
-            return Err(Failure::Worker(io::Error::other("a violation did not show again")));
+            return Err(Failure::System {
+                action: "explore",
+                source: io::Error::other("a violation did not show again"),
+            });
         };
         let detail = detail.unwrap_or_default();
         let picture = diagram::draw(&options.name, options.instances, &Script::default(), &found, &detail);

@@ -60,10 +60,13 @@ impl Exploration {
         let mut depth = STEP.min(deepest);
         loop {
             self.shared.begin(depth, self.processes.into());
-            match fork().map_err(Failure::Worker)? {
+            match fork().map_err(Failure::system("fork the exploration"))? {
                 None => leave(self.try_all(depth)),
                 Some(copy) if !wait(copy) => {
-                    return Err(Failure::Worker(io::Error::other("a process of the exploration broke down")));
+                    return Err(Failure::System {
+                        action: "explore",
+                        source: io::Error::other("a process broke down"),
+                    });
                 }
                 Some(_) => {}
             }
@@ -169,7 +172,7 @@ impl Explorer {
                 Ok(Some(copy)) if is_extra => self.copies.push(copy),
                 Ok(Some(copy)) => self.has_failed |= !wait(copy),
                 Err(error) => {
-                    Failure::Worker(error).report();
+                    Failure::system("fork the exploration")(error).report();
                     self.has_failed = true;
                     return self.give_up();
                 }

@@ -97,8 +97,8 @@ pub struct HuntArgs {
     /// Processes that run simulations [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// Has no effect: scripts for release 0.2.0 pass it.
-    #[arg(long, hide = true)]
+    /// Has no effect: every run begins at its start.
+    #[arg(long)]
     pub from_start: bool,
     /// Print the result as JSON.
     #[arg(long)]

@@ -1,6 +1,5 @@
 //! Requests for a runner and its answers, each one line of JSON.
 
-use std::io::{self, Write};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -136,11 +135,4 @@ pub struct FaultPeriod {
     /// `None`: the fault was momentary, or lasted until the end of the run.
     pub to: Option<Duration>,
     pub fault: String,
-}
-
-/// Writes a request or an answer.
-pub fn write_line(mut to: impl Write, message: &impl Serialize) -> io::Result<()> {
-    let mut line = serde_json::to_vec(message)?;
-    line.push(b'\n');
-    to.write_all(&line).and_then(|()| to.flush())
 }

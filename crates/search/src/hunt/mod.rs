@@ -26,10 +26,10 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use jiff::Timestamp;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::interrupt::Interrupt;
+use splay_engines::pool::{cores, own_command};
 use splay_engines::report::options::Options;
 use splay_engines::report::progress;
 use splay_engines::report::results::Results;
@@ -100,11 +100,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     // Errors of the application and the network are reported once, before any runner starts.
     let program = Program::load(&options.app)?;
     sim::options::network(&options)?;
-    let id = format!("{:04x}", rand::random::<u16>());
-    let results = Results::create(&args.world.results.runs, &options.name, Timestamp::now(), &id)?;
-    let interrupt = Interrupt::default();
-    interrupt.listen(|| {}).map_err(Failure::Worker)?;
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let results = Results::begin(&args.world.results.runs, &options.name)?;
+    let interrupt = Interrupt::listen(|| {})?;
     let user_faults = own.is_some();
     let kinds = match (&args.kinds[..], user_faults) {
         ([], true) => REORDERING_KINDS.to_vec(),
@@ -124,7 +121,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
     let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
-    let mut pool = RunnerPool::start(args.jobs.map_or(cores, usize::from), generator, || {
+    let mut pool = RunnerPool::start(args.jobs.map_or_else(cores, usize::from), generator, || {
         runner_command(args, &options)
     })?;
     let judge_after = verdict::judge_after(&start, pool.generator.until);
@@ -201,9 +198,9 @@ fn has_unreachable_places(program: &Program) -> bool {
 
 /// Makes the run without generated faults, which shows the moments, deadlines and assumptions of the application.
 fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
-    pool.submit(start.clone(), false)?;
+    pool.submit(start.clone(), false);
     while !interrupt.is_requested() {
-        if let Some(run) = pool.next_outcome(ANSWER_INTERVAL)? {
+        if let Some(run) = pool.next_outcome()? {
             return Ok(run.outcome);
         }
     }
@@ -225,9 +222,6 @@ fn latest_fault(run_time: Duration, longest_wait: Option<Duration>) -> Duration 
     }
     latest
 }
-
-/// Interval between two looks at what the user wants.
-const ANSWER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time after the last fault before a condition has its own time.
 const QUIET_MARGIN: Duration = Duration::from_secs(1);
@@ -251,8 +245,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
 
 /// The command that starts a runner.
 fn runner_command(args: &HuntArgs, options: &Options) -> Result<Command, Failure> {
-    let own = std::env::current_exe().map_err(Failure::Worker)?;
-    let mut command = Command::new(own);
+    let mut command = own_command()?;
     command.args(["hunt", "--worker"]).stderr(Stdio::inherit());
     if args.failures {
         command.arg("--failures");

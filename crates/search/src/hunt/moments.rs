@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splay_engines::report::calls::{Calls, Meaning, first_word};
 use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
-use splay_runtime::codec::benc::Items;
+use splay_runtime::codec::benc::{Items, Reader};
 use splay_runtime::driver::{FileChange, Step};
 use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
@@ -196,8 +196,9 @@ impl Moments {
 
 /// Whether there are results, and none is false. Of a dictionary, which has a nil among them, the first one counts.
 fn grants(results: &[u8]) -> bool {
-    let Some(mut items) = Items::new(results).ok().filter(|_| results.starts_with(b"l")) else {
-        return matches!(results.strip_prefix(b"di1e"), Some([first, ..]) if !b"fn".contains(first));
+    let Ok(mut items) = Items::new(results) else {
+        let first = Reader::new(results).ok().and_then(|mut entries| entries.next_at(1));
+        return first.is_some_and(|first| !first.is_nil() && first.as_bool() != Some(false));
     };
     let mut values = std::iter::from_fn(|| items.next_item().ok().flatten()).peekable();
     values.peek().is_some() && values.all(|value| value.as_bool() != Some(false))

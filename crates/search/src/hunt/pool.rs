@@ -1,35 +1,27 @@
 //! The runners of a hunt: processes that execute one run at a time. A request and its answer are one line
 //! each.
 
-use std::io::{self, BufRead, BufReader};
-use std::os::unix::process::CommandExt;
-use std::process::{ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::io;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use splay_engines::failure::Failure;
-use splay_engines::sim::TemporaryFolder;
+use splay_engines::pool::{ChildEvent, Pool};
+use splay_engines::temporary::TemporaryFolder;
 use splay_model::script::Script;
 
 use super::TestCase;
 use super::generate::FaultGenerator;
-use super::messages::{RunOutcome, RunRequest, write_line};
+use super::messages::{RunOutcome, RunRequest};
 
 /// Number of a requested run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RunId(u64);
 
-struct Runner {
-    /// Its process group, in which its checkpoints are too.
-    group: Pid,
-    requests: ChildStdin,
-    run: Option<(RunId, TestCase)>,
-}
-
 pub struct RunnerPool {
-    runners: Vec<Runner>,
-    answers: Receiver<(usize, io::Result<RunOutcome>)>,
+    processes: Pool<usize>,
+    /// By runner: its run in flight.
+    runs: Vec<Option<(RunId, TestCase)>>,
     last_run_id: u64,
     /// Decides which faults aims may add.
     pub generator: FaultGenerator,
@@ -37,8 +29,8 @@ pub struct RunnerPool {
     pub judge_after: Option<Duration>,
     /// See [`RunRequest`].
     pub needs_verdict: bool,
-    /// Contains the temporary folders of the runners.
-    folder: TemporaryFolder,
+    /// Contains the temporary folders of the runners, so it is dropped after them.
+    _folder: TemporaryFolder,
 }
 
 pub struct FinishedRun {
@@ -55,41 +47,30 @@ impl RunnerPool {
         generator: FaultGenerator,
         command: impl Fn() -> Result<Command, Failure>,
     ) -> Result<RunnerPool, Failure> {
-        let (sender, answers) = channel();
-        let mut pool = RunnerPool {
-            runners: Vec::new(),
-            answers,
+        let folder = TemporaryFolder::create("hunt")?;
+        let mut processes = Pool::default();
+        for runner in 0..count {
+            let mut command = command()?;
+            command.env("TMPDIR", folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
+            processes.start(runner, command)?;
+        }
+        Ok(RunnerPool {
+            processes,
+            runs: vec![None; count],
             last_run_id: 0,
             judge_after: None,
             needs_verdict: false,
             generator,
-            folder: TemporaryFolder::create("hunt")?,
-        };
-        for number in 0..count {
-            let mut command = command()?;
-            command.env("TMPDIR", pool.folder.path());
-            // Ctrl-C goes to the hunt alone, which then reports its result.
-            command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
-            let mut child = command.spawn().map_err(Failure::Worker)?;
-            let requests = child.stdin.take().expect("it is piped");
-            let answers = BufReader::new(child.stdout.take().expect("it is piped"));
-            pool.runners.push(Runner { group: Pid::from_child(&child), requests, run: None });
-            let sender = sender.clone();
-            let forward_outcomes = move || forward_outcomes(number, answers, &sender);
-            std::thread::Builder::new()
-                .name(format!("run {number}"))
-                .spawn(forward_outcomes)
-                .map_err(Failure::Worker)?;
-        }
-        Ok(pool)
+            _folder: folder,
+        })
     }
 
     pub fn has_idle(&self) -> bool {
-        self.runners.iter().any(|runner| runner.run.is_none())
+        self.runs.contains(&None)
     }
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
-    pub fn submit(&mut self, case: TestCase, detailed: bool) -> Result<RunId, Failure> {
+    pub fn submit(&mut self, case: TestCase, detailed: bool) -> RunId {
         let request = RunRequest {
             seed: case.seed,
             instances: case.instances,
@@ -102,55 +83,26 @@ impl RunnerPool {
             aims: case.aims.clone(),
             generator: FaultGenerator { nodes: case.instances, ..self.generator.clone() },
         };
-        let runner = self.runners.iter_mut().find(|runner| runner.run.is_none());
-        let runner = runner.expect("the caller has asked whether one is free");
-        write_line(&runner.requests, &request).map_err(Failure::Worker)?;
+        let runner = self.runs.iter().position(Option::is_none).expect("a runner is idle");
+        self.processes.send(runner, &request);
         self.last_run_id += 1;
-        runner.run = Some((RunId(self.last_run_id), case));
-        Ok(RunId(self.last_run_id))
+        self.runs[runner] = Some((RunId(self.last_run_id), case));
+        RunId(self.last_run_id)
     }
 
-    /// The next finished run; `None`: none finished within this time.
-    pub fn next_outcome(&mut self, timeout: Duration) -> Result<Option<FinishedRun>, Failure> {
-        match self.answers.recv_timeout(timeout) {
-            Ok((number, outcome)) => {
-                let outcome = outcome.map_err(Failure::Worker)?;
-                let runner = &mut self.runners[number];
-                let (id, mut case) = runner.run.take().expect("it answers what it was asked");
-                case.aims.clear();
-                for (_, rule) in &outcome.strikes {
-                    case.script
-                        .faults
-                        .extend(Script::parse(rule).expect("a written rule can be read").faults);
-                }
-                Ok(Some(FinishedRun { id, case, outcome }))
-            }
-            Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => {
-                Err(Failure::Worker(io::Error::new(io::ErrorKind::BrokenPipe, "every process has ended")))
-            }
+    /// Waits a short time for the next finished run.
+    pub fn next_outcome(&mut self) -> Result<Option<FinishedRun>, Failure> {
+        let Some((runner, event)) = self.processes.next_event()? else { return Ok(None) };
+        let outcome = match event {
+            ChildEvent::Line(line) => serde_json::from_str(&line).map_err(io::Error::from),
+            ChildEvent::Exited(status) => Err(io::Error::other(format!("its process has ended ({status})"))),
+        };
+        let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
+        let (id, mut case) = self.runs[runner].take().expect("a runner answers only requests");
+        case.aims.clear();
+        for (_, rule) in &outcome.strikes {
+            case.script.faults.extend(Script::parse(rule).expect("a written rule can be read").faults);
         }
+        Ok(Some(FinishedRun { id, case, outcome }))
     }
-}
-
-impl Drop for RunnerPool {
-    fn drop(&mut self) {
-        for runner in &mut self.runners {
-            // This fails only if the processes have ended already.
-            let _ = kill_process_group(runner.group, Signal::KILL);
-            while waitpgid(runner.group, WaitOptions::empty()).is_ok() {}
-        }
-    }
-}
-
-/// Forwards the answers of a runner until it ends.
-fn forward_outcomes(number: usize, answers: impl BufRead, sender: &Sender<(usize, io::Result<RunOutcome>)>) {
-    for line in answers.lines() {
-        let outcome = line.and_then(|line| serde_json::from_str(&line).map_err(io::Error::from));
-        if sender.send((number, outcome)).is_err() {
-            return;
-        }
-    }
-    let ended = io::Error::new(io::ErrorKind::UnexpectedEof, "a process that makes runs has ended");
-    let _ = sender.send((number, Err(ended)));
 }

@@ -2,6 +2,7 @@
 //! the diagram.
 
 use std::io::{self, Write};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +10,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, complain};
 use splay_engines::interrupt::Interrupt;
+use splay_engines::pool::execute_all;
 use splay_engines::replay::repeat_run;
 use splay_engines::report::event::rounded_seconds;
 use splay_engines::report::options::{Options, shell_line};
 use splay_engines::report::results::Results;
-use splay_engines::sim::{TemporaryFolder, command, with_arguments};
+use splay_engines::sim::command;
+use splay_engines::temporary::TemporaryFolder;
 use splay_engines::viewer::{PageHead, write_page};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
@@ -280,12 +283,11 @@ fn repeats_violation(
     interrupt: &Interrupt,
 ) -> Result<bool, Failure> {
     let temporary = TemporaryFolder::create("hunt")?;
-    let mut command = command(options, temporary.path())?;
-    command.arg("--own-files");
-    let mut child = with_arguments(command, options).spawn().map_err(Failure::Worker)?;
-    let status = interrupt.wait(&mut child).map_err(Failure::Worker)?;
-    if status.code() != Some(STATUS_INSTANCE_FAILED.into()) || failures {
-        return Ok(status.code() == Some(STATUS_INSTANCE_FAILED.into()));
+    let command = command(options, temporary.path(), &["--own-files".as_ref()]);
+    let exits = execute_all([command].into_iter(), 1, interrupt, None)?;
+    let has_failed = exits.first().and_then(ExitStatus::code) == Some(STATUS_INSTANCE_FAILED.into());
+    if !has_failed || failures {
+        return Ok(has_failed);
     }
     let events = temporary.path().join(&options.name).join("latest/events.jsonl");
     let events = std::fs::read_to_string(events).unwrap_or_default();

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use splay_engines::failure::Failure;
 use splay_engines::input::network_options::be_silent_about_topologies;
 use splay_engines::input::scenario::Scenario;
+use splay_engines::pool::write_line;
 use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;
@@ -19,7 +20,7 @@ use splay_model::script::Script;
 use splay_runtime::program::Program;
 
 use super::args::HuntArgs;
-use super::messages::{RunOutcome, RunRequest, write_line};
+use super::messages::{RunOutcome, RunRequest};
 use super::moments::Moments;
 use super::monitor::{Judgement, observe};
 
@@ -27,7 +28,7 @@ use super::monitor::{Judgement, observe};
 pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
     // A hunt that is killed leaves no process behind.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
-        .map_err(|error| Failure::Worker(error.into()))?;
+        .map_err(Failure::system("watch the parent process"))?;
     be_silent_about_topologies();
     let program = Arc::new(Program::load(&args.world.app)?);
     // The hunt knows what this process has told it before.

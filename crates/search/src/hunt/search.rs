@@ -21,8 +21,6 @@ use super::{SearchControl, TestCase, note};
 /// cores.
 const LEARNING_DELAY: u64 = 64;
 
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
 /// Share of the runs that vary an earlier run.
 const MUTATION_SHARE: f64 = 0.6;
 
@@ -213,7 +211,7 @@ impl Search<'_> {
                 }
                 let follow_up = follow_ups.pop_if(|_| next as usize > self.kept.len());
                 let case = follow_up.unwrap_or_else(|| self.case(next, &corpus, &mut targets));
-                in_progress.insert(pool.submit(case, false)?, next);
+                in_progress.insert(pool.submit(case, false), next);
                 next += 1;
             }
             // An earlier run that is still under way may violate a check too; the first one counts.
@@ -228,7 +226,7 @@ impl Search<'_> {
                 stats.productive = corpus.cases;
                 return Ok(failing);
             }
-            if let Some(FinishedRun { id, case, outcome }) = pool.next_outcome(PROGRESS_INTERVAL)?
+            if let Some(FinishedRun { id, case, outcome }) = pool.next_outcome()?
                 && let Some(number) = in_progress.remove(&id)
             {
                 stats.add(number + 1, &outcome);

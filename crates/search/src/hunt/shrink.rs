@@ -19,8 +19,6 @@ use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::counts_as_violation;
 use super::{SearchControl, TestCase};
 
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
 const MAX_RUNS: u32 = 1000;
 
 /// The shrinker stops trying random runs after this many without progress.
@@ -123,7 +121,7 @@ impl Shrinker<'_> {
         let mut found = None;
         loop {
             while next < best && self.pool.has_idle() {
-                in_progress.insert(self.pool.submit(cases[next].clone(), false)?, next);
+                in_progress.insert(self.pool.submit(cases[next].clone(), false), next);
                 next += 1;
             }
             if self.control.is_interrupted() || !in_progress.values().any(|number| *number < best) {
@@ -131,7 +129,7 @@ impl Shrinker<'_> {
                 self.runs += cases.len().min(best + 1) as u32;
                 return Ok(found);
             }
-            if let Some(FinishedRun { id, case, outcome }) = self.pool.next_outcome(PROGRESS_INTERVAL)?
+            if let Some(FinishedRun { id, case, outcome }) = self.pool.next_outcome()?
                 && let Some(number) = in_progress.remove(&id)
                 && number < best
                 && outcome.events.all() <= most
@@ -205,10 +203,10 @@ impl Shrinker<'_> {
         let mut run_id = None;
         while !self.control.is_interrupted() {
             if run_id.is_none() && self.pool.has_idle() {
-                run_id = Some(self.pool.submit(case.clone(), true)?);
+                run_id = Some(self.pool.submit(case.clone(), true));
                 self.runs += 1;
             }
-            if let Some(FinishedRun { id, outcome, .. }) = self.pool.next_outcome(PROGRESS_INTERVAL)?
+            if let Some(FinishedRun { id, outcome, .. }) = self.pool.next_outcome()?
                 && Some(id) == run_id
             {
                 return Ok(Some(outcome));

@@ -89,7 +89,8 @@ pub fn execute(args: EtcdArgs) -> Result<ExitCode, Failure> {
     }
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM, SIGHUP] {
-        signal_hook::flag::register(signal, stop.clone()).map_err(Failure::Worker)?;
+        signal_hook::flag::register(signal, stop.clone())
+            .map_err(|source| Failure::System { action: "handle signals", source })?;
     }
     server::raise_descriptor_limit();
     let mut listeners = Vec::new();

@@ -390,9 +390,8 @@ fn ready(
             .map_err(|source| Failure::Write { path: pidfile.clone(), source })?;
     }
     match &args.run {
-        Some(command) => {
-            start(command, &server.variables(args, port), running, stopper).map_err(Failure::Worker)
-        }
+        Some(command) => start(command, &server.variables(args, port), running, stopper)
+            .map_err(|source| Failure::System { action: "start the command of --run", source }),
         None => {
             write_line(
                 OutputStream::Out,

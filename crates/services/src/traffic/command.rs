@@ -349,7 +349,7 @@ impl From<Error> for Failure {
 
 /// The globals of a script before a test begins, and the one that each worker sets for hooks.
 pub fn script_globals() -> Result<String, Failure> {
-    let stop = Stop::new().map_err(Failure::Worker)?;
+    let stop = Stop::new().map_err(|source| Failure::System { action: "handle signals", source })?;
     let source = format!("{LIST_GLOBALS} error(names, 0)");
     match (Script { name: "names", source: source.as_bytes() }).run(&Options::new(Workload::TcpRr), &stop) {
         Err(Error::Hook(names)) => Ok(names + "\nthread_id\n"),

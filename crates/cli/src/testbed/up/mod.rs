@@ -51,7 +51,7 @@ pub struct Testbed {
 
 /// Finds a program in the folder of this one.
 fn installed_program(name: &str) -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe().map_err(Failure::Worker)?;
+    let own = std::env::current_exe().map_err(Failure::system("find this program"))?;
     let path = own.with_file_name(name);
     if path.is_file() {
         Ok(path)

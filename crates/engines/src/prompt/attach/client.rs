@@ -54,7 +54,10 @@ impl RemoteSession {
         let (sender, events) = crossbeam_channel::bounded(EVENT_QUEUE_LENGTH);
         let (completions, completed) = crossbeam_channel::unbounded();
         let body = move || forward_events(from, instance, &sender, &completions);
-        std::thread::Builder::new().name("listener".to_owned()).spawn(body).map_err(Failure::Worker)?;
+        std::thread::Builder::new()
+            .name("listener".to_owned())
+            .spawn(body)
+            .map_err(Failure::system("start a thread"))?;
         let remote = RemoteSession { stream: Mutex::new(stream), last: AtomicU64::new(0), completed };
         Ok((remote, events, welcome))
     }

@@ -239,6 +239,14 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The value of the next entry, if its key is this number.
+    pub fn next_at(&mut self, index: u32) -> Option<Value<'a>> {
+        let mut items = Items(self.0.clone());
+        let (key, value) = (items.next_item().ok()??, items.next_item().ok()??);
+        self.0 = items.0;
+        (key.as_number() == Some(index.into())).then_some(value)
+    }
+
     /// The value of `key` among the entries not walked over yet.
     pub fn find(&self, key: &[u8]) -> Result<Option<Value<'a>>, DecodeError> {
         let mut rest = self.clone();

@@ -1,5 +1,5 @@
-//! The trunk of some runs of an experiment: simulates their common beginning once, and forks a branch for each run. A branch
-//! continues as `splay sim` with its own faults and results. Requests and answers are one line of JSON each.
+//! The parent process of some runs of an experiment: simulates their common prefix once, and forks each run. A fork continues
+//! as `splay sim` with its own faults and results. Requests and answers are one line of JSON each.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -28,31 +28,32 @@ use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
 use crate::failure::Failure;
+use crate::pool::write_line;
 use crate::report::options::Options;
 
-/// A beginning with more lines and samples is not shared: they wait in memory for the branches.
+/// A prefix with more lines and samples is not shared: they wait in memory for the forks.
 const MAX_REPORTS: usize = 4_000_000;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct BranchRequest {
-    /// Virtual time up to which the run equals the trunk.
+pub struct ForkRequest {
+    /// Virtual time up to which the run equals the parent process.
     pub at: Duration,
-    /// The words behind `splay sim`.
+    /// The words after `splay sim`.
     pub words: Vec<OsString>,
     /// File for standard error.
     pub errors: OsString,
 }
 
-/// A branch that runs. A trunk that cannot fork ends without an answer.
+/// A forked run. A parent process that cannot fork ends without an answer.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct BranchAnswer {
+pub struct ForkAnswer {
     /// Its process, a child of the experiment.
     pub process: i32,
-    /// Memory of the trunk in bytes.
+    /// Memory of the parent process in bytes.
     pub memory: u64,
 }
 
-struct Trunk {
+struct Prefix {
     simulation: Simulation,
     files: InstanceFolders,
     reports: ReportQueue,
@@ -61,36 +62,43 @@ struct Trunk {
     report_count: usize,
 }
 
-/// The beginning of a run, in a copy of the trunk's process.
-pub struct Branch {
-    trunk: Trunk,
+/// The common prefix of a run, in a fork of the parent process.
+pub struct ForkedRun {
+    prefix: Prefix,
     snapshot: FilesSnapshot,
-    /// Takes the number of the process. The trunk waits for it, because its files are being copied.
+    /// Takes the number of the process. The parent process waits for it, because its files are being copied.
     started: PipeWriter,
 }
 
-/// Serves requests until standard input ends. In a branch, returns the status of its run.
+/// Serves requests until standard input ends. In a fork, returns the status of its run.
 pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
-    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|error| Failure::Worker(error.into()))?;
-    let (requests, mut answers) = take_standard_files().map_err(Failure::Worker)?;
-    let mut trunk = Trunk::new(args)?;
+    set_parent_process_death_signal(Some(Signal::KILL))
+        .map_err(Failure::system("watch the parent process"))?;
+    let (requests, answers) =
+        take_standard_files().map_err(Failure::system("redirect standard input and output"))?;
+    let mut prefix = Prefix::new(args)?;
     for line in BufReader::new(requests).lines() {
         let request = line.and_then(|line| Ok(serde_json::from_str(&line)?));
-        let request: BranchRequest = request.map_err(Failure::Input)?;
-        let Some(snapshot) = trunk.advance_to(request.at).map_err(Failure::Worker)? else { break };
-        let (mut waiting, started) = io::pipe().map_err(Failure::Worker)?;
-        if trunk.simulation.with_single_thread(fork_orphan).flatten().map_err(Failure::Worker)? {
+        let request: ForkRequest = request.map_err(Failure::Input)?;
+        let Some(snapshot) = prefix.advance_to(request.at).map_err(Failure::Worker)? else { break };
+        let (mut waiting, started) = io::pipe().map_err(Failure::system("create a pipe"))?;
+        if prefix
+            .simulation
+            .with_single_thread(fork_orphan)
+            .flatten()
+            .map_err(Failure::system("fork a run"))?
+        {
             drop((answers, waiting));
-            detach(&PathBuf::from(request.errors)).map_err(Failure::Worker)?;
+            detach(&PathBuf::from(request.errors)).map_err(Failure::system("detach a run"))?;
             let args =
                 SimArgs::from_words(&request.words).map_err(|error| Failure::Usage(error.to_string()))?;
-            return run(&args, Some(Branch { trunk, snapshot, started }));
+            return run(&args, Some(ForkedRun { prefix, snapshot, started }));
         }
         drop(started);
         let mut process = [0; 4];
-        waiting.read_exact(&mut process).map_err(Failure::Worker)?;
-        let answer = BranchAnswer { process: i32::from_ne_bytes(process), memory: own_memory() };
-        writeln!(answers, "{}", serde_json::json!(answer)).map_err(Failure::Output)?;
+        waiting.read_exact(&mut process).map_err(Failure::system("wait for a forked run"))?;
+        let answer = ForkAnswer { process: i32::from_ne_bytes(process), memory: own_memory() };
+        write_line(&answers, &answer).map_err(Failure::Output)?;
     }
     // To close thousands of instances takes long, and their finalisers are no part of any run.
     leave(0)
@@ -114,14 +122,14 @@ fn take_standard_files() -> io::Result<(File, File)> {
     Ok(taken)
 }
 
-/// Gives a branch its own process group and standard error.
+/// Gives a fork its own process group and standard error.
 fn detach(errors: &Path) -> io::Result<()> {
     setpgid(None, None)?;
     replace_descriptor(libc::STDERR_FILENO, File::create(errors)?)
 }
 
-impl Trunk {
-    fn new(args: &SimArgs) -> Result<Trunk, Failure> {
+impl Prefix {
+    fn new(args: &SimArgs) -> Result<Prefix, Failure> {
         let options = Options::simulated(args)?;
         let program = Arc::new(Program::load(&options.app)?);
         let (scenario, network) = (options::scenario(&options)?, options::network(&options)?);
@@ -129,10 +137,10 @@ impl Trunk {
         let config = options::configuration(&options, &scenario, program, network, &files)?;
         let reports = ReportQueue::default();
         let simulation = Simulation::new(config, Recorder::new(), sink(&reports))?;
-        Ok(Trunk { simulation, files, reports, reported: Vec::new(), report_count: 0 })
+        Ok(Prefix { simulation, files, reports, reported: Vec::new(), report_count: 0 })
     }
 
-    /// Simulates up to a time. Returns `None` if no branch can begin there.
+    /// Simulates up to a time. Returns `None` if no fork can begin there.
     fn advance_to(&mut self, at: Duration) -> io::Result<Option<FilesSnapshot>> {
         while self.simulation.unstarted() > 0 {
             self.simulation.start_next();
@@ -167,18 +175,20 @@ impl Trunk {
     }
 }
 
-impl Branch {
-    /// Makes the beginning that of a run with these faults, results and reporter.
+impl ForkedRun {
+    /// Makes the prefix that of a run with these faults, results and reporter.
     pub(super) fn adopt(
         mut self,
         faults: FaultPlan,
         results: &Path,
         reporter: &mut RunReporter,
     ) -> Result<(InstanceFolders, Simulation), Failure> {
-        let Trunk { mut simulation, files, reports, reported, .. } = self.trunk;
+        let Prefix { mut simulation, files, reports, reported, .. } = self.prefix;
         let switched = self.snapshot.copy_to(results).and_then(|copy| files.switch_to(&copy));
         switched.map_err(|source| Failure::Write { path: results.to_owned(), source })?;
-        self.started.write_all(&std::process::id().to_ne_bytes()).map_err(Failure::Worker)?;
+        self.started
+            .write_all(&std::process::id().to_ne_bytes())
+            .map_err(Failure::system("report a forked run"))?;
         unshare_large_pages();
         simulation.change_faults(faults);
         reporter.catch_up(reports, reported);

@@ -1,0 +1,121 @@
+//! Turns the files of a run whose process has exited into its record, and stores both.
+
+use std::fs;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use libc::SIGKILL;
+use serde_json::Value;
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
+use splay_engines::report::summary::first_error;
+
+use crate::file::Engine;
+use crate::loaded::Loaded;
+use crate::plan::PlannedRun;
+use crate::store::{DEFINITIONS, RunRecord};
+use crate::{figures, tables, testbed};
+
+/// The standard error of a run, in its folder while it is in flight.
+pub const ERRORS: &str = "errors";
+
+/// Folder for the results of an engine, in the same folder: programs can have any name.
+pub const RESULTS: &str = "results";
+
+/// Shells give a process that a signal has killed this status plus the number of the signal.
+const SIGNAL_STATUS: i32 = 128;
+
+/// The results of a run of `app` within its folder; that folder itself if the engine has written none.
+pub fn results_in(folder: &Path, app: &Path) -> PathBuf {
+    let latest = folder.join(RESULTS).join(app.file_stem().unwrap_or_default()).join("latest");
+    fs::canonicalize(latest).unwrap_or_else(|_| folder.to_owned())
+}
+
+/// Stores a run that took `time` in `folder`.
+pub fn store_run(
+    loaded: &Loaded,
+    run: &PlannedRun,
+    folder: &Path,
+    exit: ExitStatus,
+    time: Duration,
+) -> Result<RunRecord, Failure> {
+    let message = || first_error(&results_in(folder, &run.app)).unwrap_or_else(|| first_message(folder));
+    let signal = exit.signal().unwrap_or_default();
+    let mut status = exit.code().unwrap_or(SIGNAL_STATUS + signal) as u8;
+    let mut why = match exit.code() {
+        Some(0) => None,
+        Some(code) => Some(format!("exit status {code}: {}", message())),
+        None if signal == SIGKILL => Some(format!("killed by signal {signal}: out of memory?")),
+        None => Some(format!("killed by signal {signal}: {}", message())),
+    };
+    if loaded.experiment.engine == Engine::Testbed {
+        let collected = testbed::collect(folder)?;
+        if collected.reached_its_time {
+            (status, why) = (0, None);
+        } else if status != 0 && !collected.why.is_empty() {
+            why = Some(collected.why);
+        }
+        if status == 0 && collected.lost > 0 {
+            status = STATUS_INSTANCE_FAILED;
+            let lost = collected.lost;
+            why = Some(format!("{lost} lines of the log were lost, and samples may have been among them"));
+        }
+    }
+    let results = results_in(folder, &run.app);
+    tables::keep_parts(&results, &run.id)?;
+    let record = new_record(loaded, run, status, why, time, &results);
+    if status == 0 {
+        // Thousands of files that nobody reads: the command brings them back.
+        let _ = fs::remove_dir_all(results.join("instances"));
+        let _ = fs::remove_dir_all(results.join("program"));
+        for file in ["events.jsonl", ERRORS, testbed::OUTPUT] {
+            let _ = fs::remove_file(results.join(file));
+        }
+    }
+    loaded.store.keep(&record, &results)?;
+    Ok(record)
+}
+
+/// Stores a run as failed, after `deaths` processes have died with it.
+pub fn store_lost_run(loaded: &Loaded, run: &PlannedRun, deaths: u32) -> Result<RunRecord, Failure> {
+    let why = format!("{deaths} processes were killed while they executed it: out of memory?");
+    let folder = loaded.store.aside(&run.id)?;
+    let record = new_record(loaded, run, (SIGNAL_STATUS + SIGKILL) as u8, Some(why), Duration::ZERO, &folder);
+    loaded.store.keep(&record, &folder)?;
+    Ok(record)
+}
+
+fn new_record(
+    loaded: &Loaded,
+    run: &PlannedRun,
+    status: u8,
+    reason: Option<String>,
+    time: Duration,
+    results: &Path,
+) -> RunRecord {
+    let simulation = fs::read(results.join("simulation.json")).unwrap_or_default();
+    let simulation: Value = serde_json::from_slice(&simulation).unwrap_or_default();
+    RunRecord {
+        id: run.id.clone(),
+        seed: run.seed,
+        levels: run.levels.clone(),
+        status,
+        reason,
+        real_seconds: time.as_secs_f64(),
+        program: run.program.clone(),
+        recording: simulation["recording"].as_str().map(str::to_owned),
+        results: simulation["results"].as_str().map(str::to_owned),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        command: loaded.words(run),
+        figures: figures::of_run(results),
+        definitions: DEFINITIONS,
+    }
+}
+
+/// The first line of a run's standard error.
+fn first_message(folder: &Path) -> String {
+    let errors = fs::read(folder.join(ERRORS)).unwrap_or_default();
+    let text = String::from_utf8_lossy(&errors);
+    text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or("no message").to_owned()
+}
