@@ -236,7 +236,7 @@ fn escaped(text: &str) -> String {
 /// The script and its parameters. nbdkit's users write `lua` before the script, or `script=` in front.
 fn script(words: &[String]) -> (&str, &[String]) {
     let words = match words {
-        [first, rest @ ..] if first == "lua" && !rest.is_empty() && !Path::new("lua").exists() => rest,
+        [first, rest @ ..] if first == "lua" && !rest.is_empty() && !Path::new("lua").is_file() => rest,
         words => words,
     };
     let first = words[0].as_str();
