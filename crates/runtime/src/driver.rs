@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::disk::SimulatedDisk;
+use crate::vm::prefetch::Trigger;
 
 mod local;
 mod step;
@@ -70,7 +71,7 @@ pub struct OwnerLimits {
 #[derive(Debug, Default)]
 pub struct Coming {
     pub timers: Vec<Owner>,
-    pub receivers: Vec<Owner>,
+    pub receivers: Vec<(Owner, Trigger)>,
 }
 
 /// Readiness of a socket at one moment.

@@ -61,6 +61,8 @@ pub enum StepResult {
     Empty,
 }
 
+/// Each event reads one, so it lies within a cache line.
+#[repr(align(32))]
 struct InstanceSlot {
     instance: Option<Instance>,
     number: InstanceNumber,
@@ -71,8 +73,7 @@ struct InstanceSlot {
     deadline: u64,
     /// The host has suspended it.
     suspended: bool,
-    /// It had something to run while it was suspended.
-    missed_run: bool,
+
     /// Its machine has conditions that cost virtual time.
     has_costly_conditions: bool,
     /// `None`: its processor has never been limited, busy or paused.
@@ -87,6 +88,8 @@ struct Throttle {
     share: Option<CpuShare>,
     /// Wakes that arrived during a pause.
     deferred_wakes: Vec<Wake>,
+    /// The instance had something to run while it was suspended.
+    missed_run: bool,
 }
 
 impl InstanceSlot {

@@ -395,7 +395,10 @@ impl Driver for VirtualDriver {
         }
         // A program that never reads a watched socket must not stop the clock for the others.
         let at_once = if self.clock_stood { self.now + PASS_TIME } else { self.now };
-        let quiet = !self.clock_stood && self.free.is_empty() && self.network.is_quiet(self.now);
+        let quiet = !self.clock_stood && self.free.is_empty() && {
+            self.network.forget_drained();
+            self.network.is_quiet(self.now)
+        };
         let mut woken = !quiet && self.advance_to(at_once.min(limit), wakes) || !wakes.is_empty();
         self.clock_stood = woken;
         while !woken {

@@ -371,6 +371,21 @@ impl Network {
         self.now = self.now.max(now);
     }
 
+    /// Ends the reports of a socket that its owner has just emptied, unless an event is due. [`Network::report`] would do the
+    /// same in more steps.
+    #[inline]
+    pub(crate) fn forget_drained(&mut self) {
+        let [which] = self.reports[..] else { return };
+        if self.events.next().is_none_or(|at| at > self.now)
+            && let Some(socket) = self.get_mut(which)
+            && socket.watch == Some(WatchMode::Readable)
+            && !socket.readable()
+        {
+            socket.report = PendingReadiness::default();
+            self.reports.clear();
+        }
+    }
+
     /// Whether there is nothing to report up to `now`.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
         self.reports.is_empty() && self.answers.is_empty() && self.events.next().is_none_or(|at| at > now)

@@ -94,7 +94,7 @@ pub struct WorldArgs {
     #[arg(long, value_name = "MODEL", default_value = "off")]
     pub cpu_model: Option<CpuModel>,
     /// Garbage at which a large simulation collects it, relative to its live data: more takes memory and saves time
-    /// [default: 500%; from 5000 instances on 40%].
+    /// [default: 500%; from 5000 instances on 40%, from 50000 on 25%].
     #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]
     pub garbage: Option<u32>,
 

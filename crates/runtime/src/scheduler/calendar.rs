@@ -14,7 +14,7 @@ const BUCKET_BITS: u32 = 22;
 const HEAP_EVENTS: usize = 128;
 
 /// Events that are prefetched together: enough to hide the latency of memory, and few enough for the cache.
-pub const PREFETCH_BATCH: usize = 32;
+pub const PREFETCH_BATCH: usize = 24;
 
 /// Events as pairs of nanoseconds and a key, in their order.
 #[derive(Debug)]
@@ -103,10 +103,16 @@ impl<K: Copy + Ord> Calendar<K> {
         self.first_later = next.and_then(|events| events.iter().min().copied());
     }
 
+    /// Whether [`Calendar::coming`] has a batch.
+    #[inline]
+    pub fn has_coming(&self) -> bool {
+        (1..=self.announced).contains(&self.present.len())
+    }
+
     /// Returns a batch of the next events, once the last batch has been removed.
     #[inline]
     pub fn coming(&mut self) -> &[(u64, K)] {
-        if self.present.len() > self.announced {
+        if !self.has_coming() {
             return &[];
         }
         self.announced = self.present.len().saturating_sub(PREFETCH_BATCH);

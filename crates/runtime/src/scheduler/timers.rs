@@ -86,6 +86,11 @@ impl<T: Copy> Timers<T> {
         self.heap.first().map(|entry| entry.target)
     }
 
+    /// The memory of the earliest timers, if that is not within this value.
+    pub fn separate_memory(&self) -> Option<&[impl Sized]> {
+        self.heap.spilled().then(|| &self.heap[..self.heap.len().min(ARITY)])
+    }
+
     /// Removes a timer at once. That takes as long as there are timers.
     pub fn remove(&mut self, is_meant: impl Fn(T) -> bool) {
         self.heap.retain(|entry| !is_meant(entry.target));

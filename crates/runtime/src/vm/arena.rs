@@ -16,7 +16,7 @@ use std::sync::{Mutex, OnceLock};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous};
 
 use super::addresses::layout;
-use super::prefetch::fetch_bytes;
+use super::free_list::FreeList;
 
 /// Largest Lua heap of one instance, and largest block.
 pub const ARENA_BYTES: usize = 512 << 20;
@@ -217,8 +217,8 @@ pub struct Arena {
     held: Cell<usize>,
     /// Most bytes that it takes.
     limit: usize,
-    /// Heads of the lists of free blocks; 0: none. A free block begins with the address of the next one.
-    free: [Cell<usize>; SMALL_CLASSES],
+    /// By class.
+    free: [FreeList; SMALL_CLASSES],
 }
 
 impl Arena {
@@ -249,7 +249,7 @@ impl Arena {
             unused: Cell::new((0, 0)),
             held: Cell::new(0),
             limit,
-            free: [const { Cell::new(0) }; SMALL_CLASSES],
+            free: [const { FreeList::new() }; SMALL_CLASSES],
         };
         if arena.another_chunk() {
             let (from, to) = arena.unused.get();
@@ -276,17 +276,9 @@ impl Arena {
     /// Takes a small block that was used before, if one is free.
     #[inline(always)]
     pub fn reuse(&self, bytes: usize) -> Option<*mut c_void> {
-        let free = self.free.get(class_of(bytes))?;
-        let head = free.get();
-        if head == 0 {
-            return None;
-        }
-        // SAFETY: a free block of this arena begins with the address of the next one.
-        let next = unsafe { *(head as *const usize) };
-        free.set(next);
-        // In a large heap, the next free block is far away.
-        fetch_bytes(next, 1);
-        Some(head as *mut c_void)
+        let class = class_of(bytes);
+        // SAFETY: each list has the blocks of one class.
+        unsafe { self.free.get(class)?.pop(size_of_class(class)) }.map(|block| block as *mut c_void)
     }
 
     /// A block of at least `bytes` (not 0); null if the arena is full.
@@ -307,8 +299,7 @@ impl Arena {
         // The rest of the chunk becomes a free block, as large as possible.
         if let Some(class) = (0..SMALL_CLASSES).rev().find(|&class| at + size_of_class(class) <= end) {
             // SAFETY: the rest of the chunk is used by nobody.
-            unsafe { *(at as *mut usize) = self.free[class].get() };
-            self.free[class].set(at);
+            unsafe { self.free[class].push(at, size_of_class(class)) };
         }
         if !self.another_chunk() {
             return ptr::null_mut();
@@ -349,10 +340,10 @@ impl Arena {
     /// As [`Arena::free`], or the block is null and `bytes` is 0.
     #[inline(always)]
     pub unsafe fn free_small(&self, block: *mut c_void, bytes: usize) -> bool {
-        let Some(free) = self.free.get(class_of(bytes)).filter(|_| bytes > 0) else { return false };
-        // SAFETY: the block is at least as large as an address, and nobody else's.
-        unsafe { *block.cast::<usize>() = free.get() };
-        free.set(block as usize);
+        let class = class_of(bytes);
+        let Some(free) = self.free.get(class).filter(|_| bytes > 0) else { return false };
+        // SAFETY: the block has the size of its class, and nobody else has it.
+        unsafe { free.push(block as usize, size_of_class(class)) };
         true
     }
 
@@ -387,6 +378,7 @@ impl Drop for Arena {
 /// Size of a page on x86-64 and most other machines. If it is larger, less memory is returned.
 const PAGE_BYTES: usize = 4096;
 
+#[inline]
 pub fn class_of(bytes: usize) -> usize {
     if bytes <= MAX_FINE_BYTES {
         return bytes.max(1).div_ceil(ALIGNMENT) - 1;
@@ -397,6 +389,7 @@ pub fn class_of(bytes: usize) -> usize {
     FINE_CLASSES + (log - FINE_LOG) * 4 + quarter
 }
 
+#[inline]
 pub fn size_of_class(class: usize) -> usize {
     if class < FINE_CLASSES {
         return (class + 1) * ALIGNMENT;

@@ -199,6 +199,7 @@ impl Instance {
     pub fn run_pass(&mut self, now: Duration) -> NextRun {
         let cx = &*self.context;
         let (starts, running) = (cx.is_unstarted(), cx.enter_at(now));
+        cx.member.iter().for_each(SharedInstance::collect_if_due);
         let next = cx.run_pass();
         drop(running);
         if starts && cx.main_chunk.get() == MainChunk::Detached && cx.tasks().is_unused() {
@@ -210,6 +211,7 @@ impl Instance {
     /// Delivers a wake. Returns when the instance has to run again; `None`: call [`Instance::run_pass`].
     pub fn wake(&self, now: Duration, wake: Wake) -> Option<NextRun> {
         let _running = self.context.enter_at(now);
+        self.context.member.iter().for_each(SharedInstance::collect_if_due);
         self.context.wake(wake);
         self.context.next_if_idle()
     }
@@ -273,7 +275,8 @@ impl Instance {
         self.context.view_words()
     }
 
-    /// Closes the instance and reports its end. The last one of a worker also reports the counts of messages.
+    /// Closes the instance and reports its end. The counts of its messages come before that; a simulation reports
+    /// the sums with its last instance.
     pub fn close(self, reason: EndReason, is_last: bool) {
         let cx = &*self.context;
         let view = self.view();
@@ -285,7 +288,7 @@ impl Instance {
             cx.report(Report::Viewed { instance: cx.number, at, view: Box::new(view) });
         }
         cx.totals.kinds.borrow_mut().collect(&cx.kinds);
-        if is_last {
+        if is_last || !cx.driver().is_virtual() {
             cx.totals.report_counts(at, &mut *cx.setup.sink.borrow_mut());
         }
         let report = Report::Ended { instance: cx.number, at, reason, usage, drawn: drawn_numbers(cx) };

@@ -4,11 +4,13 @@
 //! The layout is that of `lj_obj.h` on 64-bit machines (`LJ_GC64`). The version of LuaJIT is fixed, and tests
 //! compare the values read here with those of Lua's interface.
 
+mod collector;
 mod functions;
 
 use std::slice;
 
 use super::stack::{LuaType, State};
+pub(super) use collector::{CollectorState, Object, Phase};
 pub(super) use functions::GlobalUse;
 pub(crate) use functions::{Function, Upvalue};
 
@@ -74,6 +76,15 @@ impl Thread {
             (last[0] == RET0)
                 .then(|| slice::from_raw_parts(self.base.sub(2 + usize::from(register)), register.into()))
         }
+    }
+
+    /// The whole stack, with its free slots.
+    ///
+    /// # Safety
+    /// As [`Thread::last_slots`].
+    pub unsafe fn slots(&self) -> &[Slot] {
+        // SAFETY: both pointers are within the stack.
+        unsafe { slice::from_raw_parts(self.first, self.last.offset_from_unsigned(self.first)) }
     }
 
     /// Up to `most` slots below the top.
@@ -386,6 +397,22 @@ impl Slot {
     #[inline]
     pub fn function(self) -> Option<*const Function> {
         (self.tag() == FUNCTION).then(|| self.object::<Function>().cast_const())
+    }
+
+    /// Address of the coroutine, if it is one.
+    #[inline]
+    pub fn thread(self) -> Option<*const Thread> {
+        (self.tag() == THREAD).then(|| self.object::<Thread>().cast_const())
+    }
+
+    /// Whether the collector has not reached an object in its present cycle.
+    ///
+    /// # Safety
+    /// The slot's value is an object, and alive.
+    #[inline(always)]
+    pub unsafe fn is_unmarked(self) -> bool {
+        // SAFETY: as promised by the caller.
+        unsafe { (*self.object::<Object>()).is_unmarked() }
     }
 
     /// Address of the table, if it is one.

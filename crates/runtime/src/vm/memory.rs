@@ -5,7 +5,7 @@
 
 use std::alloc::{Layout, alloc, dealloc, realloc};
 use std::cell::{Cell, RefCell};
-use std::ffi::{c_int, c_void};
+use std::ffi::c_void;
 use std::ptr::{self, NonNull};
 
 use mlua::ffi;
@@ -93,17 +93,6 @@ impl Heap {
         unsafe {
             ffi::lua_gc(self.state, ffi::LUA_GCSETPAUSE, 110);
             ffi::lua_gc(self.state, ffi::LUA_GCSETSTEPMUL, 400);
-        }
-    }
-
-    /// Collects all garbage at once when the heap has grown to `pause` percent of the live data, instead of a
-    /// little at every allocation. That takes less time, and virtual time hides the pauses.
-    pub fn collect_at_once(&self, pause: c_int) {
-        // SAFETY: the state is open.
-        unsafe {
-            ffi::lua_gc(self.state, ffi::LUA_GCSETPAUSE, pause);
-            // A step without a size runs to the end of the cycle.
-            ffi::lua_gc(self.state, ffi::LUA_GCSETSTEPMUL, 0);
         }
     }
 

@@ -9,6 +9,8 @@ use super::parts::Tasks;
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
 
 const LINE_BYTES: usize = 64;
+/// The counts of references before the value of an `Rc`.
+const RC_HEADER_BYTES: usize = 16;
 
 /// Threads of an instance that are looked at. Loops that receive or sleep begin first.
 const THREADS: usize = 4;
@@ -19,13 +21,15 @@ const STACK_SLOTS: usize = 32;
 /// Slots above the top, for the functions that are called next.
 const FREE_SLOTS: usize = 16;
 
+/// An address as text, with the header of its string.
+const SHORT_STRING_BYTES: usize = 40;
 /// Code uses only a part of larger tables.
 const MAX_ENTRIES: usize = 33;
 
 /// Objects for each instance of a batch, on average.
-const MAX_OBJECTS: usize = 48;
+const MAX_OBJECTS: usize = 96;
 
-/// Fetches bytes at any address.
+/// Fetches bytes at any address into the second-level cache, which has twice as many requests in flight as the first.
 #[inline(always)]
 pub fn fetch_bytes(address: usize, bytes: usize) {
     for line in 0..bytes.div_ceil(LINE_BYTES) {
@@ -33,7 +37,7 @@ pub fn fetch_bytes(address: usize, bytes: usize) {
         #[cfg(target_arch = "x86_64")]
         // SAFETY: any address may be fetched.
         unsafe {
-            std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(_line);
+            std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T1 }>(_line);
         }
     }
 }
@@ -48,7 +52,24 @@ pub fn fetch<T: ?Sized>(value: &T) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trigger {
     Timer,
+    /// A message, or any other datagram but those of `splay.urpc`.
     Datagram,
+    Call,
+    Reply,
+    Acknowledgement,
+}
+
+impl Trigger {
+    /// Guesses what a datagram is. A wrong guess only costs time.
+    #[inline]
+    pub fn of_datagram(bytes: &[u8]) -> Trigger {
+        match bytes.first_chunk() {
+            Some(b"d4:free") => Trigger::Acknowledgement,
+            Some(b"d4:call") if bytes.ends_with(b"5:replyte") => Trigger::Reply,
+            Some(b"d4:call") => Trigger::Call,
+            _ => Trigger::Datagram,
+        }
+    }
 }
 
 /// How far the prefetcher follows the values of a table.
@@ -56,6 +77,8 @@ pub enum Trigger {
 enum Reach {
     /// Not at all.
     Entries,
+    /// To the strings, which messages copy: the table is a record within a view.
+    Strings,
     /// To functions: the table has handlers or globals.
     Functions,
     /// To tables, but no further: the table is an upvalue, where protocols keep their views.
@@ -65,7 +88,10 @@ enum Reach {
 /// The threads that may run next.
 #[derive(Clone, Copy)]
 enum Resumed {
-    None,
+    /// No Lua code runs.
+    Nothing,
+    /// A new one.
+    New,
     One(ThreadId),
     WithRequests,
 }
@@ -74,7 +100,9 @@ enum Resumed {
 #[derive(Clone, Copy)]
 enum Lead {
     Context(*const Ctx, Trigger),
+    Timers(*const Ctx),
     Tasks(*const Tasks, Resumed),
+    Handler(*const Tasks),
     Threads(*const Tasks, Resumed),
     Coroutine(Coroutine),
     Stack(Coroutine),
@@ -85,18 +113,11 @@ enum Lead {
 }
 
 /// The memory of the prefetcher itself.
+#[derive(Default)]
 pub struct Prefetcher {
     level: Vec<Lead>,
     next: Vec<Lead>,
-    /// Objects of this batch, each in the place of its hash.
-    seen: [u32; 512],
-    objects_left: usize,
-}
-
-impl Default for Prefetcher {
-    fn default() -> Self {
-        Prefetcher { level: Vec::new(), next: Vec::new(), seen: [0; 512], objects_left: 0 }
-    }
+    seen: Seen<1024>,
 }
 
 impl Prefetcher {
@@ -106,8 +127,7 @@ impl Prefetcher {
             fetch(instance.context());
             self.next.push(Lead::Context(instance.context(), trigger));
         }
-        self.objects_left = self.next.len() * MAX_OBJECTS;
-        self.seen.fill(0);
+        self.seen.begin(self.next.len() * MAX_OBJECTS);
         while !self.next.is_empty() {
             let mut level = std::mem::replace(&mut self.next, std::mem::take(&mut self.level));
             // SAFETY: each lead is reachable from one of the instances, and no Lua code runs meanwhile.
@@ -123,15 +143,30 @@ impl Prefetcher {
         unsafe {
             match lead {
                 Lead::Context(cx, trigger) => self.context(&*cx, trigger),
+                Lead::Timers(cx) => self.timer(&*cx),
+                Lead::Handler(tasks) => (*tasks)
+                    .watched
+                    .borrow()
+                    .first_handler()
+                    .into_iter()
+                    .for_each(|handler| handler.prefetch_further()),
                 Lead::Tasks(tasks, thread) => {
-                    fetch((*tasks).threads.borrow().first_slots(THREADS));
-                    (*tasks)
-                        .extensions
-                        .borrow()
-                        .iter()
-                        .take(2)
-                        .for_each(|(_, extension)| fetch(&**extension));
-                    (*tasks).watched.borrow().first_handler().into_iter().for_each(fetch);
+                    if !matches!(thread, Resumed::Nothing) {
+                        fetch((*tasks).threads.borrow().first_slots(THREADS));
+                    }
+                    (*tasks).native_timers.borrow().get(0).into_iter().for_each(fetch);
+                    match (*tasks).watched.borrow().first_handler() {
+                        Some(handler) => fetch_unaligned(
+                            (&raw const *handler).addr() - RC_HEADER_BYTES,
+                            RC_HEADER_BYTES + size_of_val(handler),
+                        ),
+                        None => (*tasks)
+                            .extensions
+                            .borrow()
+                            .iter()
+                            .take(2)
+                            .for_each(|(_, extension)| fetch(&**extension)),
+                    }
                     self.next.push(Lead::Threads(tasks, thread));
                 }
                 Lead::Threads(tasks, thread) => self.threads(&*tasks, thread),
@@ -154,6 +189,11 @@ impl Prefetcher {
                         self.next.extend((reach != Reach::Entries).then_some(Lead::Entries(table, reach)));
                     }
                 }
+                Lead::Entries(table, Reach::Strings) => {
+                    for node in (*table).nodes().iter().filter(|node| node.value.is_string()) {
+                        fetch_unaligned(node.value.address(), SHORT_STRING_BYTES);
+                    }
+                }
                 Lead::Entries(table, reach) => {
                     // The elements of an array are alike.
                     let elements = Some((*table).array_part())
@@ -163,13 +203,13 @@ impl Prefetcher {
                         .iter()
                         .chain((*table).nodes().iter().map(|node| &node.value));
                     for value in values.filter(|value| reach == Reach::Tables || value.function().is_some()) {
-                        self.value(*value, Reach::Entries);
+                        self.value(*value, Reach::Strings);
                     }
                 }
                 Lead::Function(function) if !(*function).is_collectable() => {}
                 Lead::Function(function) => {
                     for upvalue in (*function).upvalues().unwrap_or_default() {
-                        if self.is_new((&raw const **upvalue).addr()) {
+                        if self.seen.is_new((&raw const **upvalue).addr()) {
                             fetch(*upvalue);
                             self.next.push(Lead::Upvalue(*upvalue));
                         }
@@ -182,34 +222,67 @@ impl Prefetcher {
 
     #[inline(always)]
     fn context(&mut self, cx: &Ctx, trigger: Trigger) {
-        let timer = cx.timers.borrow().next_target().filter(|_| trigger == Trigger::Timer);
-        match timer {
-            Some(TimerTarget::Periodic(periodic)) => self.value(periodic.function, Reach::Entries),
-            None => self.value(cx.mailbox.handlers(), Reach::Functions),
-            Some(_) => {}
-        }
-        if let Some(member) = cx.member.as_ref().filter(|_| !matches!(timer, Some(TimerTarget::Native(_)))) {
-            // Remote calls run global functions.
-            let serves = timer.is_none() && cx.mailbox.handlers().is_nil();
-            self.value(member.globals_table(), if serves { Reach::Functions } else { Reach::Entries });
-        }
         cx.kinds.prefetch();
-        if let Some(tasks) = cx.tasks.get() {
-            fetch(&**tasks);
-            let threads = match timer {
-                Some(TimerTarget::Thread(id)) => Resumed::One(id),
-                Some(_) => Resumed::None,
-                None => Resumed::WithRequests,
-            };
-            self.next.push(Lead::Tasks(&raw const **tasks, threads));
+        cx.tasks.get().into_iter().for_each(|tasks| fetch(&**tasks));
+        let timers = cx.timers.borrow();
+        timers.separate_memory().into_iter().for_each(fetch);
+        match trigger {
+            Trigger::Timer if timers.separate_memory().is_some() => self.next.push(Lead::Timers(cx)),
+            Trigger::Timer => self.timer(cx),
+            Trigger::Datagram => {
+                self.value(cx.mailbox.handlers(), Reach::Functions);
+                // Without handlers, the datagram may be a call of a program's own protocol.
+                self.globals(
+                    cx,
+                    if cx.mailbox.handlers().is_nil() { Reach::Functions } else { Reach::Entries },
+                );
+                self.tasks(cx, Resumed::WithRequests);
+            }
+            Trigger::Call => {
+                self.globals(cx, Reach::Functions);
+                self.tasks(cx, Resumed::New);
+            }
+            Trigger::Reply => {
+                self.globals(cx, Reach::Entries);
+                self.tasks(cx, Resumed::WithRequests);
+            }
+            Trigger::Acknowledgement => self.tasks(cx, Resumed::Nothing),
         }
     }
 
+    /// Follows the earliest timer of an instance.
+    #[inline(always)]
+    fn timer(&mut self, cx: &Ctx) {
+        let resumed = match cx.timers.borrow().next_target() {
+            Some(TimerTarget::Periodic(periodic)) => {
+                self.value(periodic.function, Reach::Entries);
+                Resumed::New
+            }
+            Some(TimerTarget::Thread(id)) => Resumed::One(id),
+            Some(TimerTarget::Native(_)) | None => return self.tasks(cx, Resumed::Nothing),
+        };
+        self.globals(cx, Reach::Entries);
+        self.tasks(cx, resumed);
+    }
+
+    #[inline(always)]
+    fn globals(&mut self, cx: &Ctx, reach: Reach) {
+        cx.member.iter().for_each(|member| self.value(member.globals_table(), reach));
+    }
+
+    #[inline(always)]
+    fn tasks(&mut self, cx: &Ctx, resumed: Resumed) {
+        self.next.extend(cx.tasks.get().map(|tasks| Lead::Tasks(&raw const **tasks, resumed)));
+    }
+
     fn threads(&mut self, tasks: &Tasks, resumed: Resumed) {
-        tasks.watched.borrow().first_handler().into_iter().for_each(|handler| handler.prefetch());
+        if let Some(handler) = tasks.watched.borrow().first_handler() {
+            handler.prefetch();
+            self.next.push(Lead::Handler(tasks));
+        }
         let threads = tasks.threads.borrow();
         let (candidates, status) = match resumed {
-            Resumed::None => return,
+            Resumed::Nothing | Resumed::New => return,
             Resumed::One(id) => (threads.get(id).map_or(&[][..], std::slice::from_ref), None),
             Resumed::WithRequests => (threads.first_slots(THREADS), Some(ThreadStatus::Request)),
         };
@@ -229,7 +302,7 @@ impl Prefetcher {
 
     #[inline(always)]
     fn value(&mut self, value: Slot, reach: Reach) {
-        if !value.is_object() || !self.is_new(value.address()) {
+        if !value.is_object() || !self.seen.is_new(value.address()) {
             return;
         }
         fetch_unaligned(value.address(), LINE_BYTES);
@@ -239,22 +312,43 @@ impl Prefetcher {
             self.next.push(Lead::Function(function));
         }
     }
+}
+
+/// The objects of a batch. It forgets some of them, whose memory is then fetched twice.
+pub(super) struct Seen<const N: usize> {
+    /// Each object is at the index of its hash.
+    tags: [u32; N],
+    room: usize,
+}
+
+impl<const N: usize> Default for Seen<N> {
+    fn default() -> Self {
+        Seen { tags: [0; N], room: 0 }
+    }
+}
+
+impl<const N: usize> Seen<N> {
+    /// Begins a batch of at most `room` objects.
+    pub fn begin(&mut self, room: usize) {
+        self.tags.fill(0);
+        self.room = room;
+    }
 
     /// Whether the batch has not met an object, and has room for it.
     #[inline(always)]
-    fn is_new(&mut self, address: usize) -> bool {
+    pub fn is_new(&mut self, address: usize) -> bool {
         let tag = (address >> 3) as u32;
-        let place = &mut self.seen[(tag.wrapping_mul(0x9e37_79b9) >> 23) as usize];
-        let is_new = *place != tag && self.objects_left > 0;
-        *place = tag;
-        self.objects_left -= usize::from(is_new);
+        let known = &mut self.tags[(tag.wrapping_mul(0x9e37_79b9) >> (u32::BITS - N.ilog2())) as usize];
+        let is_new = *known != tag && self.room > 0;
+        *known = tag;
+        self.room -= usize::from(is_new);
         is_new
     }
 }
 
 /// Fetches the lines that a range of bytes touches.
 #[inline(always)]
-fn fetch_unaligned(address: usize, bytes: usize) {
+pub fn fetch_unaligned(address: usize, bytes: usize) {
     if bytes > 0 {
         fetch_bytes(address, address % LINE_BYTES + bytes);
     }

@@ -49,6 +49,9 @@ pub trait SocketHandler {
 
     /// [Fetches](super::prefetch) the memory to which the extension of its module points.
     fn prefetch(&self) {}
+
+    /// The second step of that, when the first has arrived.
+    fn prefetch_further(&self) {}
 }
 
 /// Readiness for which a thread waits.

@@ -18,6 +18,7 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use super::arena::Arena;
+use super::collector::Collector;
 use super::common_functions::CommonFunctions;
 use super::ctx::Ctx;
 use super::factory;
@@ -38,13 +39,9 @@ use crate::program::Program;
 /// Registry field in which LuaJIT keeps loaded modules.
 pub(super) const LOADED: &CStr = c"_LOADED";
 
-/// Growth of the heap until the next collection, in percent of the live data.
-const GC_PAUSE_PERCENT: c_int = 600;
-
-/// The same from [`MANY_INSTANCES`] on, whose garbage would take gigabytes.
-const LOW_GC_PAUSE_PERCENT: c_int = 140;
-
-const MANY_INSTANCES: usize = 5000;
+/// The garbage that starts a collection, in percent of the live data, from a number of instances on. With many of them, memory
+/// is scarcer than time.
+const GARBAGE_PERCENTS: [(usize, u32); 3] = [(0, 500), (5000, 40), (50_000, 25)];
 
 /// The state and its caches.
 #[derive(Debug)]
@@ -55,8 +52,9 @@ pub struct SharedState {
     seeder: Cell<c_int>,
     /// Instances so far.
     opened: Cell<usize>,
-    /// The user's choice in place of [`GC_PAUSE_PERCENT`] and [`LOW_GC_PAUSE_PERCENT`].
-    gc_pause: Option<c_int>,
+    /// The user's choice in place of [`GARBAGE_PERCENTS`].
+    garbage_percent: Option<u32>,
+    collector: Collector,
     /// Functions that make a chunk's function anew, by the address of the chunk's bytecode.
     factories: RefCell<FxHashMap<usize, c_int>>,
     /// Programs whose bytecode has those addresses.
@@ -182,8 +180,9 @@ impl SharedState {
         let stack = unsafe { Stack::from_raw(heap.state()) };
         let strings = StringMetatable::find(stack).ok_or("this LuaJIT keeps metatables in another way")?;
         let own_strings = strings.get();
-        let gc_pause = garbage_percent.map(|percent| 100 + percent as c_int);
-        heap.collect_at_once(gc_pause.unwrap_or(GC_PAUSE_PERCENT));
+        // SAFETY: the shared state has both.
+        let collector =
+            unsafe { Collector::new(heap.state(), garbage_percent.unwrap_or(GARBAGE_PERCENTS[0].1)) };
         // SAFETY: pushes the new coroutine, which the registry keeps.
         let main = unsafe { ffi::lua_newthread(stack.raw()) };
         stack.store_for_all();
@@ -192,7 +191,8 @@ impl SharedState {
             main,
             seeder: Cell::new(0),
             opened: Cell::new(0),
-            gc_pause,
+            garbage_percent,
+            collector,
             factories: RefCell::default(),
             programs: RefCell::default(),
             modules: RefCell::default(),
@@ -226,8 +226,10 @@ impl SharedState {
         }
         self.opened.set(self.opened.get() + 1);
         self.live.set(self.live.get() + 1);
-        if self.live.get() == MANY_INSTANCES {
-            self.heap.collect_at_once(self.gc_pause.unwrap_or(LOW_GC_PAUSE_PERCENT));
+        if let Some((_, percent)) =
+            GARBAGE_PERCENTS.iter().find(|(instances, _)| *instances == self.live.get())
+        {
+            self.collector.set_garbage_percent(self.garbage_percent.unwrap_or(*percent));
         }
         SharedInstance {
             vm: self.clone(),
@@ -284,6 +286,12 @@ impl SharedInstance {
         self.vm.strings.set(self.strings.get());
         // SAFETY: the registry keeps both.
         unsafe { Thread::set_globals(self.vm.main, self.table.get()) };
+    }
+
+    /// See [`Collector::collect_if_due`].
+    #[inline]
+    pub fn collect_if_due(&self) {
+        self.vm.collector.collect_if_due();
     }
 
     /// Replaces the metatable of strings, which the registry keeps.

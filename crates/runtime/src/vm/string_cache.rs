@@ -124,12 +124,14 @@ impl ShortTexts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::vm::collector::Collector;
     use crate::vm::memory::Heap;
 
     #[test]
     fn short_texts_are_those_of_lua() {
         let heap = Heap::open(None).unwrap();
-        heap.collect_at_once(200);
+        // SAFETY: the heap outlives it. It makes the state collect at once.
+        let _collector = unsafe { Collector::new(heap.state(), 100) };
         // SAFETY: open as long as the heap.
         let stack = unsafe { Stack::from_raw(heap.state()) };
         let texts = ShortTexts::new(stack);

@@ -88,7 +88,7 @@ impl Worker {
         entry.queued = false;
         let Some(instance) = &mut entry.instance else { return };
         if entry.suspended {
-            entry.missed_run = true;
+            entry.throttle().missed_run = true;
             return;
         }
         if std::mem::take(&mut entry.start_unreported) {

@@ -87,7 +87,7 @@ impl Worker {
                     start_unreported: false,
                     deadline: NO_DEADLINE,
                     suspended: false,
-                    missed_run: false,
+
                     has_costly_conditions: false,
                     throttle: CpuShare::new(cpu_permille)
                         .map(|share| Box::new(Throttle { share: Some(share), ..Throttle::default() })),
@@ -149,7 +149,7 @@ impl Worker {
         let Some(&slot) = self.by_number.get(&number) else { return };
         let entry = &mut self.slots[slot as usize];
         entry.suspended = false;
-        if std::mem::take(&mut entry.missed_run) {
+        if entry.throttle.as_mut().is_some_and(|throttle| std::mem::take(&mut throttle.missed_run)) {
             self.queue(slot);
         }
     }

@@ -21,7 +21,7 @@ impl Worker {
         if !self.is_virtual || self.live < MIN_INSTANCES {
             return;
         }
-        let Lookahead { coming, prefetcher } = &mut *self.lookahead;
+        let coming = &mut self.lookahead.coming;
         let valid = self
             .deadlines
             .coming()
@@ -29,11 +29,16 @@ impl Worker {
             .filter(|(deadline, slot)| self.slots[*slot as usize].deadline == *deadline);
         coming.timers.extend(valid.map(|(_, slot)| Owner(*slot)));
         self.driver.borrow_mut().prefetch(coming);
-        if coming.timers.is_empty() && coming.receivers.is_empty() {
-            return;
+        if !coming.timers.is_empty() || !coming.receivers.is_empty() {
+            self.fetch_coming();
         }
+    }
+
+    #[inline(never)]
+    fn fetch_coming(&mut self) {
+        let Lookahead { coming, prefetcher } = &mut *self.lookahead;
         let timers = coming.timers.drain(..).map(|owner| (owner, Trigger::Timer));
-        let all = timers.chain(coming.receivers.drain(..).map(|owner| (owner, Trigger::Datagram)));
+        let all = timers.chain(coming.receivers.drain(..));
         prefetcher.fetch(
             all.filter_map(|(owner, trigger)| {
                 Some((self.slots[owner.0 as usize].instance.as_ref()?, trigger))

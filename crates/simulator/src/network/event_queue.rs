@@ -76,9 +76,15 @@ impl<E> EventQueue<E> {
         self.first().map(|(at, _)| at)
     }
 
+    /// Whether [`EventQueue::coming`] has a batch.
+    #[inline]
+    pub(super) fn has_coming(&self) -> bool {
+        (self.announced == 0 && !self.lane.is_empty()) || self.calendar.has_coming()
+    }
+
     /// Visits a batch of the next events, once the last batch has been removed.
     #[inline]
-    pub(super) fn coming(&mut self, mut visit: impl FnMut(&E)) {
+    pub(super) fn coming<'a>(&'a mut self, mut visit: impl FnMut(&'a E)) {
         if self.announced == 0 {
             self.announced = self.lane.len().min(PREFETCH_BATCH);
             self.lane.range(..self.announced).for_each(|(_, event)| visit(event));

@@ -1,40 +1,58 @@
 //! Prefetches the sockets of the instances that run next. Nothing here changes a run.
 
+use slab::Slab;
 use smallvec::SmallVec;
 use splay_runtime::driver::{Coming, Owner};
 use splay_runtime::scheduler::calendar::PREFETCH_BATCH;
-use splay_runtime::vm::prefetch::{fetch, fetch_bytes};
+use splay_runtime::vm::prefetch::{Trigger, fetch, fetch_bytes};
 
+use super::datagrams::Datagram;
+use super::ports::Ports;
 use super::socket::Socket;
 use super::{Event, HostId, Network};
+
+/// The processor fetches the rest of a longer payload by itself.
+const MAX_FETCHED_BYTES: usize = 1024;
 
 impl Network {
     /// See [`splay_runtime::driver::Driver::prefetch`].
     #[inline]
     pub(crate) fn prefetch(&mut self, coming: &mut Coming) {
-        let mut hosts = SmallVec::<[HostId; 2 * PREFETCH_BATCH]>::new();
+        if !coming.timers.is_empty() {
+            fetch_sockets(
+                &self.ports,
+                &self.sockets,
+                coming.timers.iter().map(|owner| self.hosts.host_of(*owner)),
+            );
+        }
+        if self.events.has_coming() {
+            self.add_receivers(&mut coming.receivers);
+        }
+    }
+
+    #[inline(never)]
+    fn add_receivers(&mut self, receivers: &mut Vec<(Owner, Trigger)>) {
+        let mut datagrams = SmallVec::<[(HostId, &[u8]); 2 * PREFETCH_BATCH]>::new();
         self.events.coming(|event| {
-            if let Event::Datagram(datagram) = event {
-                fetch_bytes(datagram.bytes.as_ptr().addr(), datagram.bytes.len().min(1024));
-                hosts.extend(datagram.at);
+            if let Event::Datagram(Datagram { at: Some(host), bytes, .. }) = event {
+                fetch(&bytes[..bytes.len().min(MAX_FETCHED_BYTES)]);
+                datagrams.push((*host, bytes));
             }
         });
-        if !hosts.is_empty() {
-            self.prefetch_sockets(hosts.iter().copied());
-            coming.receivers.extend(hosts.iter().filter_map(|host| self.owner_of_sockets(*host)));
-        }
-        self.prefetch_sockets(coming.timers.iter().map(|owner| self.hosts.host_of(*owner)));
+        fetch_sockets(&self.ports, &self.sockets, datagrams.iter().map(|(host, _)| *host));
+        receivers.extend(datagrams.iter().filter_map(|(host, bytes)| {
+            let socket = self.sockets.get(self.ports.first_sockets(*host).next()?.0 as usize)?;
+            Some((socket.owner, Trigger::of_datagram(bytes)))
+        }));
     }
+}
 
-    #[inline]
-    fn prefetch_sockets(&self, hosts: impl Iterator<Item = HostId> + Clone) {
-        hosts.clone().for_each(|host| self.ports.prefetch(host));
-        for id in hosts.flat_map(|host| self.ports.first_sockets(host)) {
-            self.sockets.get(id.0 as usize).into_iter().for_each(fetch::<Socket>);
-        }
-    }
-
-    fn owner_of_sockets(&self, host: HostId) -> Option<Owner> {
-        Some(self.sockets.get(self.ports.first_sockets(host).next()?.0 as usize)?.owner)
+#[inline(never)]
+fn fetch_sockets(ports: &Ports, sockets: &Slab<Socket>, hosts: impl Iterator<Item = HostId> + Clone) {
+    hosts.clone().for_each(|host| ports.prefetch(host));
+    // A look-up in the slab would wait for each socket in turn.
+    let Some(first) = sockets.get(0) else { return };
+    for id in hosts.flat_map(|host| ports.first_sockets(host)) {
+        fetch_bytes((&raw const *first).addr() + id.0 as usize * size_of::<Socket>(), size_of::<Socket>());
     }
 }

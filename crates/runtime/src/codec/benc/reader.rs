@@ -78,6 +78,12 @@ impl<'a> Cursor<'a> {
             return Ok(if negative { -number } else { number });
         }
         let rest = self.data.get(start..).ok_or(DecodeError::Truncated)?;
+        if let Some(length) = decimal_length(rest) {
+            self.offset = start + length + 1;
+            // SAFETY: digits and points are ASCII.
+            let text = unsafe { std::str::from_utf8_unchecked(&rest[..length]) };
+            return text.parse().map_err(|_| DecodeError::BadNumber { offset: start });
+        }
         let length = memchr::memchr(b'e', rest).ok_or(DecodeError::Truncated)?;
         self.offset = start + length + 1;
         parse_number(&rest[..length]).ok_or(DecodeError::BadNumber { offset: start })
@@ -87,12 +93,11 @@ impl<'a> Cursor<'a> {
     #[inline]
     fn skip_number(&mut self) -> Result<(), DecodeError> {
         let rest = &self.data[self.offset + 1..];
-        let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        if digits > 0 && rest.get(digits) == Some(&b'e') {
-            self.offset += digits + 2;
-            return Ok(());
+        match decimal_length(rest) {
+            Some(length) => self.offset += length + 2,
+            None => drop(self.number()?),
         }
-        self.number().map(drop)
+        Ok(())
     }
 
     /// Moves behind one value of any kind.
@@ -135,6 +140,19 @@ impl<'a> Cursor<'a> {
             awaiting ^= dictionaries & 1;
         }
     }
+}
+
+/// Length of the digits before an `e`, with at most one point between them.
+#[inline]
+fn decimal_length(text: &[u8]) -> Option<usize> {
+    let digits = |from: usize| {
+        Some(text[from..].iter().take_while(|byte| byte.is_ascii_digit()).count()).filter(|count| *count > 0)
+    };
+    let mut length = digits(0)?;
+    if text.get(length) == Some(&b'.') {
+        length += 1 + digits(length + 1)?;
+    }
+    (text.get(length) == Some(&b'e')).then_some(length)
 }
 
 /// Parses a number as Lua does: decimals with an optional exponent, `0x` integers, `inf` and `nan`, with
@@ -219,6 +237,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next entry, or `None` behind the last one.
+    #[inline]
     pub fn next_entry(&mut self) -> Result<Option<(&'a [u8], Value<'a>)>, DecodeError> {
         let cursor = &mut self.0;
         loop {
@@ -232,7 +251,11 @@ impl<'a> Reader<'a> {
                 }
             };
             let start = cursor.offset;
-            cursor.skip_value()?;
+            match cursor.ahead() {
+                b'0'..=b'9' => drop(cursor.string()?),
+                b't' | b'f' => cursor.offset += 1,
+                _ => cursor.skip_value()?,
+            }
             if let Some(key) = key {
                 return Ok(Some((key, Value(&cursor.data[start..cursor.offset]))));
             }

@@ -19,7 +19,7 @@ use crate::core::socket::guard;
 use crate::driver::Query;
 use crate::scheduler::threads::ThreadId;
 use crate::vm::layout::{Slot, Table};
-use crate::vm::prefetch::fetch;
+use crate::vm::prefetch::{fetch, fetch_unaligned};
 use crate::vm::{
     Ctx, DeadlineResult, LuaType, NativeError, NativeResult, Request, Return, Stack, add, push_text,
 };
@@ -87,6 +87,10 @@ impl Common {
     }
 
     pub fn prefetch(&self) {
+        self.settings.get().into_iter().for_each(|table| fetch_unaligned(table.addr(), size_of::<Table>()));
+    }
+
+    pub fn prefetch_settings(&self) {
         // SAFETY: the registry keeps the table.
         self.settings.get().into_iter().for_each(|table| fetch(unsafe { (*table).nodes() }));
     }

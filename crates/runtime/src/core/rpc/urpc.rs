@@ -125,6 +125,10 @@ impl SocketHandler for Urpc {
         self.waiting.borrow().prefetch();
         self.received.prefetch();
     }
+
+    fn prefetch_further(&self) {
+        self.common.prefetch_settings();
+    }
 }
 
 /// The socket of the server on a port.
