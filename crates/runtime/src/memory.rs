@@ -1,8 +1,10 @@
-//! The end of a process that gets no more memory: a message instead of an abort.
+//! The global allocator of a process, which ends with a message instead of an abort if it gets no more memory.
 
-use std::alloc::{GlobalAlloc, Layout};
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::io::Write;
+
+use rustix::mm::{Advice, madvise};
 
 /// Exit status of a process without memory.
 const STATUS: i32 = 5;
@@ -53,37 +55,74 @@ pub fn give_up(bytes: usize) -> ! {
     unsafe { libc::_exit(STATUS) }
 }
 
-/// An allocator that ends the process with a message where it has no memory.
+/// Larger blocks come from the system's allocator. It grows them without a copy, and returns them to the kernel. mimalloc
+/// would keep a huge page for each size through which a vector has grown.
+const MAX_SMALL_BYTES: usize = 80 << 10;
+/// Blocks from this size on get huge pages: a simulation reads its tables of instances and sockets at random.
+const MIN_HUGE_BYTES: usize = 8 << 20;
+/// With larger pages the advice may fail, which only costs time.
+const PAGE_BYTES: usize = 4096;
+
+/// Takes small blocks from another allocator, and ends the process with a message where it has no memory.
 pub struct Allocator<A>(pub A);
 
-impl<A> Allocator<A> {
-    fn checked(block: *mut u8, bytes: usize) -> *mut u8 {
-        if block.is_null() && !MAY_FAIL.get() {
-            give_up(bytes);
-        }
-        block
+#[inline(always)]
+fn checked(block: *mut u8, bytes: usize) -> *mut u8 {
+    if block.is_null() && !MAY_FAIL.get() {
+        give_up(bytes);
     }
+    if bytes >= MIN_HUGE_BYTES && !block.is_null() {
+        advise_huge_pages(block, bytes);
+    }
+    block
 }
 
-// SAFETY: all calls go to the inner allocator as they are.
+#[cold]
+fn advise_huge_pages(block: *mut u8, bytes: usize) {
+    let offset = block.addr() % PAGE_BYTES;
+    // SAFETY: the advice changes no content. Where there are no huge pages, there are small ones.
+    let _ = unsafe { madvise(block.wrapping_sub(offset).cast(), offset + bytes, Advice::LinuxHugepage) };
+}
+
+// SAFETY: the size of a block decides which allocator has it.
 unsafe impl<A: GlobalAlloc> GlobalAlloc for Allocator<A> {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        let is_small = layout.size() <= MAX_SMALL_BYTES;
         // SAFETY: as the caller promised.
-        Self::checked(unsafe { self.0.alloc(layout) }, layout.size())
+        checked(unsafe { if is_small { self.0.alloc(layout) } else { System.alloc(layout) } }, layout.size())
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        let is_small = layout.size() <= MAX_SMALL_BYTES;
         // SAFETY: as the caller promised.
-        Self::checked(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
+        let block =
+            unsafe { if is_small { self.0.alloc_zeroed(layout) } else { System.alloc_zeroed(layout) } };
+        checked(block, layout.size())
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
         // SAFETY: as the caller promised.
-        Self::checked(unsafe { self.0.realloc(block, layout, bytes) }, bytes)
+        unsafe {
+            match (layout.size() <= MAX_SMALL_BYTES, bytes <= MAX_SMALL_BYTES) {
+                (true, true) => checked(self.0.realloc(block, layout, bytes), bytes),
+                (false, false) => checked(System.realloc(block, layout, bytes), bytes),
+                _ => {
+                    let moved = self.alloc(Layout::from_size_align_unchecked(bytes, layout.align()));
+                    if !moved.is_null() {
+                        moved.copy_from_nonoverlapping(block, layout.size().min(bytes));
+                        self.dealloc(block, layout);
+                    }
+                    moved
+                }
+            }
+        }
     }
 
+    #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        let is_small = layout.size() <= MAX_SMALL_BYTES;
         // SAFETY: as the caller promised.
-        unsafe { self.0.dealloc(block, layout) }
+        unsafe { if is_small { self.0.dealloc(block, layout) } else { System.dealloc(block, layout) } }
     }
 }
