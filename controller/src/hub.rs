@@ -54,7 +54,7 @@ type StateQuery = Box<dyn FnOnce(&State) + Send>;
 type ApplyReply = oneshot::Sender<Result<(), Rejected>>;
 
 enum HubInput {
-    Event(Event, Option<ApplyReply>),
+    Event(Box<Event>, Option<ApplyReply>),
     Query(StateQuery),
     Open {
         event: Box<Event>,
@@ -146,13 +146,13 @@ impl Hub {
     /// Applies an event and waits until its effects are stored.
     pub async fn apply(&self, event: Event) -> Result<Result<(), Rejected>, HubStopped> {
         let (answer, answered) = oneshot::channel();
-        self.inputs.send(HubInput::Event(event, Some(answer))).await.map_err(|_| HubStopped)?;
+        self.inputs.send(HubInput::Event(Box::new(event), Some(answer))).await.map_err(|_| HubStopped)?;
         answered.await.map_err(|_| HubStopped)
     }
 
     /// Sends an event without waiting. `answer` receives the result.
     pub async fn send_event(&self, event: Event, answer: Option<ApplyReply>) -> Result<(), HubStopped> {
-        self.inputs.send(HubInput::Event(event, answer)).await.map_err(|_| HubStopped)
+        self.inputs.send(HubInput::Event(Box::new(event), answer)).await.map_err(|_| HubStopped)
     }
 
     /// Calls `look` with the current state.
@@ -223,7 +223,7 @@ impl HubTask {
                 biased;
                 _ = async { stop.wait_for(|stop| *stop).await.is_ok() } => break,
                 () = tokio::time::sleep_until(self.disks.next_look()) => {
-                    Some(HubInput::Event(Event::DiskRoom(self.disks.look(&self.store).await), None))
+                    Some(HubInput::Event(Box::new(Event::DiskRoom(self.disks.look(&self.store).await)), None))
                 }
                 input = inputs.recv() => match input {
                     Some(input) => Some(input),
@@ -263,7 +263,7 @@ impl HubTask {
         match input {
             HubInput::Event(event, answer) => {
                 self.load_ended_job(now, &event).await?;
-                let result = self.state.apply(now, event);
+                let result = self.state.apply(now, *event);
                 if let Some(answer) = answer {
                     answers.push((answer, result));
                 }

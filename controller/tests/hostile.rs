@@ -19,7 +19,17 @@ use tokio_tungstenite::tungstenite::Message;
 fn ended(job: &str, position: u32, ending: Ending) -> Event {
     let usage = UsageTotals::default();
     let (job, detail) = (job.to_owned(), "x".repeat(1 << 20));
-    Event::Ended(InstanceEnded { job, position, ending, detail, usage, step: 0, planned_us: 0, acted_us: 0 })
+    Event::Ended(InstanceEnded {
+        job,
+        position,
+        ending,
+        detail,
+        usage,
+        messages: [].into(),
+        step: 0,
+        planned_us: 0,
+        acted_us: 0,
+    })
 }
 
 fn result(job: &str, position: u32, path: &str) -> Event {

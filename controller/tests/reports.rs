@@ -8,6 +8,7 @@ use hyper::Method;
 use serde_bytes::ByteBuf;
 use serde_json::json;
 use splay_controller::config::Config;
+use splay_model::message_kind::MessageCounts;
 use splay_protocol::session::*;
 
 /// Texts and numbers that a database or a file system refuses.
@@ -27,6 +28,8 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
         calls_served: number,
         thread_errors: number,
     };
+    let counts =
+        MessageCounts { sent: number, received: number, bytes: number, dropped: number, on_links: 0 };
     let row = CounterRow {
         seconds: 1,
         live: small,
@@ -61,6 +64,7 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
             ending: Ending::Error,
             detail: text(),
             usage,
+            messages: [(text(), counts), ("push".to_owned(), counts)].into(),
             step: number,
             planned_us: number,
             acted_us: number,
@@ -151,6 +155,7 @@ async fn files_whose_names_collide_are_told_and_the_others_are_kept() {
         ending: Ending::Finished,
         detail: String::new(),
         usage: UsageTotals::default(),
+        messages: [].into(),
         step: 0,
         planned_us: 0,
         acted_us: 0,

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use splay_model::Limits;
+use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{
     Ending, InstanceView, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile, TopologyOrder,
     UsageTotals, decode, encode,
@@ -211,6 +212,7 @@ pub struct EndReport {
     /// Text for people.
     pub detail: String,
     pub usage: UsageTotals,
+    pub messages: CountsByKind,
     /// Step of the churn schedule that ended the instance; 0: none.
     pub step: u64,
     /// Planned time of that step.

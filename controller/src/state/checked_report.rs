@@ -1,6 +1,7 @@
 //! Checks a splayd's report before the state and the store see it: its texts can be stored, and sums of its numbers do not
 //! overflow. A bad value is replaced, and the history of the job says so. So no report can end the controller.
 
+use splay_model::message_kind::{self, CountsByKind, MessageCounts};
 use splay_protocol::session::{CounterRow, Event, JobReady, Report, UsageTotals};
 
 /// Largest number in a report. JSON has it exactly, and as a time in microseconds it is in the year 2255.
@@ -109,6 +110,7 @@ impl Check {
                 self.number("acted_us", &mut event.acted_us);
                 self.number("step", &mut event.step);
                 self.usage(&mut event.usage);
+                self.messages(&mut event.messages);
             }
             Event::Limit(event) => {
                 self.text("limit", &mut event.limit);
@@ -161,6 +163,23 @@ impl Check {
             ("thread_errors", thread_errors),
         ] {
             self.number(name, value);
+        }
+    }
+
+    fn messages(&mut self, messages: &mut CountsByKind) {
+        let before = messages.len();
+        messages.retain(|kind, _| {
+            kind.len() <= message_kind::MAX_BYTES && kind.bytes().all(|byte| byte.is_ascii_graphic())
+        });
+        if messages.len() < before {
+            self.0.get_or_insert_with(|| "a report has a kind of messages that is no name".to_owned());
+        }
+        for MessageCounts { sent, received, bytes, dropped, on_links: _ } in messages.values_mut() {
+            for (name, value) in
+                [("sent", sent), ("received", received), ("bytes", bytes), ("dropped", dropped)]
+            {
+                self.number(name, value);
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use splay_model::Node;
 use splay_model::churn::{ChurnProgress, ChurnSchedule};
+use splay_model::message_kind::CountsByKind;
 use splay_protocol::api::{FileInfo, InstanceState, JobState, LogsInfo};
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
 use splay_protocol::submission::Submission;
@@ -122,6 +123,9 @@ pub struct JobProgress {
     /// Threads that died of an error, summed over ended instances.
     #[serde(default)]
     pub thread_errors: u64,
+    /// Their messages.
+    #[serde(default, skip_serializing_if = "CountsByKind::is_empty")]
+    pub messages: CountsByKind,
     /// Numbers of stored and lost log lines.
     #[serde(with = "StoredLogsInfo")]
     pub logs: LogsInfo,
@@ -179,6 +183,7 @@ impl JobProgress {
             replacements: DelayHistogram::default(),
             membership_updates: 0,
             thread_errors: 0,
+            messages: CountsByKind::new(),
             logs: LogsInfo::default(),
             result_bytes: 0,
             left_out_results: 0,

@@ -10,6 +10,10 @@ use super::checked_report::Fault;
 use super::job_data::is_power_of_ten;
 use super::*;
 
+/// Most kinds of messages that a job counts apart. Further ones count as [`UNKNOWN_KIND`].
+const MAX_KINDS: usize = 256;
+const UNKNOWN_KIND: &str = "(unknown)";
+
 /// Difference that the clocks of a splayd and the controller may have, and the length of a row.
 const COUNTER_TOLERANCE_SECONDS: u64 = 120;
 
@@ -216,6 +220,12 @@ impl State {
         seat.detail.clone_from(&event.detail);
         seat.usage = Some(event.usage);
         job.progress.thread_errors = job.progress.thread_errors.saturating_add(event.usage.thread_errors);
+        for (kind, counts) in &event.messages {
+            let messages = &mut job.progress.messages;
+            let has_room = messages.len() < MAX_KINDS || messages.contains_key(kind);
+            *messages.entry(if has_room { kind.clone() } else { UNKNOWN_KIND.to_owned() }).or_default() +=
+                *counts;
+        }
         if event.step > 0 {
             State::count_carried_out_step(job, event.step, false, late);
         }

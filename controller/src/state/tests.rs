@@ -245,7 +245,17 @@ impl Simulation {
 
 fn ended(job: &str, position: u32, ending: Ending, step: u64, planned_us: u64) -> InstanceEnded {
     let (job, usage) = (job.to_owned(), UsageTotals::default());
-    InstanceEnded { job, position, ending, detail: String::new(), usage, step, planned_us, acted_us: 0 }
+    InstanceEnded {
+        job,
+        position,
+        ending,
+        detail: String::new(),
+        usage,
+        messages: [].into(),
+        step,
+        planned_us,
+        acted_us: 0,
+    }
 }
 
 fn ask(instances: u32) -> Submission {

@@ -124,6 +124,7 @@ impl State {
             app: job.spec.app.clone(),
             files: job.spec.files.clone(),
             members: (1..=job.instances()).filter_map(member).collect(),
+            messages: job.progress.messages.clone(),
             start_skew: spread(late),
             churn,
             history: Vec::new(),

@@ -467,6 +467,7 @@ fn ended(job: &str, position: u32, ending: Ending, step: u64, planned_us: u64) -
         ending,
         detail: String::new(),
         usage,
+        messages: [].into(),
         step,
         planned_us,
         acted_us: 0,

@@ -64,9 +64,26 @@ fn messages_pass_between_the_splayds_of_a_testbed() {
 }
 
 #[test]
+fn a_testbed_sums_the_messages_of_a_job() {
+    let script =
+        "id=$(splay submit app.lua -n 3 --detach); splay logs --follow $id >&2; splay job $id --json";
+    let outcome = inside(&Workspace::with(RING), 2, script).ended(0);
+    let job: serde_json::Value = serde_json::from_str(&outcome.out).unwrap();
+    let counts = &job["messages"];
+    assert_eq!(
+        [&counts["push"]["sent"], &counts["push"]["received"], &counts["pull"]["received"]],
+        [9, 9, 9],
+        "{job}"
+    );
+}
+
+#[test]
 fn a_fault_strikes_one_kind() {
     let workspace = Workspace::with(RING);
-    workspace.write("faults", "at 0s drop from {1} to all only pull\nat 0s loss 100% only psuh\n");
+    workspace.write(
+        "faults",
+        "at 0s drop from {1} to all only pull\nat 0s loss 100% only psuh\nat 0s loss 100% only note\n",
+    );
     for is_simulated in [true, false] {
         let words = ["--faults", "faults"];
         let outcome = if is_simulated {
@@ -78,6 +95,11 @@ fn a_fault_strikes_one_kind() {
         assert_eq!(
             [&counts["push"]["received"], &counts["pull"]["sent"], &counts["pull"]["received"]],
             [9, 9, 6]
+        );
+        assert!(
+            outcome.err.contains("`note`, but has no effect on reliable links, which carried 3"),
+            "{}",
+            outcome.err
         );
         assert!(
             outcome.err.contains("`psuh`, but no instance sent such a message; did you mean `push`?"),

@@ -66,11 +66,13 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
         fs::write(&path, text).map_err(|source| Failure::Write { path, source })?;
     }
     let details: Option<Job> = ask(&job.id, "--instances");
+    let messages = details.as_ref().map(|job| job.messages.clone());
     let usages = details.into_iter().flat_map(|job| job.members).filter_map(|member| member.usage);
     let usage: Vec<(u64, u64)> = usages.map(|usage| (usage.sent_bytes, usage.calls_made)).collect();
     let sum = |of: fn(&(u64, u64)) -> u64| usage.iter().map(of).sum::<u64>();
     let summary = json!({
         "instances": job.instances,
+        "messages": messages,
         "duration_seconds": job.ended_at.map(|ended| ended - started),
         "usage": { "sent_bytes": sum(|one| one.0), "calls_made": sum(|one| one.1) },
     });

@@ -1,4 +1,10 @@
-//! The kind of a message of `splay.messages`, which faults and tools read from its first bytes.
+//! The kind of a message of `splay.messages`, which faults and tools read from its first bytes, and the counters
+//! of kinds.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// Longest kind in bytes: the longest string that MessagePack writes with a header of one byte.
 pub const MAX_BYTES: usize = 31;
@@ -19,6 +25,35 @@ pub fn of(payload: &[u8]) -> Option<&str> {
     };
     let kind = rest.get(..usize::from(header & 0x1f)).filter(|kind| is_valid(kind))?;
     std::str::from_utf8(kind).ok()
+}
+
+/// Counters of one kind of messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MessageCounts {
+    /// Messages that were sent.
+    pub sent: u64,
+    /// Messages that reached their handler.
+    pub received: u64,
+    /// Payload of the sent ones.
+    pub bytes: u64,
+    /// Messages that could not be sent, or that arrived without a handler. Losses in the network do not count.
+    pub dropped: u64,
+    /// Sent messages that took a reliable link, where faults of one kind do not apply.
+    #[serde(skip)]
+    pub on_links: u64,
+}
+
+/// Counters by the name of their kind.
+pub type CountsByKind = BTreeMap<String, MessageCounts>;
+
+impl std::ops::AddAssign for MessageCounts {
+    fn add_assign(&mut self, other: MessageCounts) {
+        self.sent = self.sent.saturating_add(other.sent);
+        self.received = self.received.saturating_add(other.received);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.dropped = self.dropped.saturating_add(other.dropped);
+        self.on_links += other.on_links;
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::Job;
+pub use splay_model::message_kind::MessageCounts;
 
 use crate::program::Program;
 use splay_model::view::View;
@@ -304,26 +305,6 @@ pub struct ResourceUsage {
     pub calls_served: u64,
     /// Threads that died of an uncaught error.
     pub thread_errors: u64,
-}
-
-/// Counters of one kind of messages.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct MessageCounts {
-    pub sent: u64,
-    pub received: u64,
-    /// Payload of the sent ones.
-    pub bytes: u64,
-    /// Messages that could not be sent, or that arrived without a handler. Losses in the network do not count.
-    pub dropped: u64,
-}
-
-impl std::ops::AddAssign for MessageCounts {
-    fn add_assign(&mut self, other: MessageCounts) {
-        self.sent += other.sent;
-        self.received += other.received;
-        self.bytes += other.bytes;
-        self.dropped += other.dropped;
-    }
 }
 
 /// Number of an evaluation, chosen by the host: unique among the running ones of an instance.

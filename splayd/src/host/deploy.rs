@@ -363,6 +363,7 @@ impl JobHost {
                 ending: ended.ending,
                 detail: ended.detail,
                 usage: ended.usage,
+                messages: ended.messages,
                 step: ended.step,
                 planned_us,
                 acted_us,

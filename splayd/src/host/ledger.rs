@@ -8,6 +8,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use rustix::fs::{FallocateFlags, fallocate};
+use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{Ending, Event, InstanceEnded, JobReady, UsageTotals, WorkerLost};
 
 /// Space for the starts and ends of some thousand instances.
@@ -100,6 +101,7 @@ pub fn end_without_usage(job: &str, position: u32, ending: Ending, detail: &str)
         ending,
         detail: detail.to_owned(),
         usage: UsageTotals::default(),
+        messages: CountsByKind::new(),
         step: 0,
         planned_us: 0,
         acted_us: 0,

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
 use splay_model::Limits;
+use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::{Ending, UsageTotals};
@@ -67,6 +68,8 @@ pub struct ReportWriter {
     /// Instances whose first thread has died of an error, while others go on.
     pub broken: BTreeSet<u32>,
     views: ViewBuffer,
+    /// The messages of the instance whose end is reported next.
+    ending_messages: CountsByKind,
 }
 
 impl ReportWriter {
@@ -80,6 +83,7 @@ impl ReportWriter {
             running,
             broken: BTreeSet::new(),
             views: ViewBuffer::default(),
+            ending_messages: CountsByKind::new(),
             instances: HashMap::new(),
             output: LogBuffer::new(limits.max_log_bytes),
             starts: RefCell::default(),
@@ -212,8 +216,9 @@ impl ReportWriter {
                 }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
-            // Only local runs trace calls and add up the counters of messages.
-            Report::Call { .. } | Report::Counted { .. } => {}
+            // Only local runs trace calls.
+            Report::Call { .. } => {}
+            Report::Counted { kinds, .. } => self.ending_messages = kinds.into_iter().collect(),
             Report::Check { instance, at, check } => {
                 if let CheckReport::Violated { name, message, .. } = *check {
                     self.add_text(micros(at), instance, &format!("violated: {name}: {message}"));
@@ -245,6 +250,7 @@ impl ReportWriter {
             ending: Ending::Stopped,
             detail: String::new(),
             usage: UsageTotals::default(),
+            messages: CountsByKind::new(),
             step: 0,
             planned_us: 0,
             acted_us: 0,
@@ -269,6 +275,7 @@ impl ReportWriter {
     }
 
     fn instance_ended(&mut self, position: u32, at_us: u64, reason: EndReason, usage: &ResourceUsage) {
+        let messages = std::mem::take(&mut self.ending_messages);
         // If start and stop were both late, the program had no time to run. Both are reported all
         // the same.
         if self.instances.get(&position).is_some_and(|instance| instance.released && !instance.started) {
@@ -313,6 +320,7 @@ impl ReportWriter {
             ending,
             detail: truncate_detail(detail),
             usage: usage_totals(usage),
+            messages,
             step,
             planned_us,
             acted_us,

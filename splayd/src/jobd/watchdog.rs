@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
+use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{Ending, UsageTotals};
 use splay_runtime::vm::{ThreadClock, ThreadMoment};
 
@@ -108,6 +109,7 @@ fn abandon(state: &WorkerState, culprit: u32, slice: Duration, outgoing: &Sender
             ending,
             detail,
             usage: UsageTotals::default(),
+            messages: CountsByKind::new(),
             step: 0,
             planned_us: 0,
             acted_us: 0,

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
+use splay_model::message_kind::MessageCounts;
 use splay_protocol::session::{
     CounterRow, Counters, InstanceView, LimitHit, LogBatch, LogsDropped, ResultPart, Views,
 };
@@ -170,12 +171,15 @@ fn event() -> impl Strategy<Value = Event> {
                     thread_errors: g,
                 };
                 let ending = Ending::Error;
+                let counts = MessageCounts { sent: a, received: b, bytes: c, dropped: d, on_links: 0 };
+                let messages = [(detail.clone(), counts), ("push".to_owned(), counts)].into();
                 Event::Ended(InstanceEnded {
                     job,
                     position,
                     ending,
                     detail,
                     usage,
+                    messages,
                     step,
                     planned_us,
                     acted_us,

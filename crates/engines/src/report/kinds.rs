@@ -42,6 +42,14 @@ impl MessageKinds {
             let hint = similar.map_or(String::new(), |other| format!("; did you mean `{other}`?"));
             lines.push(format!("a fault names the kind `{kind}`, but no instance sent such a message{hint}"));
         }
+        for (kind, counts) in
+            self.counts.iter().filter(|(kind, counts)| counts.on_links > 0 && self.of_faults.contains(*kind))
+        {
+            let count = counts.on_links;
+            lines.push(format!(
+                "a fault names the kind `{kind}`, but has no effect on reliable links, which carried {count}"
+            ));
+        }
         lines
     }
 
@@ -55,7 +63,7 @@ impl MessageKinds {
                 "kind", "sent", "received", "bytes", "dropped"
             );
         }
-        for (kind, MessageCounts { sent, received, bytes, dropped }) in &self.counts {
+        for (kind, MessageCounts { sent, received, bytes, dropped, .. }) in &self.counts {
             let _ =
                 writeln!(text, "{kind:<31} {sent:>12} {received:>12} {:>9} {dropped:>9}", size_text(*bytes));
         }

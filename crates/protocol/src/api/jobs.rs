@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splay_model::message_kind::CountsByKind;
 
 use super::outcome::{JobEvent, LogsInfo};
 use crate::session::{Ending, UsageTotals};
@@ -128,6 +129,9 @@ pub struct Job {
     pub files: Vec<FileInfo>,
     /// Instances that have seats, by position.
     pub members: Vec<Instance>,
+    /// Messages by kind, summed over the instances that have ended.
+    #[serde(default, skip_serializing_if = "CountsByKind::is_empty")]
+    pub messages: CountsByKind,
     /// Distribution of the delays with which instances started.
     pub start_skew: Option<Spread>,
     /// Progress of churn, if the job has churn.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
+use splay_model::message_kind::CountsByKind;
 
 use splay_model::Limits;
 use splay_model::topology::LinkLoad;
@@ -260,6 +261,9 @@ pub struct InstanceEnded {
     pub detail: String,
     /// Resources that it used.
     pub usage: UsageTotals,
+    /// Its messages.
+    #[serde(default, skip_serializing_if = "CountsByKind::is_empty")]
+    pub messages: CountsByKind,
     /// Churn step that ended it; 0: none.
     #[serde(default)]
     pub step: u64,

@@ -152,6 +152,10 @@ impl KindTable {
         !std::mem::replace(&mut self.has_warned_of_link, true)
     }
 
+    pub fn count_on_link(&mut self, kind: Kind) {
+        self.entries[kind.0 as usize].counts.on_links += 1;
+    }
+
     /// Adds the counts of an instance that ends.
     pub fn collect(&mut self, counters: &KindCounters) {
         counters.for_each(|kind, counts| self.entries[kind.0 as usize].counts += counts);
@@ -208,7 +212,7 @@ impl KindCounters {
     pub fn for_each(&self, mut visit: impl FnMut(Kind, MessageCounts)) {
         let counters = self.0.borrow().clone();
         for Counter { kind, dropped, sent, received, bytes } in counters {
-            visit(kind, MessageCounts { sent, received, bytes, dropped: dropped.into() });
+            visit(kind, MessageCounts { sent, received, bytes, dropped: dropped.into(), on_links: 0 });
         }
     }
 

@@ -371,6 +371,7 @@ native! {
         let kind = cx.totals.kinds.borrow_mut().of_program(name)?;
         if stack.is_nil(3) {
             cx.kinds.count_sent(kind, message.len());
+            cx.totals.kinds.borrow_mut().count_on_link(kind);
             spans::message_sent(cx, to, message);
         } else {
             cx.kinds.count_dropped(kind);
