@@ -74,7 +74,7 @@ pub struct Coming {
     pub receivers: Vec<(Owner, Trigger)>,
 }
 
-/// Readiness of a socket at one moment.
+/// Readiness of a socket at one instant.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Readiness {
     /// A read, accept or receive would not block.
@@ -262,7 +262,7 @@ pub trait Driver {
         None
     }
 
-    /// Processor time of this OS thread, or the best approximation.
+    /// CPU time of this OS thread, or the best approximation.
     fn processor_time(&self) -> Duration {
         self.now()
     }

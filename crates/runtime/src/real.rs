@@ -187,7 +187,7 @@ fn family_of(address: &SocketAddr) -> Family {
     }
 }
 
-/// Processor time that the calling thread has used.
+/// CPU time that the calling thread has used.
 pub fn thread_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.max(0) as u64, time.tv_nsec.clamp(0, 999_999_999) as u32)

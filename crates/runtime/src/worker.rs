@@ -194,7 +194,7 @@ impl Worker {
         self.shares_state = true;
     }
 
-    /// Sets the processor time that each resumed coroutine takes. Its effects happen at the beginning of that
+    /// Sets the CPU time that each resumed coroutine takes. Its effects happen at the beginning of that
     /// time, and wakes of the instance wait until the end. The instance is charged for the time. The driver's
     /// time must be virtual.
     pub fn set_resume_cost(&mut self, cost: Duration) {

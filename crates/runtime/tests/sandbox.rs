@@ -1,4 +1,4 @@
-//! Programs that try to leave the sandbox: each is contained, and the instance beside it is not affected.
+//! Programs that try to leave the sandbox: each is contained, and the instance next to it is not affected.
 
 #[path = "sandbox/attempts.rs"]
 mod attempts;
@@ -35,7 +35,7 @@ fn contained(attempts: &[(&str, &str)]) {
     assert!(failed.is_empty(), "{} not contained:\n{}", failed.len(), failed.join("\n"));
 }
 
-/// Runs beside every attempt, and uses things that the attempt may have damaged.
+/// Runs next to every attempt, and uses things that the attempt may have damaged.
 const NEIGHBOUR: &str = r#"
     require "splay.base"
     local queue, bits = require "splay.queue", require "splay.bits"

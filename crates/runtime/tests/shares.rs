@@ -1,4 +1,4 @@
-//! CPU shares: instances of one worker that want more than their share, beside others.
+//! CPU shares: instances of one worker that want more than their share, next to others.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 //! previous one (LEB128), kind (one byte), instance (LEB128, 0: none), length (LEB128), bytes. The hash is
 //! XXH3 (128 bits) of the entries.
 //!
-//! `results` has what a run computes beside them, and `notes` what explains them.
+//! `results` has the values that a run computes, and `notes` the explanations of entries.
 
 pub mod difference;
 mod notes;

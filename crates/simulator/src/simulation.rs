@@ -49,7 +49,7 @@ pub struct Sample {
     pub network: Counters,
     /// Remote calls made (rpc, urpc, rpcq).
     pub calls: u64,
-    /// Processor time of the simulating thread.
+    /// CPU time of the simulating thread.
     pub processor: Duration,
 }
 
@@ -95,7 +95,7 @@ pub struct Simulation {
     etcd_requested: Rc<Cell<bool>>,
     /// A node has reached the step at which a fault begins.
     reached_fault: Rc<Cell<bool>>,
-    /// Processor time of the processes of which this one is a copy.
+    /// CPU time of the processes of which this one is a copy.
     earlier_processor_time: Duration,
     /// The instance of the key store exists.
     etcd_started: bool,
@@ -207,7 +207,7 @@ impl Simulation {
         apply(self, order);
     }
 
-    /// Starts the key store. It is an instance beside the nodes, and stays when they end.
+    /// Starts the key store. It is an instance next to the nodes, and stays when they end.
     fn start_etcd(&mut self) -> io::Result<()> {
         let (ip, port) = (ETCD.ip(), ETCD.port());
         let serve = format!("assert(require('splay.etcd').serve {{ ip = '{ip}', port = {port} }})");
@@ -241,7 +241,7 @@ impl Simulation {
         self.advance(undisturbed)
     }
 
-    /// Carries out all that is due apart from the programs, and returns the time until which nothing more is.
+    /// Executes all that is due apart from the programs, and returns the time until which nothing more is.
     fn prepare(&mut self, until: Duration) -> io::Result<Duration> {
         while self.unstarted() > 0 && !self.worker.is_halted() {
             self.start_next();

@@ -1,4 +1,4 @@
-//! `splay.observer` sees all instances at one moment, and `events.rounds` lets them act together.
+//! `splay.observer` sees all instances at one instant, and `events.rounds` lets them act together.
 
 use std::cell::RefCell;
 use std::rc::Rc;

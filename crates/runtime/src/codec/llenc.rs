@@ -47,7 +47,7 @@ pub fn parse(buffer: &[u8], max: usize) -> Parsed {
     }
 }
 
-/// Returns the bytes behind the length line, or all if they begin with none.
+/// Returns the bytes after the length line, or all if they begin with none.
 pub fn unframed(bytes: &[u8]) -> &[u8] {
     let digits = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
     if digits > 0 && bytes.get(digits) == Some(&b'\n') { &bytes[digits + 1..] } else { bytes }
@@ -57,7 +57,7 @@ fn is_line_byte(byte: u8) -> bool {
     matches!(byte, b'0'..=b'9' | b' ' | b'\t' | b'\r')
 }
 
-/// Reads the text of a length line: digits, blanks around them, carriage returns anywhere.
+/// Reads the text of a length line: digits, spaces around them, carriage returns anywhere.
 pub fn parse_length(line: &[u8]) -> Option<usize> {
     let mut length = None::<usize>;
     let mut ended = false;

@@ -27,7 +27,7 @@ impl Lines<'_> {
     }
 }
 
-/// Reads from behind the word `function` to its parameters.
+/// Reads from after the word `function` to its parameters.
 fn open_function(lexer: &mut Lexer<'_>, lines: &mut Lines<'_>, first: u32) -> Option<OpenFunction> {
     let mut is_method = false;
     loop {

@@ -80,7 +80,7 @@ impl<'a> Lexer<'a> {
         Token { kind, start, end: self.offset }
     }
 
-    /// Moves behind a comment; the two dashes are behind the offset already.
+    /// Skips a comment; the offset is after its two dashes already.
     fn comment(&mut self) -> bool {
         if self.at(0) == b'['
             && let Some(level) = self.bracket_level()

@@ -410,7 +410,7 @@ impl Finder<'_> {
         }
     }
 
-    /// Reads fields, indices and arguments behind a name or parentheses.
+    /// Reads fields, indices and arguments after a name or parentheses.
     fn suffixes(&mut self, mut end: usize) -> Result<usize, Unreadable> {
         loop {
             let token = self.token();

@@ -58,7 +58,7 @@ enum Binding {
 }
 
 struct Function {
-    /// Offset behind the parameter list.
+    /// Offset after the parameter list.
     body: usize,
     uses_dots: bool,
     /// The function uses `arg` as the name of its own table.
@@ -289,7 +289,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Reads the rest of an assignment or call statement, behind its first expression.
+    /// Reads the rest of an assignment or call statement, after its first expression.
     fn assignment(&mut self) -> Parse {
         while self.accept_mark(b',') {
             self.suffixed()?;

@@ -14,7 +14,7 @@ fn unchanged(source: &str) {
     );
 }
 
-/// Runs the prepared source. Returns its results after `tostring`, joined by blanks.
+/// Runs the prepared source. Returns its results after `tostring`, joined by spaces.
 fn run(source: &str) -> String {
     let lua = Lua::new();
     let join: Function = lua

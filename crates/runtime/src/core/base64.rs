@@ -30,7 +30,7 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `decode(text) -> bytes`, or no value if it is not base64. Blanks and line ends are ignored.
+    /// `decode(text) -> bytes`, or no value if it is not base64. Spaces and line ends are ignored.
     fn decode(cx, stack) {
         let mut text = stack.check_bytes(1)?.to_vec();
         text.retain(|byte| !byte.is_ascii_whitespace());

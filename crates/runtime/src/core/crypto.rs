@@ -126,7 +126,7 @@ struct HashObject<H> {
     current: H,
 }
 
-/// Lua aligns userdata to 8 bytes. With so many more, any [`HashObject`] can be aligned.
+/// Lua aligns userdata to 8 bytes. With this many more, any [`HashObject`] can be aligned.
 const ALIGNMENT_SLACK_BYTES: usize = 16;
 
 fn align<H>(memory: *mut std::ffi::c_void) -> *mut HashObject<H> {

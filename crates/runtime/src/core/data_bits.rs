@@ -99,7 +99,7 @@ native! {
         give(stack, &bytes[..length])
     }
 
-    /// `unpack(packed, bytes) -> s` of so many bytes, or nil and a reason.
+    /// `unpack(packed, bytes) -> s` of N bytes, or nil and a reason.
     fn unpack(cx, stack) {
         let mut bytes = stack.check_bytes(1)?.to_vec();
         match whole(stack, 2)? {

@@ -20,7 +20,7 @@ const MAX_FIELDS: usize = 1024;
 /// The parser wants a whole message, so this line stands before the fields.
 const STATUS_LINE: &[u8] = b"HTTP/1.1 200 OK\r\n";
 
-/// Accepts the output of old servers: folded fields, blanks before the colon.
+/// Accepts the output of old servers: folded fields, spaces before the colon.
 fn lenient() -> ParserConfig {
     let mut config = ParserConfig::default();
     config
@@ -29,7 +29,7 @@ fn lenient() -> ParserConfig {
     config
 }
 
-/// Joins a value of several lines with blanks.
+/// Joins a value of several lines with spaces.
 fn unfold(value: &[u8]) -> Vec<u8> {
     let mut unfolded = Vec::with_capacity(value.len());
     for line in value.split(|&byte| byte == b'\n') {

@@ -36,7 +36,7 @@ fn array<'a>(stack: Stack, index: i32) -> Option<&'a [Slot]> {
     (stack.kind(index) == LuaType::Table).then(|| unsafe { elements(table) }).flatten()
 }
 
-/// Pushes a table with room for so many elements.
+/// Pushes a table with room for N elements.
 pub(super) fn push_room(stack: Stack, count: usize) -> Result<(), NativeError> {
     stack.new_table(i32::try_from(count).map_err(|_| "too many elements")?, 0);
     Ok(())

@@ -111,7 +111,7 @@ mod tests {
         NetworkPath { links: vec![(7, 8 * CAPACITY)], ..NetworkPath::DIRECT }
     }
 
-    /// Sends so many bytes a second over the flows, if possible, for a quarter of a second. Returns the bytes
+    /// Sends N bytes a second over the flows, if possible, for a quarter of a second. Returns the bytes
     /// sent.
     fn send(links: &mut Links, flows: &[(u32, u32)], wanted: u64, now: Duration) -> u64 {
         let mut sent = 0;

@@ -33,7 +33,7 @@ pub fn replace_descriptor(descriptor: RawFd, file: impl AsFd) -> io::Result<()> 
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// An open descriptor at one moment.
+/// An open descriptor at one instant.
 #[derive(Debug)]
 pub struct Descriptor {
     pub number: RawFd,

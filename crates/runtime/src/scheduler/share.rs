@@ -15,9 +15,9 @@ const MIN_REFILL_DIVISOR: u64 = 4;
 #[derive(Debug, Clone)]
 pub struct CpuShare {
     permille: u32,
-    /// Its bytes are nanoseconds of processor time.
+    /// Its bytes are nanoseconds of CPU time.
     bucket: TokenBucket,
-    /// Time when the bucket was last full, and the processor time used since.
+    /// Time when the bucket was last full, and the CPU time used since.
     since: Duration,
     used: Duration,
     paused_until: Duration,

@@ -35,7 +35,7 @@ pub(super) struct AddressLayout {
 }
 
 impl AddressLayout {
-    /// The layout for processes with so many bits of addresses. Linux puts programs at two thirds of the addresses, and
+    /// The layout for processes with N bits of addresses. Linux puts programs at two thirds of the addresses, and
     /// libraries and stacks at the end.
     const fn of_bits(bits: u32) -> AddressLayout {
         if bits < USUAL_BITS {
@@ -62,7 +62,7 @@ impl AddressLayout {
         }
     }
 
-    /// Chooses the layout for a machine whose addresses have so many bits. `is_free` tells whether memory can be mapped
+    /// Chooses the layout for a machine whose addresses have N bits. `is_free` tells whether memory can be mapped
     /// at an address.
     fn choose(bits: u32, is_free: impl Fn(usize) -> bool) -> AddressLayout {
         let own = AddressLayout::of_bits(bits);

@@ -2,7 +2,7 @@
 //! tables or functions, and the output of `tostring`, follow from addresses.
 //!
 //! Each process reserves one range of addresses and cuts it into zones. The heaps opened on one OS thread
-//! share a zone, so that thousands of them lie close together on few large pages: a simulation changes the
+//! share a zone, so that thousands of them lie close together on few huge pages: a simulation changes the
 //! heap at every packet, and would otherwise spend its time on page lookups. Heaps take chunks of the zone in
 //! the order in which they need them, which the simulation repeats. Small blocks come from a heap's chunks,
 //! large ones from the zone.
@@ -108,7 +108,7 @@ fn map(address: usize, bytes: usize) -> bool {
 struct Zone {
     number: usize,
     base: usize,
-    /// First byte behind it.
+    /// First byte after it.
     end: usize,
     /// First byte that was never used.
     unused: Cell<usize>,
@@ -138,7 +138,7 @@ impl Zone {
         table[number] = ZoneEntry { in_use: true, mapped };
         drop(table);
         if mapped > 0 {
-            // SAFETY: the range is mapped. Where there are no large pages, there are small ones.
+            // SAFETY: the range is mapped. Where there are no huge pages, there are small ones.
             let _ = unsafe { madvise(base as *mut c_void, mapped, Advice::LinuxHugepage) };
         }
         Some(Zone {
@@ -358,7 +358,7 @@ impl Arena {
         }
         let moved = self.allocate(new);
         if !moved.is_null() {
-            // SAFETY: two blocks of the arena do not overlap, and have so many bytes.
+            // SAFETY: two blocks of the arena do not overlap, and both have that many bytes.
             unsafe {
                 ptr::copy_nonoverlapping(block.cast::<u8>(), moved.cast::<u8>(), old.min(new));
                 self.free(block, old);

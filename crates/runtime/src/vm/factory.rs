@@ -3,7 +3,7 @@
 //! main chunk in tracebacks.
 //!
 //! A dump is `ESC "LJ" version flags [name]`, functions (inner ones first, each after its length) and a zero.
-//! The wrapper is one more function behind them, as LuaJIT compiles it from [`WRAPPER`].
+//! The wrapper is one more function after them, as LuaJIT compiles it from [`WRAPPER`].
 
 use std::sync::OnceLock;
 

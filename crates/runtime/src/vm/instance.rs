@@ -221,7 +221,7 @@ impl Instance {
         self.context.limit_met(limit, allowed, reached);
     }
 
-    /// Adds to the processor time that the instance has used.
+    /// Adds to the CPU time that the instance has used.
     pub fn charge(&self, spent: Duration) {
         self.context.rare().cpu.update(|cpu| cpu + spent);
     }

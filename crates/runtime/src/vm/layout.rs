@@ -6,6 +6,7 @@
 
 mod collector;
 mod functions;
+mod userdata;
 
 use std::slice;
 
@@ -13,6 +14,9 @@ use super::stack::{LuaType, State};
 pub(super) use collector::{CollectorState, Object, Phase};
 pub(super) use functions::GlobalUse;
 pub(crate) use functions::{Function, Upvalue};
+pub(crate) use userdata::LuaFile;
+use userdata::Userdata;
+pub(super) use userdata::for_each_userdata;
 
 /// The beginning of `lua_State`.
 #[repr(C)]
@@ -62,7 +66,7 @@ impl Thread {
     /// # Safety
     /// A native function runs on this coroutine, whose stack does not move while the slots are used.
     pub(super) unsafe fn locals_of_ending_caller<'a>(&self) -> Option<&'a [Slot]> {
-        // SAFETY: see `wants_results`. The call names the register of the function, behind which its frame begins.
+        // SAFETY: see `wants_results`. The call names the register of the function, after which its frame begins.
         unsafe {
             let link = (*self.base.sub(1)).0;
             let next: *const [u8; 4] = std::ptr::with_exposed_provenance(link as usize);
@@ -195,86 +199,6 @@ struct Text {
     id: u32,
     hash: u32,
     length: u32,
-}
-
-/// `GCudata`; its memory follows.
-#[repr(C)]
-pub(super) struct Userdata {
-    next: *mut Userdata,
-    /// Flags of the collector.
-    marks: u8,
-    object_type: u8,
-    kind: u8,
-    environment: u64,
-    length: u32,
-    metatable: *const Table,
-    padding: u64,
-}
-
-/// `UDTYPE_IO_FILE`: the kind of userdata that has a [`LuaFile`].
-const FILE_USERDATA: u8 = 1;
-
-/// `LJ_GC_FINALIZED`: the collector calls no finaliser for an object with this mark.
-const FINALISED: u8 = 8;
-
-/// Visits the userdata of a state, except for garbage whose finaliser is already due.
-///
-/// # Safety
-/// `main` is the main coroutine of an open state, in which no code runs meanwhile.
-pub(super) unsafe fn for_each_userdata(main: State, mut visit: impl FnMut(&mut Userdata)) {
-    let Some(main) = Thread::of(main) else { return };
-    // SAFETY: the collector's list has only userdata after the main coroutine.
-    unsafe {
-        let mut next: *mut Userdata = std::ptr::with_exposed_provenance_mut((*main).next as usize);
-        while let Some(userdata) = next.as_mut() {
-            visit(userdata);
-            next = userdata.next;
-        }
-    }
-}
-
-impl Userdata {
-    pub fn file(&self) -> Option<&LuaFile> {
-        // SAFETY: the memory follows the header.
-        (self.kind == FILE_USERDATA).then(|| unsafe { &*(&raw const *self).add(1).cast() })
-    }
-
-    /// Whether its `__gc` is a function in Lua.
-    ///
-    /// # Safety
-    /// No code runs in its state meanwhile.
-    pub unsafe fn has_lua_finaliser(&self) -> bool {
-        // SAFETY: the collector keeps the metatable of each userdata that it has not finalised.
-        unsafe {
-            let is_lua_finaliser = |node: &Node| {
-                node.value.function().is_some_and(|function| (*function).native == 0)
-                    && node.key.bytes() == Some(b"__gc")
-            };
-            self.marks & FINALISED == 0
-                && self.metatable.as_ref().is_some_and(|table| table.nodes().iter().any(is_lua_finaliser))
-        }
-    }
-
-    pub fn cancel_finaliser(&mut self) {
-        self.marks |= FINALISED;
-    }
-}
-
-/// `IOFileUD`: the memory of a file.
-#[repr(C)]
-pub(crate) struct LuaFile {
-    /// Null: closed.
-    pub stream: *mut libc::FILE,
-    kind: u32,
-}
-
-/// `IOFILE_TYPE_STDF`.
-const STANDARD_FILE: u32 = 2;
-
-impl LuaFile {
-    pub fn is_standard(&self) -> bool {
-        self.kind == STANDARD_FILE
-    }
 }
 
 /// Closes upvalues and jumps, by its operand less the bias.

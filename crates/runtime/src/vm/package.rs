@@ -50,7 +50,7 @@ native! {
     }
 }
 
-/// Adds the folders of a distribution's packages (Debian's, Fedora's) behind those that LuaJIT knows, unless
+/// Adds the folders of a distribution's packages (Debian's, Fedora's) after those that LuaJIT knows, unless
 /// LUA_PATH or LUA_CPATH replace these. The table `package` is on top.
 fn add_system_folders(stack: Stack) {
     let libraries = [

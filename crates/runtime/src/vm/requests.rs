@@ -9,7 +9,7 @@ use crate::scheduler::threads::ThreadId;
 
 /// Result of a request whose deadline has passed.
 pub enum DeadlineResult {
-    /// The request has ended, and has pushed so many results.
+    /// The request has ended, and has pushed N results.
     Over(i32),
     /// The request continues until a new deadline.
     Until(Duration),
@@ -29,7 +29,7 @@ pub trait Request {
 
 /// Result of a thread.
 pub enum ThreadOutcome<'a> {
-    /// It returned, with so many results on its stack.
+    /// It returned, with N results on its stack.
     Returned(Stack, i32),
     /// It raised an error: the message without traceback.
     Error(&'a str),

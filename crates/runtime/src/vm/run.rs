@@ -399,8 +399,8 @@ mod tests {
     #[test]
     fn the_innermost_line_comes_from_the_message() {
         let traceback = "app.lua:3: bad\nstack traceback:\n\tapp.lua: in function <app.lua:2>".to_owned();
-        let mended = "app.lua:3: bad\nstack traceback:\n\tapp.lua:3: in function <app.lua:2>";
-        assert_eq!(with_line_of("app.lua:3: bad", traceback), mended);
+        let fixed = "app.lua:3: bad\nstack traceback:\n\tapp.lua:3: in function <app.lua:2>";
+        assert_eq!(with_line_of("app.lua:3: bad", traceback), fixed);
         assert_eq!(with_line_of("no position", "x".to_owned()), "x");
     }
 

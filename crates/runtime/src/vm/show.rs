@@ -19,7 +19,7 @@ const MAX_BYTES: usize = 64 * 1024;
 /// Longer strings inside a table are cut.
 const MAX_INNER_BYTES: usize = 400;
 
-/// A table is on one line if it fits into so many columns.
+/// A table is on one line if it fits into this many columns.
 const MAX_LINE_COLUMNS: usize = 88;
 
 /// Stands for omitted parts.

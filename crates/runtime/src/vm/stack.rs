@@ -353,7 +353,7 @@ impl Stack {
     pub fn push_closure(self, function: ffi::lua_CFunction, upvalues: i32) {
         unsafe { ffi::lua_pushcclosure(self.0, function, upvalues) }
     }
-    /// Pushes a table with room for so many elements and fields.
+    /// Pushes a table with room for N elements and fields.
     #[inline]
     pub fn new_table(self, elements: i32, fields: i32) {
         unsafe { ffi::lua_createtable(self.0, elements, fields) }

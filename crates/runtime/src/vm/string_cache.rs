@@ -7,7 +7,7 @@ use super::layout::{Slot, Table};
 use super::stack::Stack;
 use crate::driver::{KnownMarks, Mark};
 
-/// So many are kept until others take their places: more than are under way at a time, but in the largest
+/// Strings that are kept until others replace them: more than are in flight at a time, but in the largest
 /// simulations.
 const MAX_STRINGS: u32 = 1 << 15;
 
@@ -15,7 +15,7 @@ const MAX_STRINGS: u32 = 1 << 15;
 /// garbage at once: while a program runs, the collector need not be told what is put there.
 fn new_places(stack: Stack, count: u32) -> *mut Slot {
     stack.new_table(count as i32, 0);
-    // SAFETY: the table was made with so many elements, and an element 0 before them.
+    // SAFETY: the table was made with N elements, and an element 0 before them.
     let places = unsafe { (*stack.pointer(-1).cast::<Table>()).array.cast_mut() };
     stack.store_for_all();
     places

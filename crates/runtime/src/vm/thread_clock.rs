@@ -1,10 +1,10 @@
-//! How long an OS thread has computed, read by another one. Limits on computing count processor time: on a busy
+//! How long an OS thread has computed, read by another one. Limits on computing count CPU time: on a busy
 //! machine the clock of the wall goes on while the thread waits for a core.
 
 use std::time::{Duration, Instant};
 
 /// A run counts as too long after this many times its limit by the wall clock, even if it has not computed: native
-/// code can also wait for ever.
+/// code can also wait forever.
 const WAITING_FACTOR: u32 = 10;
 
 /// Processor clock of a thread of this process.

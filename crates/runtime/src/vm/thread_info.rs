@@ -122,7 +122,7 @@ impl Ctx {
         self.rare().ended_hook.set(reference);
     }
 
-    /// Figures for `events.infos`.
+    /// Counters for `events.infos`.
     pub(crate) fn counts(&self) -> Counts {
         // A handler counts as a thread.
         self.current_thread();

@@ -51,7 +51,7 @@ impl Ctx {
         view
     }
 
-    /// Reads `view.words`, with which the page of a run tells its story, in bencode; `None`: there are none.
+    /// Reads `view.words`, which the trace viewer uses in its event summary, in bencode; `None`: there are none.
     pub(super) fn view_words(&self) -> Option<Vec<u8>> {
         if matches!(self.mode(), InstanceMode::Interpreter) || std::thread::panicking() {
             return None;

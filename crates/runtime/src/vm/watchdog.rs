@@ -1,5 +1,5 @@
 //! Cuts threads that run too long without yielding. The watchdog, one OS thread per process, sets a debug
-//! hook on a state that has exceeded its slice. Slices are measured in processor time. Short ones cost only two stores
+//! hook on a state that has exceeded its slice. Slices are measured in CPU time. Short ones cost only two stores
 //! per resume.
 
 use std::ffi::c_int;
@@ -14,7 +14,7 @@ use super::stack::State;
 use super::thread_clock::{ThreadClock, ThreadMoment};
 use crate::host::{EvaluationNumber, InstanceNumber};
 
-/// Processor time in which a cut slice ends. A slice that needs longer never ends.
+/// CPU time in which a cut slice ends. A slice that needs longer never ends.
 const CUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Instructions between two runs of the hook once it is set. At every instruction the hook also cuts a loop
@@ -225,7 +225,7 @@ pub struct WorkerLoad {
     pub calls: u64,
 }
 
-/// A [`WorkerActivity`] at one moment.
+/// A [`WorkerActivity`] at one instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActivitySnapshot {
     /// Number of the run.

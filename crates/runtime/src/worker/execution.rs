@@ -54,7 +54,7 @@ impl Worker {
         limited.then(|| self.driver.borrow().processor_time())
     }
 
-    /// Charges an instance with a CPU share for the processor time that it really used.
+    /// Charges an instance with a CPU share for the CPU time that it really used.
     #[inline]
     pub(super) fn charge_share(&mut self, slot: u32, meter: Option<Duration>) {
         let entry = &mut self.slots[slot as usize];

@@ -1,4 +1,4 @@
-//! Carries out the orders of a scenario on a worker, for every engine.
+//! Executes the orders of a scenario on a worker, for every engine.
 
 use splay_model::faults::Fault;
 use splay_model::scenario::{OccurrenceId, Order, StartOrder};
@@ -21,7 +21,7 @@ pub trait ScenarioEngine {
     fn end_fault(&mut self, id: OccurrenceId, fault: &Fault);
 }
 
-/// Carries out an order. Orders for instances that the worker does not host have no effect.
+/// Executes an order. Orders for instances that the worker does not host have no effect.
 pub fn apply(engine: &mut impl ScenarioEngine, order: Order) {
     match order {
         Order::BeginFault(id, fault) => engine.begin_fault(id, fault),

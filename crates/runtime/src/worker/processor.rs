@@ -1,4 +1,4 @@
-//! Divides the worker's processor time among its instances. The processor's clock takes longer to read than many runs
+//! Divides the worker's CPU time among its instances. The processor's clock takes longer to read than many runs
 //! of an instance take, so runs are measured with the ordinary clock. The processor's clock then tells which part of
 //! that time the thread really had a processor.
 
@@ -16,7 +16,7 @@ pub(super) struct UnchargedRuns {
     runs: Vec<(u32, Duration)>,
     /// Duration of all of them.
     elapsed: Duration,
-    /// Processor time of the thread at the last charge.
+    /// CPU time of the thread at the last charge.
     charged_until: Duration,
 }
 

@@ -14,7 +14,7 @@ use crate::vm::Instance;
 /// A look that takes longer ends the watch.
 const LOOK_SECONDS: u32 = 30;
 
-/// After so many looks without any state, the program is taken to show none, and looks are rare.
+/// After this many looks without any state, the program is taken to show none, and looks are rare.
 const MAX_EMPTY_LOOKS: u32 = 20;
 
 /// Reads the states of instances, and receives them.

@@ -1,4 +1,4 @@
-//! Runs sandboxed programs in a folder with their files, their own modules, and a file beside both that must
+//! Runs sandboxed programs in a folder with their files, their own modules, and a file next to both that must
 //! not change. The tests of services use it too.
 
 #![allow(dead_code)] // each user needs a part of it
@@ -32,7 +32,7 @@ impl Stage {
         self.folder.path().join(name)
     }
 
-    /// Puts a file beside the program.
+    /// Puts a file next to the program.
     pub fn own(&self, name: &str, content: &[u8]) {
         let file = self.path("app").join(name);
         std::fs::create_dir_all(file.parent().expect("in a folder")).expect("writable");
@@ -82,7 +82,7 @@ impl Stage {
         self.perform("app.lua", &[source.as_bytes().to_vec()], |number| InstanceMode::Sandboxed(mode(number)))
     }
 
-    /// Runs one program, given as name and bytes, beside copies of the files of `modules`, in a sandbox with
+    /// Runs one program, given as name and bytes, next to copies of the files of `modules`, in a sandbox with
     /// limits that no program reaches.
     pub fn run_freely(&self, name: &str, source: &[u8], modules: &Path) -> Vec<String> {
         let wide = |number| SandboxConfig {

@@ -33,7 +33,7 @@ impl Drop for Server {
 }
 
 /// Whether a program that a test needs is installed. If it is not, the test is skipped on a developer's
-/// machine, and fails on the build machine.
+/// machine, and fails on CI.
 #[allow(clippy::print_stderr)]
 pub fn is_there(package: &str, probe: &mut Command) -> bool {
     let found = probe.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();

@@ -146,7 +146,7 @@ impl Ports {
         all.filter(|users| has_lost_power(users.of.host)).for_each(|users| users.until = 0);
     }
 
-    /// Whether `new` may bind `address` beside the present bindings and connections.
+    /// Whether `new` may bind `address` next to the present bindings and connections.
     pub(super) fn is_free(&self, side: Side, address: SocketAddr, new: &Binding, now: Time) -> bool {
         let allows = |used: &PortUse| {
             !overlap(used.address.ip().to_canonical(), false, address.ip(), new.v6_only)

@@ -20,7 +20,7 @@ pub struct PacketNote {
     pub to: u32,
     /// Time until it reaches the receiver's machine; `None`: it is lost.
     pub delay: Option<Time>,
-    /// Its cause is so many packets before it; 0: no packet caused it.
+    /// Its cause is N packets before it; 0: no packet caused it.
     pub cause_distance: PacketNumber,
 }
 

@@ -13,7 +13,7 @@ use crate::network::{MessageId, Network};
 use crate::recording::hash;
 use crate::time::nanoseconds;
 
-/// Steps at one instant. A program that never reads what has arrived must not stop the clock for ever.
+/// Steps at one instant. A program that never reads what has arrived must not stop the clock forever.
 const MAX_STEPS_AT_ONCE: u32 = 10_000;
 
 /// Something that can happen next.
@@ -50,12 +50,12 @@ impl FromStr for Move {
     }
 }
 
-/// A moment at which more than one thing can happen.
+/// A point at which more than one thing can happen.
 #[derive(Debug)]
 pub struct Moment<'a> {
     /// The messages in the order in which they were sent, then [`Move::Wait`] if a program has a timer.
     pub moves: &'a [Move],
-    /// Hash of what the instances expose, the messages under way and the time to the next timer of each instance;
+    /// Hash of what the instances expose, the messages in flight and the time to the next timer of each instance;
     /// `None`: no instance exposes anything.
     pub state: Option<u64>,
 }

@@ -17,7 +17,7 @@ use crate::recording::EntryKind;
 use crate::time::nanoseconds;
 
 impl Simulation {
-    /// Carries out the churn and faults that are due.
+    /// Executes the churn and faults that are due.
     pub(super) fn follow_scenario(&mut self) {
         if self.scenario.has_pending_restarts() {
             self.restart_pending();

@@ -84,7 +84,7 @@ fn retry<D: Driver + ?Sized, T>(
     loop {
         match call(driver) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                assert!(driver.now() < end, "blocked for ever");
+                assert!(driver.now() < end, "blocked forever");
                 let next = driver.now() + Duration::from_millis(1);
                 driver.poll(Some(next), &mut Vec::new()).unwrap();
             }

@@ -135,7 +135,7 @@ impl Run<'_> {
         vec![self.sent; size]
     }
 
-    /// Waits until all packets under way have arrived.
+    /// Waits until all packets in flight have arrived.
     fn settle(&mut self) {
         let end = self.driver.now() + self.settling;
         while self.driver.now() < end {

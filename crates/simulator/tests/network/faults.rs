@@ -89,7 +89,7 @@ fn delay_jitter_copies_and_order() {
 }
 
 #[test]
-fn bandwidth_narrows_and_widens_what_is_under_way() {
+fn bandwidth_narrows_and_widens_what_is_in_flight() {
     let mut driver = ideal(2, plain());
     let (client, server) = pair(&mut driver);
     let id = apply(&mut driver, Fault::Bandwidth(zero_to_one(), 800_000));

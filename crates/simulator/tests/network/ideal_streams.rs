@@ -39,7 +39,7 @@ fn lost_requests_are_retransmitted_after_seconds() {
 
 #[test]
 fn a_lost_segment_comes_after_the_timeout() {
-    // A lost segment with no others behind it is sent again 200 ms + the round trip of 40 ms later, then
+    // A lost segment with no others after it is sent again 200 ms + the round trip of 40 ms later, then
     // after another 480 ms, and so on. It arrives 20 ms after it was sent. The delay is 20 ms with
     // probability 0.8, 260 ms with 0.16, 740 ms with 0.032 ...
     let mut driver = ideal(2, ModelConfig { loss: 0.2, ..plain() });
@@ -61,7 +61,7 @@ fn a_lost_segment_comes_after_the_timeout() {
 
 #[test]
 fn later_segments_trigger_a_fast_retransmission() {
-    // When one of 20 segments is lost and three behind it arrive, the sender detects the loss after one round
+    // When one of 20 segments is lost and three after it arrive, the sender detects the loss after one round
     // trip. All data is there after one and a half round trips, earlier than after a timeout.
     let mut driver = ideal(2, ModelConfig { loss: 0.02, ..plain() });
     let (client, server) = pair(&mut driver);

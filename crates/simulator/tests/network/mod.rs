@@ -148,7 +148,7 @@ fn outcome(driver: &mut VirtualDriver, socket: SocketId) -> (io::Result<()>, Dur
     loop {
         match driver.connect_result(socket) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                assert!(driver.now() - start < Duration::from_secs(3600), "asks for ever");
+                assert!(driver.now() - start < Duration::from_secs(3600), "asks forever");
                 let end = driver.now() + ms(100);
                 driver.poll(Some(end), &mut Vec::new()).unwrap();
             }

@@ -16,7 +16,7 @@ pub(crate) unsafe fn elements<'a>(table: *const Table) -> Option<&'a [Slot]> {
     if cfg!(not(target_pointer_width = "64")) {
         return None;
     }
-    // SAFETY: the table is alive; an array part has so many slots, the first of them for the key 0.
+    // SAFETY: the table is alive; an array part has N slots, the first of them for the key 0.
     let slots = unsafe {
         let table = &*table;
         if table.hash_mask != 0 {
@@ -64,7 +64,7 @@ pub(super) unsafe fn fields<'a>(table: *const Table) -> Option<([Field<'a>; MAX_
     }
     let mut fields = [Field { rank: 0, name: &[], value: Slot::NIL }; MAX_FIELDS];
     let mut count = 0;
-    // SAFETY: the table is alive; an array part has so many slots.
+    // SAFETY: the table is alive; an array part has N slots.
     unsafe {
         let table = &*table;
         let mut positions = (0..table.array_size as usize).map(|index| *table.array.add(index));
@@ -84,7 +84,7 @@ pub(super) unsafe fn fields<'a>(table: *const Table) -> Option<([Field<'a>; MAX_
 /// left.
 ///
 /// # Safety
-/// The stack holds the table and at least one value. The table is new and empty, and has room for so many
+/// The stack holds the table and at least one value. The table is new and empty, and has room for N
 /// elements.
 pub(super) unsafe fn fill(l: *mut lua_State, count: c_int) {
     let elements = count as usize;

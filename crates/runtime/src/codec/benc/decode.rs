@@ -10,7 +10,7 @@ use super::{DecodeError, MAX_DEPTH, MAX_VALUES};
 use crate::vm::{Stack, node_value, push_text};
 
 /// Decodes the value `data` starts with, pushes it and returns its length in bytes; on error
-/// the stack is as before. Bytes behind the value are ignored.
+/// the stack is as before. Bytes after the value are ignored.
 ///
 /// # Safety
 /// `l` is a live Lua state; out of memory raises a Lua error.
@@ -71,7 +71,7 @@ pub unsafe fn decode_list_values_from(
 }
 
 /// # Safety
-/// As [`decode`]; the cursor is behind the `l`.
+/// As [`decode`]; the cursor is after the `l`.
 unsafe fn list_values(l: *mut lua_State, cursor: &mut Cursor, passed: usize) -> Result<(), DecodeError> {
     let mut index = 0;
     while cursor.peek()? != b'e' {
@@ -95,7 +95,7 @@ unsafe fn list_values(l: *mut lua_State, cursor: &mut Cursor, passed: usize) -> 
 }
 
 /// # Safety
-/// As [`decode`]; the cursor is behind the `d`.
+/// As [`decode`]; the cursor is after the `d`.
 unsafe fn sparse_values(l: *mut lua_State, cursor: &mut Cursor, passed: usize) -> Result<(), DecodeError> {
     let mut count = 0;
     let mut scout = cursor.clone();
@@ -190,7 +190,7 @@ unsafe fn value(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Result<
 const MAX_WAITING_ITEMS: c_int = 8;
 
 /// # Safety
-/// As [`value`]; the cursor is behind the `l`.
+/// As [`value`]; the cursor is after the `l`.
 unsafe fn list(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Result<(), DecodeError> {
     // SAFETY: there is room for the items that wait and the table, which is new when they are moved into it,
     // and then at -2 below each further one.
@@ -231,7 +231,7 @@ unsafe fn next_item(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Res
 }
 
 /// # Safety
-/// As [`value`]; the cursor is behind the `d`.
+/// As [`value`]; the cursor is after the `d`.
 unsafe fn dictionary(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Result<(), DecodeError> {
     // SAFETY: there is room for the entries that wait, the table, and another entry.
     unsafe {

@@ -89,7 +89,7 @@ impl<'a> Cursor<'a> {
         parse_number(&rest[..length]).ok_or(DecodeError::BadNumber { offset: start })
     }
 
-    /// Moves behind a number.
+    /// Skips a number.
     #[inline]
     fn skip_number(&mut self) -> Result<(), DecodeError> {
         let rest = &self.data[self.offset + 1..];
@@ -100,7 +100,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Moves behind one value of any kind.
+    /// Skips one value of any kind.
     pub fn skip_value(&mut self) -> Result<(), DecodeError> {
         // Bit 0 of `dictionaries` says whether the innermost open table is a dictionary, bit 0
         // of `awaiting` whether a value must follow its last key.
@@ -156,7 +156,7 @@ fn decimal_length(text: &[u8]) -> Option<usize> {
 }
 
 /// Parses a number as Lua does: decimals with an optional exponent, `0x` integers, `inf` and `nan`, with
-/// blanks around.
+/// spaces around.
 fn parse_number(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?.trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c']);
     let (negative, magnitude) = match text.strip_prefix('-') {
@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
         Ok(Reader(cursor))
     }
 
-    /// The next entry, or `None` behind the last one.
+    /// The next entry, or `None` after the last one.
     #[inline]
     pub fn next_entry(&mut self) -> Result<Option<(&'a [u8], Value<'a>)>, DecodeError> {
         let cursor = &mut self.0;
@@ -297,7 +297,7 @@ impl<'a> Items<'a> {
         Ok(Items(cursor))
     }
 
-    /// The next item (`n` items included), or `None` behind the last one.
+    /// The next item (`n` items included), or `None` after the last one.
     pub fn next_item(&mut self) -> Result<Option<Value<'a>>, DecodeError> {
         let cursor = &mut self.0;
         if cursor.peek()? == b'e' {

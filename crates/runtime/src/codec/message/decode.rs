@@ -5,7 +5,7 @@ use crate::vm::layout::Slot;
 use crate::vm::node_value::Origin;
 use crate::vm::{Stack, push_text};
 
-/// Pushes the arguments behind the [header](Reader::header) of a message.
+/// Pushes the arguments after the [header](Reader::header) of a message.
 #[inline]
 pub(crate) fn decode_arguments(
     stack: Stack,

@@ -58,7 +58,7 @@ impl Encoder<'_> {
         self.out.extend_from_slice(&rest);
     }
 
-    /// Writes a number of two bytes behind `first`, or one of four behind the byte after `first`.
+    /// Writes a number of two bytes after `first`, or one of four after the byte after `first`.
     fn put_long(&mut self, first: u8, number: usize) {
         match u16::try_from(number) {
             Ok(short) => self.put(first, short.to_be_bytes()),

@@ -181,7 +181,7 @@ native! {
         give(stack, found)
     }
 
-    /// `ring(names, points) -> number` of a ring with so many points for each name.
+    /// `ring(names, points) -> number` of a ring with N points for each name.
     fn ring(cx, stack) {
         stack.check_table(1)?;
         let length = stack.raw_len(1);

@@ -67,7 +67,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Pushes the value at an offset; returns the offset behind it.
+    /// Pushes the value at an offset; returns the offset after it.
     pub fn value_at(&mut self, offset: usize) -> Result<usize, String> {
         self.offset = offset.min(self.text.len());
         self.skip_byte_order_mark();
@@ -278,7 +278,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Parses `inf`, `infinity` or `nan` behind `sign` bytes.
+    /// Parses `inf`, `infinity` or `nan` after `sign` bytes.
     fn not_finite(&mut self, sign: usize) -> Option<f64> {
         let rest = &self.text[(self.offset + sign).min(self.text.len())..];
         for (word, number) in [(&b"infinity"[..], f64::INFINITY), (b"inf", f64::INFINITY), (b"nan", f64::NAN)]

@@ -14,14 +14,14 @@ fn is_plain(byte: u8) -> bool {
 }
 
 /// Encodes the bytes that do not depend on the next chunk. Returns the output and the rest. At the end
-/// (`last`) no chunk follows, and a soft break protects trailing blanks.
+/// (`last`) no chunk follows, and a soft break protects trailing spaces.
 pub(super) fn encode(input: &[u8], last: bool, marker: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let mut output = Vec::with_capacity(input.len() + input.len() / 4);
     let mut rest = input;
     while let Some((&byte, after)) = rest.split_first() {
         match byte {
             b'\r' | b' ' | b'\t' => {
-                // Line ends, and blanks before them, have their own encoding.
+                // Line ends, and spaces before them, have their own encoding.
                 let (blank, end) = if byte == b'\r' { (&rest[..0], rest) } else { (&rest[..1], after) };
                 match end {
                     [b'\r', b'\n', ..] => {

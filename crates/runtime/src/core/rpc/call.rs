@@ -1,5 +1,5 @@
 //! The caller's side that rpc, urpc and rpcq share: arguments, name look-up, the limit on calls
-//! under way, timeouts.
+//! in flight, timeouts.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -31,7 +31,7 @@ pub struct Common {
     settings: Cell<Option<*const Table>>,
     /// Calls made so far.
     pub calls: Cell<u64>,
-    under_way: Cell<usize>,
+    in_flight: Cell<usize>,
     waiting: RefCell<VecDeque<ThreadId>>,
     names: RefCell<FxHashMap<String, IpAddr>>,
 }
@@ -168,11 +168,11 @@ impl<C: Carrier> Pending<C> {
         if matches!(self.stage, Stage::Queued) {
             let common = self.carrier.common();
             let max = common.setting(cx.main_stack(), c"max");
-            if max.is_some_and(|max| common.under_way.get() as f64 >= max) {
+            if max.is_some_and(|max| common.in_flight.get() as f64 >= max) {
                 common.waiting.borrow_mut().push_back(self.thread);
                 return Ok(());
             }
-            common.under_way.set(common.under_way.get() + 1);
+            common.in_flight.set(common.in_flight.get() + 1);
             self.stage = Stage::Sent;
             self.carrier.clone().send(cx, self.thread, &mut self.outgoing)?;
         }
@@ -219,7 +219,7 @@ impl<C: Carrier> Request for Pending<C> {
         let common = self.carrier.common();
         match self.stage {
             Stage::Sent => {
-                common.under_way.set(common.under_way.get().saturating_sub(1));
+                common.in_flight.set(common.in_flight.get().saturating_sub(1));
                 self.carrier.forget(cx, &self.outgoing);
                 let next = common.waiting.borrow_mut().pop_front();
                 if let Some(id) = next {

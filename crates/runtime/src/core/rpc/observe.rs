@@ -1,4 +1,4 @@
-//! `splay.observer_core`: calls to all instances of a simulation at one moment, without messages. The instance that
+//! `splay.observer_core`: calls to all instances of a simulation at one instant, without messages. The instance that
 //! observes leaves the call with its worker, which makes it and brings the answers.
 
 use super::call::encode_call;

@@ -1,7 +1,7 @@
 //! `splay.rpcq_core`: calls over one kept TCP connection per peer. This is the caller's side;
 //! [`super::rpcq_server`] is the other.
 //!
-//! Calls are numbered. Several are under way on one connection, and what one turn of the worker
+//! Calls are numbered. Several are in flight on one connection, and what one turn of the worker
 //! sends leaves in one write. After a lost connection the unanswered calls are sent again; a
 //! frame `{type = "ping", n = 0, was = <our address on the lost connection>}` goes first, so that
 //! the server recognises those that ran already.
@@ -79,7 +79,7 @@ struct Peer {
     connected: Cell<bool>,
     calls: RefCell<FxHashMap<u64, Call>>,
     queue: RefCell<VecDeque<u64>>,
-    under_way: Cell<usize>,
+    in_flight: Cell<usize>,
     out: RefCell<Outbound>,
     incoming: RefCell<Incoming>,
     flush_planned: Cell<bool>,
@@ -110,7 +110,7 @@ impl Rpcq {
                     connected: Cell::default(),
                     calls: RefCell::default(),
                     queue: RefCell::default(),
-                    under_way: Cell::default(),
+                    in_flight: Cell::default(),
                     out: RefCell::default(),
                     incoming: RefCell::default(),
                     flush_planned: Cell::default(),
@@ -199,7 +199,7 @@ impl Peer {
         let window = rpcq.common.setting(cx.main_stack(), c"window_size").unwrap_or(DEFAULT_WINDOW).max(1.0);
         let mut calls = self.calls.borrow_mut();
         let mut queue = self.queue.borrow_mut();
-        while (self.under_way.get() as f64) < window {
+        while (self.in_flight.get() as f64) < window {
             let Some(number) = queue.pop_front() else { break };
             // Calls that have expired meanwhile are no longer known.
             let Some(call) = calls.get_mut(&number) else { continue };
@@ -210,7 +210,7 @@ impl Peer {
                 Kind::RPCQ_CALL
             };
             cx.kinds.count_sent(kind, call.frame.len());
-            self.under_way.set(self.under_way.get() + 1);
+            self.in_flight.set(self.in_flight.get() + 1);
             self.out.borrow_mut().buffer().extend_from_slice(&call.frame);
         }
         drop((calls, queue));
@@ -245,11 +245,11 @@ impl Peer {
     fn lost(&self, cx: &Ctx) {
         let Some(socket) = self.socket.get() else { return };
         let was_connected = self.connected.get();
-        if self.under_way.get() > 0 && was_connected {
+        if self.in_flight.get() > 0 && was_connected {
             self.was.set(cx.driver().local_address(socket).ok());
         }
         self.disconnect(cx);
-        self.under_way.set(0);
+        self.in_flight.set(0);
         let rpcq = cx.extension::<Rpcq>();
         let mut again: Vec<u64> = Vec::new();
         for (number, call) in self.calls.borrow_mut().iter_mut() {
@@ -324,7 +324,7 @@ impl Peer {
         let Some((number, reply, error)) = read_reply(frame) else { return };
         let Some(call) = self.calls.borrow_mut().remove(&number) else { return };
         cx.kinds.count_received(Kind::RPCQ_REPLY);
-        self.under_way.set(self.under_way.get().saturating_sub(1));
+        self.in_flight.set(self.in_flight.get().saturating_sub(1));
         cx.complete(call.thread, |stack| match (call.style, error, reply) {
             (Style::Ping, None, _) => {
                 let elapsed = cx.now().saturating_sub(call.started);
@@ -459,7 +459,7 @@ impl Carrier for Rpcq {
             && let Some(call) = peer.calls.borrow_mut().remove(&outgoing.number)
             && call.sent
         {
-            peer.under_way.set(peer.under_way.get().saturating_sub(1));
+            peer.in_flight.set(peer.in_flight.get().saturating_sub(1));
         }
     }
 }
@@ -470,7 +470,7 @@ native! {
         let rpcq = cx.extension::<Rpcq>();
         let peers = rpcq.peers.borrow();
         let connected = peers.values().filter(|peer| peer.connected.get()).count();
-        let figures = [
+        let counters = [
             rpcq.common.calls.get(),
             peers.len() as u64,
             connected as u64,
@@ -478,9 +478,9 @@ native! {
             rpcq.cleaned.get(),
             rpcq.evicted.get(),
         ];
-        for figure in figures {
-            stack.push_number(figure as f64);
+        for counter in counters {
+            stack.push_number(counter as f64);
         }
-        Ok(Return::Values(figures.len() as i32))
+        Ok(Return::Values(counters.len() as i32))
     }
 }

@@ -1,5 +1,5 @@
 //! Use of a sandboxed instance's disk quota. The program's files lie flat in the instance's folder, and
-//! `splay.restricted_io` reports their use. Native modules, such as object stores, have folders beside them.
+//! `splay.restricted_io` reports their use. Native modules, such as object stores, have folders next to them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

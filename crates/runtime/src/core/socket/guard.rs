@@ -166,7 +166,7 @@ pub fn may_dial(cx: &Ctx, address: SocketAddr) -> Result<(), Restricted> {
     if same { Err(Restricted) } else { Ok(()) }
 }
 
-/// Whether so many more bytes may be sent.
+/// Whether N more bytes may be sent.
 #[inline]
 pub fn may_send(cx: &Ctx, bytes: usize) -> Result<(), Restricted> {
     check(cx, |guard| match guard.limits.borrow().max_send {

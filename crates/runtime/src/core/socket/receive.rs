@@ -60,7 +60,7 @@ impl Drop for Scratch {
 enum ReceivePattern {
     Line,
     All,
-    /// So many more bytes.
+    /// N more bytes.
     Count(usize),
 }
 
