@@ -3,6 +3,7 @@
 use super::*;
 use crate::vm::arena::Arena;
 use crate::vm::instance::open_heap;
+use crate::vm::layout::Object;
 use crate::vm::stack::Stack;
 
 /// `change` replaces values of all kinds at random, and at times collects by itself. `check` verifies all that are left.
@@ -75,8 +76,7 @@ fn assert_segments_cover_the_list(collector: &Collector) {
     }
     let segments = collector.segments.borrow();
     // SAFETY: no Lua code runs meanwhile.
-    let mut list = std::iter::successors(Some(collector.state().newest), |object| {
-        Some(unsafe { object.as_ref() }?.next)
-    });
+    let next = |object: &*const Object| Some(unsafe { object.as_ref() }?.next);
+    let mut list = std::iter::successors(Some(collector.state().newest), next);
     assert!(segments.firsts().iter().rev().all(|first| list.any(|object| object == *first)));
 }
