@@ -11,7 +11,7 @@ use plotters_backend::{
 };
 use ttf_parser::{Face, OutlineBuilder};
 
-use crate::PARTS;
+use crate::pen::PARTS;
 
 /// Points of a part of a pixel: a chart of 720 pixels is as wide as a page of text.
 const SCALE: f32 = 0.6 / PARTS as f32;

@@ -4,7 +4,11 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 
 use crate::axis::Scale;
-use crate::{PARTS, TEXT};
+
+pub const TEXT: RGBColor = RGBColor(50, 50, 50);
+
+/// Parts of a pixel that are drawn: plotters has whole numbers for all places, and slanted dashes would be jagged.
+pub const PARTS: i32 = 8;
 
 pub type Area<B> = DrawingArea<B, Shift>;
 pub type Drawn<B> = Result<(), DrawingAreaErrorKind<<B as DrawingBackend>::ErrorType>>;

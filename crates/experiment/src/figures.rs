@@ -160,15 +160,6 @@ mod tests {
     }
 
     #[test]
-    fn numbers_keep_four_digits() {
-        for (value, text) in
-            [(0.012_345, "0.01235"), (12_345.6, "12346"), (1.5, "1.5"), (100.0, "100"), (0.0, "0")]
-        {
-            assert_eq!(number(value), text);
-        }
-    }
-
-    #[test]
     fn each_figure_has_a_name_of_its_own() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use splay_engines::failure::Failure;
-use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, chart, load, read, table, warn};
+use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, read, warn};
 use splay_engines::report::options::shell_line;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
 use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptions};
 use splay_model::quantity::{duration, positive_duration};
 use splay_model::script::seconds_text;
+
+use super::{churn_plot, churn_table};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -275,7 +277,7 @@ fn stats(args: &StatsArgs) -> Result<(), Failure> {
     let text = if args.json {
         serde_json::to_string_pretty(&stats).expect("plain data always has a JSON form") + "\n"
     } else {
-        table::table(&stats)
+        churn_table::table(&stats)
     };
     write_output(None, &text)
 }
@@ -285,7 +287,7 @@ fn plot(args: &PlotArgs) -> Result<(), Failure> {
     let stats = args.span.statistics(&trace)?;
     let name = args.file.file_name().map_or("churn".into(), |name| name.to_string_lossy());
     let title = args.title.as_deref().unwrap_or(&name);
-    write_output(args.output.as_deref(), &chart::chart(title, &trace, &stats))
+    write_output(args.output.as_deref(), &churn_plot::plot(title, &trace, &stats))
 }
 
 fn convert(args: &ConvertArgs) -> Result<(), Failure> {

@@ -6,6 +6,8 @@ mod audit;
 mod blacklist;
 mod check;
 mod churn;
+mod churn_plot;
+mod churn_table;
 mod completions;
 mod delete;
 mod doc;

@@ -1,8 +1,5 @@
 //! Churn files on the command line: reads and expands traces and scripts, and prints their warnings.
 
-pub mod chart;
-pub mod table;
-
 use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
