@@ -13,11 +13,13 @@ use splay_engines::failure::{Failure, complain};
 use splay_engines::input::program_files::{ProgramFiles, read_file};
 
 use crate::check::CommandLine;
-use crate::file::{Engine, is_shipped};
+use crate::engine::Engine;
+use crate::file::is_shipped;
+use crate::loaded::Loaded;
 use crate::report::Report;
 use crate::store::DEFINITIONS;
 use crate::table::aligned;
-use crate::{FileArgs, Loaded, reference};
+use crate::{FileArgs, reference};
 
 /// Folder of the results in the archive.
 pub const RESULTS: &str = "results";

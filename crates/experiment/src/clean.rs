@@ -9,10 +9,11 @@ use clap::Args;
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, complain};
 
+use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::file::Experiment;
+use crate::loaded::Loaded;
 use crate::store::Store;
-use crate::{FileArgs, Loaded};
 
 /// Folder with the paths of all files whose experiments have runs in the same folder: files of one name share it.
 const FILES: &str = "files";

@@ -10,13 +10,14 @@ use splay_chart::number;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 
 use crate::check::CommandLine;
-use crate::figures::Estimate;
+use crate::interval::Estimate;
+use crate::loaded::Loaded;
 use crate::loaded::Selection;
 use crate::plan::PlannedRun;
 use crate::runner::Signals;
 use crate::store::RunRecord;
 use crate::table::aligned;
-use crate::{FileArgs, Loaded, RunOptions, execute_missing};
+use crate::{FileArgs, RunOptions, execute_missing};
 
 #[derive(Debug, Args)]
 pub struct CompareArgs {

@@ -1,14 +1,13 @@
 //! The keys of an experiment's file that decide its runs: each is a factor with one level or several.
 
-use std::borrow::Cow;
 use std::path::{Component, Path, PathBuf};
 
 use splay_engines::failure::Failure;
 use splay_engines::shipped;
-use toml::Spanned;
 use toml::de::DeValue;
 
-use crate::file::{Engine, Lines, text_of};
+use crate::engine::Engine;
+use crate::source::{Key, Lines, Value, in_order, text_of};
 
 /// One key of the file, with one level or several.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,16 +42,6 @@ pub struct Level {
     pub is_boolean: bool,
     /// Keys that change together, each with one level.
     pub sets: Vec<Factor>,
-}
-
-type Key<'a, 'b> = &'a Spanned<Cow<'b, str>>;
-type Value<'a, 'b> = &'a Spanned<DeValue<'b>>;
-
-/// The entries of a table in the order of the file.
-pub fn in_order<'a, 'b>(table: &'a toml::de::DeTable<'b>) -> Vec<(Key<'a, 'b>, Value<'a, 'b>)> {
-    let mut entries: Vec<_> = table.iter().collect();
-    entries.sort_by_key(|(key, _)| key.span().start);
-    entries
 }
 
 impl Factor {

@@ -9,7 +9,7 @@ use splay_engines::sim::options::scenario;
 use splay_model::scenario::FaultPlan;
 use splay_simulator::Simulation;
 
-use crate::Loaded;
+use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 
 /// Runs of a family that are tried as its parent process.

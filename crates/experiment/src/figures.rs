@@ -1,16 +1,13 @@
-//! Figures of a run, and their mean over the seeds. Reads what the engine has written; runs nothing.
+//! The metrics of a run. Reads what the engine has written; runs nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use splay_chart::number;
 use splay_model::statistics::{median, percentile};
-use statrs::distribution::{ContinuousCDF, StudentsT};
 
-use crate::store::RunRecord;
-use crate::tables;
+use crate::parts;
 
 /// A row of samples.csv.
 #[derive(Debug, Clone, PartialEq, Deserialize, Serialize)]
@@ -25,13 +22,13 @@ pub struct Sample {
 
 /// The samples of a run.
 pub fn samples(folder: &Path) -> Vec<Sample> {
-    tables::read_part(folder, "samples.csv").into_deserialize().flatten().collect()
+    parts::read_part(folder, "samples.csv").into_deserialize().flatten().collect()
 }
 
 /// Counters of the engine over time: name, then seconds and value of each row.
 pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
     let mut counters: BTreeMap<String, Vec<(f64, f64)>> = BTreeMap::new();
-    let mut reader = tables::read_part(folder, "counters.csv");
+    let mut reader = parts::read_part(folder, "counters.csv");
     let names: Vec<String> =
         reader.headers().map(|row| row.iter().map(str::to_owned).collect()).unwrap_or_default();
     for row in reader.records().flatten() {
@@ -92,72 +89,9 @@ pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
     figures
 }
 
-/// Gives each run that has succeeded the figures of all kinds of messages, with 0 for kinds that only other runs have sent.
-pub fn complete_kinds(records: &mut [RunRecord]) {
-    let names = records.iter().flat_map(|record| record.figures.keys());
-    let of_kinds: BTreeSet<String> =
-        names.filter(|name| name.starts_with("messages:") || name.starts_with("bytes:")).cloned().collect();
-    for record in records.iter_mut().filter(|record| record.succeeded()) {
-        for name in &of_kinds {
-            record.figures.entry(name.clone()).or_default();
-        }
-    }
-}
-
-/// Mean of some runs, and half the width of its 95 % confidence interval.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Estimate {
-    pub mean: f64,
-    /// `None` for a single run.
-    pub margin: Option<f64>,
-}
-
-impl Estimate {
-    pub fn of(values: &[f64]) -> Option<Estimate> {
-        Estimate::among(values, 1)
-    }
-
-    /// One of several estimates. All of their intervals together have a confidence of 95 % (Bonferroni): of many intervals
-    /// of 95 % each, some would be wrong.
-    pub fn among(values: &[f64], estimates: usize) -> Option<Estimate> {
-        if values.is_empty() {
-            return None;
-        }
-        let count = values.len() as f64;
-        let mean = values.iter().sum::<f64>() / count;
-        let margin = (values.len() > 1).then(|| {
-            let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
-            let students = StudentsT::new(0.0, 1.0, count - 1.0).expect("one degree of freedom or more");
-            students.inverse_cdf(1.0 - 0.025 / estimates.max(1) as f64) * (variance / count).sqrt()
-        });
-        Some(Estimate { mean, margin })
-    }
-}
-
-impl std::fmt::Display for Estimate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&number(self.mean))?;
-        match self.margin {
-            Some(margin) => write!(f, " ± {}", number(margin)),
-            None => Ok(()),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn interval_is_that_of_students_t() {
-        // t = 2.776 for four degrees of freedom; deviation 1.5811.
-        let estimate = Estimate::of(&[1.0, 2.0, 3.0, 4.0, 5.0]).unwrap();
-        assert_eq!(estimate.to_string(), "3 ± 1.963");
-        // One of five: t = 4.604.
-        assert_eq!(Estimate::among(&[1.0, 2.0, 3.0, 4.0, 5.0], 5).unwrap().to_string(), "3 ± 3.256");
-        assert_eq!(Estimate::of(&[7.0]).unwrap().to_string(), "7");
-        assert_eq!(Estimate::of(&[]), None);
-    }
 
     #[test]
     fn each_figure_has_a_name_of_its_own() {
@@ -167,7 +101,7 @@ mod tests {
         let samples =
             ["duration,10", "duration,20", "hops,1", "hops.count,7"].map(|sample| format!("1,1,{sample},\n"));
         write("samples.csv", &format!("seconds,instance,measure,value,key\n{}", samples.concat()));
-        tables::keep_parts(folder.path(), "r1").unwrap();
+        parts::keep_parts(folder.path(), "r1").unwrap();
         let figures = of_run(folder.path());
         let value = |name: &str| figures[name];
         assert_eq!([value("duration"), value("duration.mean"), value("duration.median")], [2.5, 15.0, 15.0]);
@@ -190,7 +124,7 @@ mod tests {
             "counters.csv",
             "seconds,live,messages,bytes,calls,drops,cpu_seconds\n0,4,10,0,0,,0.1\n1,4,20,0,0,,0.1\n",
         );
-        tables::keep_parts(folder.path(), "r1").unwrap();
+        parts::keep_parts(folder.path(), "r1").unwrap();
         assert_eq!(samples(folder.path())[0].key, "two\nlines");
         let figures = of_run(folder.path());
         assert_eq!(figures["bytes"], 100.0);

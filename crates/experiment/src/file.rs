@@ -8,11 +8,12 @@ use splay_engines::input::churn::read_toml_file;
 use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
 use splay_model::similarity::most_similar;
-use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::factor::{Factor, Role, in_order};
+use crate::engine::Engine;
+use crate::factor::{Factor, Role};
 use crate::plot::{Plot, PlotKind};
+use crate::source::{Lines, in_order, text_of};
 
 /// An experiment: a program, what varies, and the plots of it.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -28,55 +29,6 @@ pub struct Experiment {
     pub plots: Vec<Plot>,
     /// File with own figures, if the experiment names one.
     pub figures: Option<PathBuf>,
-}
-
-/// The command that carries out the runs.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Engine {
-    #[default]
-    Sim,
-    Run,
-    Testbed,
-}
-
-impl Engine {
-    /// Name in the experiment's file.
-    pub fn name(self) -> &'static str {
-        match self {
-            Engine::Sim => "sim",
-            Engine::Run => "run",
-            Engine::Testbed => "testbed",
-        }
-    }
-
-    /// Name of the command.
-    pub fn command(self) -> &'static str {
-        match self {
-            Engine::Sim => "sim",
-            Engine::Run => "run",
-            Engine::Testbed => "submit",
-        }
-    }
-}
-
-/// Finds the line of a byte offset.
-pub struct Lines<'a> {
-    pub path: &'a Path,
-    text: &'a str,
-}
-
-impl Lines<'_> {
-    pub fn of<T>(&self, spanned: &Spanned<T>) -> usize {
-        self.at(spanned.span().start)
-    }
-
-    fn at(&self, offset: usize) -> usize {
-        self.text.as_bytes()[..offset.min(self.text.len())].iter().filter(|&&byte| byte == b'\n').count() + 1
-    }
-
-    pub fn error(&self, line: usize, message: impl Into<String>) -> Failure {
-        Failure::Options { path: self.path.to_owned(), line, message: message.into() }
-    }
 }
 
 impl Experiment {
@@ -95,15 +47,7 @@ impl Experiment {
             let line = error.span().map_or(1, |span| lines.at(span.start));
             lines.error(line, error.message().lines().next().unwrap_or("not TOML"))
         })?;
-        let mut experiment = Experiment {
-            path: path.to_owned(),
-            title: None,
-            engine: Engine::Sim,
-            seeds: vec![1],
-            factors: Vec::new(),
-            plots: Vec::new(),
-            figures: None,
-        };
+        let mut experiment = Experiment { path: path.to_owned(), seeds: vec![1], ..Experiment::default() };
         for (key, value) in in_order(table.get_ref()) {
             let line = lines.of(key);
             let table = |example: &str| match value.get_ref() {
@@ -117,11 +61,10 @@ impl Experiment {
             match key.get_ref().as_ref() {
                 "title" => experiment.title = Some(text()?),
                 "engine" => {
-                    let engines = [Engine::Sim, Engine::Run, Engine::Testbed];
                     let wrong = || lines.error(line, "`engine` must be \"sim\", \"run\" or \"testbed\"");
                     let name = text().map_err(|_| wrong())?;
                     experiment.engine =
-                        engines.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
+                        Engine::ALL.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
                 }
                 "seeds" => experiment.seeds = read_seeds(&lines, line, value.get_ref())?,
                 "figures" => {
@@ -289,18 +232,6 @@ fn read_seeds(lines: &Lines<'_>, line: usize, value: &DeValue<'_>) -> Result<Vec
     };
     let seeds = Seeds::from_str(&written.unwrap_or_default().join(","));
     seeds.map(|seeds| seeds.list().to_vec()).map_err(|error| lines.error(line, format!("`seeds`: {error}")))
-}
-
-/// A value that is neither a list nor a table, as it is written.
-pub fn text_of(value: &DeValue<'_>) -> Option<String> {
-    match value {
-        DeValue::String(text) => Some(text.to_string()),
-        DeValue::Integer(number) => Some(number.to_string()),
-        DeValue::Float(number) => Some(number.to_string()),
-        DeValue::Boolean(truth) => Some(truth.to_string()),
-        DeValue::Datetime(time) => Some(time.to_string()),
-        DeValue::Array(_) | DeValue::Table(_) => None,
-    }
 }
 
 #[cfg(test)]

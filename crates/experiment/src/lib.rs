@@ -4,22 +4,26 @@ mod archive;
 mod check;
 mod clean;
 mod compare;
+mod engine;
 mod estimate;
 mod factor;
 mod families;
 mod figures;
 mod file;
+mod interval;
 mod loaded;
 mod own_figures;
+mod parts;
 mod plan;
 mod plot;
+mod preflight;
 mod record;
 mod reference;
 mod report;
 mod runner;
 mod scheduler;
-mod series;
 mod session;
+mod source;
 mod store;
 mod table;
 mod tables;
@@ -34,6 +38,7 @@ use std::str::FromStr;
 
 use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::report::options::shell_line;
 
 use estimate::RunTimes;
 use loaded::{Loaded, Selection};
@@ -282,7 +287,7 @@ fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
 fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Result<ExitCode, Failure> {
     let mut text = String::new();
     for run in missing {
-        text += &report::quoted(&loaded.words(run));
+        text += &shell_line(&loaded.words(run));
         text.push('\n');
     }
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;

@@ -1,7 +1,7 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -185,10 +185,22 @@ impl Loaded {
     pub fn report(&self) -> Result<Report<'_>, Failure> {
         let mut records = self.records();
         let figures = self.experiment.figures_file();
-        super::figures::complete_kinds(&mut records);
+        complete_kinds(&mut records);
         let undefined = own_figures::add(figures.as_deref(), &self.store, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined })
+    }
+}
+
+/// Gives each run that has succeeded the figures of all kinds of messages, with 0 for kinds that only other runs have sent.
+fn complete_kinds(records: &mut [RunRecord]) {
+    let names = records.iter().flat_map(|record| record.figures.keys());
+    let of_kinds: BTreeSet<String> =
+        names.filter(|name| name.starts_with("messages:") || name.starts_with("bytes:")).cloned().collect();
+    for record in records.iter_mut().filter(|record| record.succeeded()) {
+        for name in &of_kinds {
+            record.figures.entry(name.clone()).or_default();
+        }
     }
 }
 

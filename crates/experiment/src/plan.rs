@@ -7,8 +7,9 @@ use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
 
+use crate::engine::Engine;
 use crate::factor::{Factor, Level, Role};
-use crate::file::{Engine, Experiment};
+use crate::file::Experiment;
 
 /// Hashes of the programs.
 pub type Programs = BTreeMap<PathBuf, String>;

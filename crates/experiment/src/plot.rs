@@ -7,8 +7,7 @@ use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use crate::factor::in_order;
-use crate::file::{Lines, text_of};
+use crate::source::{Lines, in_order, text_of};
 
 /// A plot of the report.
 #[derive(Debug, Clone, PartialEq)]

@@ -11,11 +11,11 @@ use serde_json::Value;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
 use splay_engines::report::summary::first_error;
 
-use crate::file::Engine;
+use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::store::{DEFINITIONS, RunRecord};
-use crate::{figures, tables, testbed};
+use crate::{figures, parts, testbed};
 
 /// The standard error of a run, in its folder while it is in flight.
 pub const ERRORS: &str = "errors";
@@ -63,7 +63,7 @@ pub fn store_run(
         }
     }
     let results = results_in(folder, &run.app);
-    tables::keep_parts(&results, &run.id)?;
+    parts::keep_parts(&results, &run.id)?;
     let record = new_record(loaded, run, status, why, time, &results);
     if status == 0 {
         // Thousands of files that nobody reads: the command brings them back.

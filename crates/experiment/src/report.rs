@@ -1,17 +1,18 @@
 //! The report of an experiment: a table for the terminal, plots, and one page that holds all of it.
 
+mod page;
+mod series;
+
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use splay_chart::number;
 use splay_engines::failure::Failure;
-use splay_engines::shipped;
 use splay_model::similarity::most_similar;
-use splay_plot::svg::escape;
 
-use crate::figures::{self, Estimate};
+use crate::figures;
 use crate::file::Experiment;
+use crate::interval::Estimate;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
 use crate::reference::Compared;
@@ -131,12 +132,7 @@ impl Report<'_> {
     /// A row for each value of a reference with the own one. The difference is marked if it is too large.
     pub fn comparison(&self, plot: &Plot, compared: &[Compared]) -> Rows {
         let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.clone().unwrap_or_default());
-        let x = match &plot.kind {
-            PlotKind::Figure { x, .. } => x,
-            PlotKind::Time { .. } => "seconds",
-            PlotKind::Key { .. } => "key",
-            PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => measure,
-        };
+        let [x, _] = plot.columns();
         let row = |one: &Compared| {
             let own = one.own.map_or("-".to_owned(), number);
             let far = if one.is_near { "" } else { " !" };
@@ -216,70 +212,6 @@ impl Report<'_> {
         });
         ambiguous.collect()
     }
-
-    /// The rows of the table in HTML.
-    pub fn table_rows(&self) -> String {
-        rows_in_html(&self.table())
-    }
-
-    fn page(&self, pictures: &[String], comparisons: &[Vec<Compared>]) -> String {
-        let name = self.experiment.title.clone().unwrap_or_else(|| self.store.name());
-        let mut page = format!(
-            "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{}</title>\n{STYLE}\n<h1>{}</h1>\n",
-            escape(&name),
-            escape(&name)
-        );
-        let failed: Vec<&RunRecord> = self.records.iter().filter(|record| !record.succeeded()).collect();
-        // Writing into memory does not fail.
-        let _ = writeln!(
-            page,
-            "<p>{} of {} runs, {} failed. Means over the seeds with their 95 % confidence intervals.</p>",
-            self.records.len(),
-            self.planned.len(),
-            failed.len()
-        );
-        for (at, picture) in pictures.iter().enumerate() {
-            let _ = writeln!(page, "<figure>{picture}</figure>");
-            if !comparisons[at].is_empty() {
-                let rows = self.comparison(&self.experiment.plots[at], &comparisons[at]);
-                let _ = writeln!(page, "<table>\n{}</table>", rows_in_html(&rows));
-            }
-        }
-        let _ = write!(page, "<table>\n{}", self.table_rows());
-        page += "</table>\n<h2>What ran</h2>\n<dl>\n";
-        let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();
-        let programs: BTreeSet<&str> = self.records.iter().map(|record| record.program.as_str()).collect();
-        let seconds: f64 = self.records.iter().map(|record| record.real_seconds).sum();
-        for (term, text) in [
-            (
-                "program",
-                self.experiment.apps().into_iter().map(shipped::describe).collect::<Vec<_>>().join(", "),
-            ),
-            (
-                "SHA-256 of the program and the files that it requires",
-                programs.into_iter().collect::<Vec<_>>().join(", "),
-            ),
-            ("splay", versions.into_iter().collect::<Vec<_>>().join(", ")),
-            ("machine", machine()),
-            ("time of all runs", format!("{} s", number(seconds))),
-        ] {
-            let _ = writeln!(page, "<dt>{term}</dt><dd>{}</dd>", escape(&text));
-        }
-        page += "</dl>\n";
-        for (title, records) in [("Failed runs", failed), ("All runs", self.records.iter().collect())] {
-            if records.is_empty() {
-                continue;
-            }
-            let _ = writeln!(page, "<details><summary>{title}: {} commands</summary><pre>", records.len());
-            for record in records {
-                let reason =
-                    record.reason.as_ref().map(|reason| format!("   # {reason}")).unwrap_or_default();
-                let _ = writeln!(page, "{}{}", escape(&quoted(&record.command)), escape(&reason));
-            }
-            page += "</pre></details>\n";
-        }
-        page
-    }
 }
 
 /// Columns of `runs.csv` before the factors.
@@ -300,44 +232,6 @@ pub fn columns(factors: &[&str], figures: &BTreeSet<&str>) -> Vec<String> {
         columns.push(name);
     }
     columns
-}
-
-const STYLE: &str = "<style>
-body { font: 16px/1.5 sans-serif; color: #222; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
-figure { margin: 1.5rem 0 } svg { max-width: 100%; height: auto }
-table { border-collapse: collapse } th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
-dt { color: #666 } dd { margin: 0 0 .5rem; overflow-wrap: anywhere } pre { overflow-x: auto }
-</style>";
-
-/// Words as a shell takes them.
-pub fn quoted(words: &[String]) -> String {
-    let plain = |word: &str| {
-        !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=./:,%+@".contains(c))
-    };
-    let quote =
-        |word: &String| if plain(word) { word.clone() } else { format!("'{}'", word.replace('\'', r"'\''")) };
-    words.iter().map(quote).collect::<Vec<_>>().join(" ")
-}
-
-/// Processor and system of this machine.
-fn machine() -> String {
-    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors
-        .lines()
-        .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
-    let cores = splay_engines::pool::cores();
-    let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown processor"), system.trim())
-}
-
-/// Rows of a table in HTML.
-fn rows_in_html(rows: &Rows) -> String {
-    let row = |(at, row): (usize, &Vec<String>)| {
-        let cell = if at == 0 { "th" } else { "td" };
-        let cells: String = row.iter().map(|text| format!("<{cell}>{}</{cell}>", escape(text))).collect();
-        format!("<tr>{cells}</tr>\n")
-    };
-    rows.iter().enumerate().map(row).collect()
 }
 
 #[cfg(test)]

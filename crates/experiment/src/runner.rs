@@ -16,17 +16,17 @@ use rustix::process::Pid;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::{ChildEvent, Pool, cores, own_command};
+use splay_engines::report::options::shell_line;
 use splay_engines::report::progress;
 use splay_engines::sim::fork::{adopt_orphans, available_memory};
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 
+use crate::engine::Engine;
 use crate::estimate::{RunTimes, short};
 use crate::families::{Family, families};
-use crate::file::Engine;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::record::{ERRORS, RESULTS, store_lost_run, store_run};
-use crate::report::quoted;
 use crate::scheduler::{Action, Event, Limits, Process, Scheduler};
 use crate::session::Claim;
 use crate::store::RunRecord;
@@ -319,7 +319,7 @@ impl Execution<'_> {
         self.times.add(record.levels.get("instances"), record.real_seconds);
         if let Some(reason) = &record.reason {
             self.executed.failed += 1;
-            self.print(&format!("failed: {reason}\n  repeat it with: {}", quoted(&record.command)));
+            self.print(&format!("failed: {reason}\n  repeat it with: {}", shell_line(&record.command)));
         }
     }
 

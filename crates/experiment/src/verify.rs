@@ -11,19 +11,23 @@ use flate2::read::{GzDecoder, MultiGzDecoder};
 use rand::seq::IteratorRandom;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
 use splay_engines::input::program_files::read_file;
+use splay_engines::report::options::shell_line;
 use splay_engines::sim::release;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::archive::{INDEX, Index, RESULTS};
 use crate::check::CommandLine;
+use crate::engine::Engine;
 use crate::figures::OF_ENGINE;
-use crate::file::{Engine, Experiment};
+use crate::file::Experiment;
+use crate::loaded::Loaded;
+use crate::parts;
 use crate::plan::PlannedRun;
-use crate::report::{FIXED_COLUMNS, Report, quoted};
+use crate::report::{FIXED_COLUMNS, Report};
 use crate::runner::{Runner, Signals, default_jobs};
 use crate::store::{DEFINITIONS, RunRecord, Store};
 use crate::table::aligned;
-use crate::{Loaded, tables};
+use crate::tables;
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -96,7 +100,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
                 Some(version) => *corrected.entry(version).or_default() += 1,
                 None => different += 1,
             }
-            complain(&format!("{what}: {}", quoted(&loaded.words(run))));
+            complain(&format!("{what}: {}", shell_line(&loaded.words(run))));
         }
     }
     let wrong = archived.wrong_results(&loaded, &parts)?;
@@ -194,7 +198,7 @@ impl Archived {
     /// Puts samples and counters of each run into a folder of its own, as they were when it had ended.
     fn store(&self, folder: &Path) -> Result<Store, Failure> {
         let store = Store::new(folder, "archived");
-        for name in tables::REPEATED {
+        for name in parts::REPEATED {
             let path = self.folder.join(RESULTS).join(format!("{name}.gz"));
             if let Ok(file) = File::open(&path) {
                 tables::divide(MultiGzDecoder::new(file), name, &store)
@@ -234,10 +238,10 @@ impl Archived {
             }
         }
         let differs = |name: &&&str| {
-            let rows = |store: &Store| tables::repeated_rows(&store.run(&now.id), name);
+            let rows = |store: &Store| parts::repeated_rows(&store.run(&now.id), name);
             self.index.is_some() && rows(parts) != rows(&loaded.store)
         };
-        tables::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))
+        parts::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))
     }
 
     /// Plots and tables that do not follow from the archive's own rows and samples.

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use splay_chart::{Chart, ChartAxis, Line, Panel, Point, Source, Style};
 use splay_engines::failure::Failure;
 
-use crate::factor::{Factor, Role};
-use crate::figures::{self, Estimate, Sample};
+use super::Report;
+use crate::factor::{Factor, Level, Role};
+use crate::figures::{self, Sample};
+use crate::interval::Estimate;
 use crate::plot::{Axis, Plot, PlotKind, ReferenceSource, Size};
 use crate::reference::{Compared, add_reference};
-use crate::report::Report;
 use crate::store::RunRecord;
 
 /// Points of one run by place. The lines show their means over the runs.
@@ -165,7 +166,7 @@ impl Report<'_> {
             PlotKind::Figure { x, y } => {
                 let factor = self.experiment.factor(x).expect("checked when the file was read");
                 let levels = factor.levels.iter().enumerate();
-                let point = |(place, level): (usize, &super::factor::Level)| {
+                let point = |(place, level): (usize, &Level)| {
                     let here = records.iter().filter(|record| record.levels[x] == level.name);
                     let values: Vec<f64> = here.filter_map(|record| record.figures.get(y).copied()).collect();
                     let estimate = Estimate::of(&values)?;

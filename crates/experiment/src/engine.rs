@@ -1,0 +1,32 @@
+//! The engines that can execute the runs of an experiment.
+
+/// The command that carries out the runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Engine {
+    #[default]
+    Sim,
+    Run,
+    Testbed,
+}
+
+impl Engine {
+    pub const ALL: [Engine; 3] = [Engine::Sim, Engine::Run, Engine::Testbed];
+
+    /// Name in the experiment's file.
+    pub fn name(self) -> &'static str {
+        match self {
+            Engine::Sim => "sim",
+            Engine::Run => "run",
+            Engine::Testbed => "testbed",
+        }
+    }
+
+    /// Name of the command.
+    pub fn command(self) -> &'static str {
+        match self {
+            Engine::Sim => "sim",
+            Engine::Run => "run",
+            Engine::Testbed => "submit",
+        }
+    }
+}

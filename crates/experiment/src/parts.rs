@@ -1,0 +1,132 @@
+//! The samples, counters and instances of one run, each as a gzip member with the run in its first column.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use serde_json::Value;
+use splay_engines::failure::Failure;
+use splay_engines::report::counters;
+
+/// The load of each instance, from the summary of the run.
+const INSTANCES: &str = "instances.csv";
+
+/// Tables that the engines write, and their columns. The first column of the file of all runs is the run.
+pub const TABLES: [(&str, &str); 3] = [
+    ("samples.csv", "seconds,instance,measure,value,key"),
+    ("counters.csv", counters::COLUMNS),
+    (INSTANCES, "instance,starts,cpu_seconds,memory_bytes,sent_bytes,received_bytes,calls_made,calls_served"),
+];
+
+/// Writes the table of the instances.
+fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
+    let summary = fs::read(results.join("summary.json")).unwrap_or_default();
+    let summary: Value = serde_json::from_slice(&summary).unwrap_or_default();
+    let Some(instances) = summary["per_instance"].as_array() else { return Ok(()) };
+    let mut text = format!("{columns}\n");
+    for instance in instances {
+        let value = |column: &str| match &instance[column] {
+            Value::Null => instance["usage"][column].to_string(),
+            value => value.to_string(),
+        };
+        text += &columns.split(',').map(value).collect::<Vec<_>>().join(",");
+        text.push('\n');
+    }
+    let path = results.join(INSTANCES);
+    fs::write(&path, text).map_err(|source| Failure::Write { path, source })
+}
+
+/// Compresses the tables of a run that has just ended.
+pub fn keep_parts(results: &Path, run: &str) -> Result<(), Failure> {
+    write_instances(results, TABLES[2].1)?;
+    for (name, columns) in TABLES {
+        let path = results.join(name);
+        let Ok(text) = fs::read(&path) else { continue };
+        // A run that was killed may not even have written the columns.
+        let body = text.strip_prefix(columns.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
+        let mut rows = Vec::with_capacity(text.len() * 2);
+        for row in whole_rows(body.unwrap_or_default()) {
+            rows.extend_from_slice(run.as_bytes());
+            rows.push(b',');
+            rows.extend_from_slice(row);
+        }
+        let part = results.join(format!("{name}.gz"));
+        let written =
+            compressed(&rows).and_then(|bytes| fs::write(&part, bytes)).and_then(|()| fs::remove_file(&path));
+        written.map_err(|source| Failure::Write { path: part, source })?;
+    }
+    Ok(())
+}
+
+/// The rows of a table with their line breaks. A last row without one is left out: its run was killed.
+pub fn whole_rows(mut table: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let mut is_quoted = false;
+        let end = table.iter().position(|&byte| {
+            is_quoted ^= byte == b'"';
+            // A quoted key can hold line breaks.
+            byte == b'\n' && !is_quoted
+        })?;
+        let (row, rest) = table.split_at(end + 1);
+        table = rest;
+        Some(row)
+    })
+}
+
+pub fn compressed(text: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(text)?;
+    encoder.finish()
+}
+
+/// Reads a table of a run. The rows have the columns of [`TABLES`], with the run before them. No rows: the run has no
+/// such table.
+pub fn read_part(results: &Path, name: &str) -> csv::Reader<Box<dyn Read>> {
+    let columns = TABLES.iter().find(|(table, _)| *table == name).expect("one of the tables").1;
+    let heading = std::io::Cursor::new(format!("run,{columns}\n"));
+    let input: Box<dyn Read> = match File::open(results.join(format!("{name}.gz"))) {
+        Ok(file) => Box::new(heading.chain(MultiGzDecoder::new(file))),
+        Err(_) => Box::new(heading),
+    };
+    csv::Reader::from_reader(input)
+}
+
+/// Tables that a repeated simulation gives again.
+pub const REPEATED: [&str; 2] = [TABLES[0].0, TABLES[1].0];
+
+/// The rows of one of the tables in [`REPEATED`], without the processor time, which differs.
+pub fn repeated_rows(results: &Path, name: &str) -> Vec<csv::StringRecord> {
+    let mut reader = read_part(results, name);
+    let columns: Vec<bool> = reader
+        .headers()
+        .map(|row| row.iter().map(|name| name != "cpu_seconds").collect())
+        .unwrap_or_default();
+    let kept = |row: csv::StringRecord| {
+        row.iter().zip(&columns).filter_map(|(cell, is_kept)| is_kept.then_some(cell)).collect()
+    };
+    reader.records().flatten().map(kept).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_killed_run_keeps_its_whole_rows() {
+        let folder = tempfile::tempdir().unwrap();
+        let rows = |samples: &str| {
+            fs::write(folder.path().join("samples.csv"), samples).unwrap();
+            keep_parts(folder.path(), "r").unwrap();
+            let rows = read_part(folder.path(), "samples.csv").into_records().map(|row| row.unwrap().len());
+            rows.collect::<Vec<_>>()
+        };
+        let columns = "seconds,instance,measure,value,key\n";
+        assert_eq!(rows(&format!("{columns}1,1,hops,2,\n1,2,hops,3,\"two\nlines\"\n1,3,ho")), [6, 6]);
+        assert_eq!(rows(&format!("{columns}1,1,hops,2,\n1,2,hops,3,\"two\nli")), [6]);
+        assert_eq!(rows(&columns[..9]), [0; 0]);
+        assert_eq!(rows(""), [0; 0]);
+    }
+}

@@ -1,0 +1,108 @@
+//! Writes report.html: the plots, the table and the commands of all runs.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use splay_chart::number;
+use splay_engines::report::options::shell_line;
+use splay_engines::shipped;
+use splay_plot::svg::escape;
+
+use super::Report;
+use crate::reference::Compared;
+use crate::store::RunRecord;
+use crate::table::Rows;
+
+const STYLE: &str = "<style>
+body { font: 16px/1.5 sans-serif; color: #222; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
+figure { margin: 1.5rem 0 } svg { max-width: 100%; height: auto }
+table { border-collapse: collapse } th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
+dt { color: #666 } dd { margin: 0 0 .5rem; overflow-wrap: anywhere } pre { overflow-x: auto }
+</style>";
+
+impl Report<'_> {
+    /// The rows of the table in HTML.
+    pub fn table_rows(&self) -> String {
+        rows_in_html(&self.table())
+    }
+
+    pub(super) fn page(&self, pictures: &[String], comparisons: &[Vec<Compared>]) -> String {
+        let name = self.experiment.title.clone().unwrap_or_else(|| self.store.name());
+        let mut page = format!(
+            "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{}</title>\n{STYLE}\n<h1>{}</h1>\n",
+            escape(&name),
+            escape(&name)
+        );
+        let failed: Vec<&RunRecord> = self.records.iter().filter(|record| !record.succeeded()).collect();
+        // Writing into memory does not fail.
+        let _ = writeln!(
+            page,
+            "<p>{} of {} runs, {} failed. Means over the seeds with their 95 % confidence intervals.</p>",
+            self.records.len(),
+            self.planned.len(),
+            failed.len()
+        );
+        for (at, picture) in pictures.iter().enumerate() {
+            let _ = writeln!(page, "<figure>{picture}</figure>");
+            if !comparisons[at].is_empty() {
+                let rows = self.comparison(&self.experiment.plots[at], &comparisons[at]);
+                let _ = writeln!(page, "<table>\n{}</table>", rows_in_html(&rows));
+            }
+        }
+        let _ = write!(page, "<table>\n{}", self.table_rows());
+        page += "</table>\n<h2>What ran</h2>\n<dl>\n";
+        let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();
+        let programs: BTreeSet<&str> = self.records.iter().map(|record| record.program.as_str()).collect();
+        let seconds: f64 = self.records.iter().map(|record| record.real_seconds).sum();
+        for (term, text) in [
+            (
+                "program",
+                self.experiment.apps().into_iter().map(shipped::describe).collect::<Vec<_>>().join(", "),
+            ),
+            (
+                "SHA-256 of the program and the files that it requires",
+                programs.into_iter().collect::<Vec<_>>().join(", "),
+            ),
+            ("splay", versions.into_iter().collect::<Vec<_>>().join(", ")),
+            ("machine", machine()),
+            ("time of all runs", format!("{} s", number(seconds))),
+        ] {
+            let _ = writeln!(page, "<dt>{term}</dt><dd>{}</dd>", escape(&text));
+        }
+        page += "</dl>\n";
+        for (title, records) in [("Failed runs", failed), ("All runs", self.records.iter().collect())] {
+            if records.is_empty() {
+                continue;
+            }
+            let _ = writeln!(page, "<details><summary>{title}: {} commands</summary><pre>", records.len());
+            for record in records {
+                let reason =
+                    record.reason.as_ref().map(|reason| format!("   # {reason}")).unwrap_or_default();
+                let _ = writeln!(page, "{}{}", escape(&shell_line(&record.command)), escape(&reason));
+            }
+            page += "</pre></details>\n";
+        }
+        page
+    }
+}
+
+/// Processor and system of this machine.
+fn machine() -> String {
+    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = processors
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
+    let cores = splay_engines::pool::cores();
+    let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown processor"), system.trim())
+}
+
+/// Rows of a table in HTML.
+fn rows_in_html(rows: &Rows) -> String {
+    let row = |(at, row): (usize, &Vec<String>)| {
+        let cell = if at == 0 { "th" } else { "td" };
+        let cells: String = row.iter().map(|text| format!("<{cell}>{}</{cell}>", escape(text))).collect();
+        format!("<tr>{cells}</tr>\n")
+    };
+    rows.iter().enumerate().map(row).collect()
+}
