@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use splay_engines::report::results::read_json;
 use splay_model::statistics::{median, percentile};
 
 use crate::parts;
@@ -50,11 +50,7 @@ pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
 /// Computes the figures of a run from its files: the engine's counters for each instance, and count, mean, median and 99th
 /// percentile of each measure. The mean has the measure's name, or `NAME.mean` if another figure has that.
 pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
-    let json = |name: &str| -> Value {
-        let text = std::fs::read(folder.join(name)).unwrap_or_default();
-        serde_json::from_slice(&text).unwrap_or_default()
-    };
-    let summary = json("summary.json");
+    let summary = read_json(&folder.join("summary.json"));
     let instances = summary["instances"].as_f64().unwrap_or(1.0).max(1.0);
     let mut figures = BTreeMap::new();
     let mut add = |name: &str, value: Option<f64>| {

@@ -10,6 +10,7 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 use splay_engines::failure::Failure;
 use splay_engines::report::counters;
+use splay_engines::report::results::read_json;
 
 /// The load of each instance, from the summary of the run.
 const INSTANCES: &str = "instances.csv";
@@ -23,8 +24,7 @@ pub const TABLES: [(&str, &str); 3] = [
 
 /// Writes the table of the instances.
 fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
-    let summary = fs::read(results.join("summary.json")).unwrap_or_default();
-    let summary: Value = serde_json::from_slice(&summary).unwrap_or_default();
+    let summary = read_json(&results.join("summary.json"));
     let Some(instances) = summary["per_instance"].as_array() else { return Ok(()) };
     let mut text = format!("{columns}\n");
     for instance in instances {

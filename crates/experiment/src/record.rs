@@ -7,8 +7,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use libc::SIGKILL;
-use serde_json::Value;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
+use splay_engines::report::results::read_json;
 use splay_engines::report::summary::first_error;
 
 use crate::engine::Engine;
@@ -94,8 +94,7 @@ fn new_record(
     time: Duration,
     results: &Path,
 ) -> RunRecord {
-    let simulation = fs::read(results.join("simulation.json")).unwrap_or_default();
-    let simulation: Value = serde_json::from_slice(&simulation).unwrap_or_default();
+    let simulation = read_json(&results.join("simulation.json"));
     RunRecord {
         id: run.id.clone(),
         seed: run.seed,

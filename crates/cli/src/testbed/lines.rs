@@ -1,19 +1,10 @@
 //! Formats log lines of a job. Pure.
 
 use anstyle::{AnsiColor, Style};
+use splay_engines::report::terminal::COLOURS;
 use splay_protocol::api::LogLine;
 
 use super::times::log_time;
-
-/// Neighbouring instances have different colours.
-const COLOURS: [AnsiColor; 6] = [
-    AnsiColor::Cyan,
-    AnsiColor::Green,
-    AnsiColor::Yellow,
-    AnsiColor::Blue,
-    AnsiColor::Magenta,
-    AnsiColor::BrightBlack,
-];
 
 #[derive(Debug, Clone)]
 pub struct LineFormat {

@@ -6,5 +6,5 @@ pub mod instance_set;
 pub mod network_options;
 pub mod password;
 pub mod program_files;
-pub mod run_args;
+pub(crate) mod run_args;
 pub mod scenario;

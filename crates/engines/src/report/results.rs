@@ -102,6 +102,11 @@ impl Results {
     }
 }
 
+/// Reads a JSON file that another process has written. A missing or broken file is `null`.
+pub fn read_json(path: &Path) -> serde_json::Value {
+    serde_json::from_slice(&fs::read(path).unwrap_or_default()).unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
-use serde_json::Value;
 use splay_model::churn::stats::Distribution;
 use splay_model::quantity::size_text;
 use splay_runtime::host::{InstanceNumber, MessageCounts};
@@ -17,7 +16,7 @@ use super::reporter::{Reporter, ReporterError};
 use super::terminal::instances;
 use crate::report::event::{Ending, Event, StopCause, UsageFields, rounded_seconds};
 use crate::report::options::{Options, shell_line};
-use crate::report::results::Results;
+use crate::report::results::{Results, read_json};
 use crate::report::run_state::{InstanceState, RunState, first_line};
 use crate::shipped::describe;
 
@@ -64,7 +63,7 @@ impl Reporter for SummaryFiles {
     }
 
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
-        self.results.write_json("summary.json", &figures(run_state, &self.options, self.started))?;
+        self.results.write_json("summary.json", &summary(run_state, &self.options, self.started))?;
         let text = table(run_state, &self.options, self.started);
         Ok(self.results.write("summary.txt", text.as_bytes())?)
     }
@@ -226,7 +225,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
 
 /// The content of summary.json.
 #[derive(Debug, Serialize)]
-struct Figures<'a> {
+struct Summary<'a> {
     app: &'a Path,
     started_at: String,
     duration_seconds: f64,
@@ -260,7 +259,7 @@ struct Row<'a> {
     first_thread_error: Option<&'a str>,
 }
 
-fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp) -> Figures<'a> {
+fn summary<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp) -> Summary<'a> {
     let row = |(instance, entry): (u32, &'a InstanceState)| Row {
         instance,
         ending: entry.ended.as_deref().map(|(_, ending)| ending),
@@ -272,7 +271,7 @@ fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
         threads_died: entry.thread_errors,
         first_thread_error: entry.first_thread_error.as_deref(),
     };
-    Figures {
+    Summary {
         app: &options.app,
         started_at: started.to_string(),
         duration_seconds: rounded_seconds(run_state.latest()),
@@ -292,7 +291,7 @@ fn figures<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
 
 /// Reads the error of the first instance that has one from the summary.json of another process.
 pub fn first_error(results: &Path) -> Option<String> {
-    let summary: Value = serde_json::from_slice(&std::fs::read(results.join("summary.json")).ok()?).ok()?;
+    let summary = read_json(&results.join("summary.json"));
     summary["per_instance"].as_array()?.iter().find_map(|row| {
         let error = row["first_thread_error"].as_str().or(row["ending"]["message"].as_str())?;
         Some(first_line(error).to_owned())

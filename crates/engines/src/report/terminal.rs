@@ -44,7 +44,7 @@ impl Verbosity {
 const FLUSH_BYTES: usize = 64 * 1024;
 
 /// Prefixes of neighbouring instances differ.
-const COLOURS: [AnsiColor; 6] = [
+pub const COLOURS: [AnsiColor; 6] = [
     AnsiColor::Cyan,
     AnsiColor::Green,
     AnsiColor::Yellow,

@@ -2,7 +2,7 @@
 
 pub mod args;
 mod attached;
-pub mod dispatcher;
+pub(crate) mod dispatcher;
 pub mod engine;
 pub mod input;
 mod options;

@@ -6,6 +6,7 @@ use splay_protocol::submission::PlaceOrder;
 use super::args::{Jit, RunArgs};
 use crate::failure::Failure;
 use crate::input::churn::{ExpandedChurn, Origin};
+use crate::pool::cores;
 use crate::report::options::{MANY_INSTANCES, Options, SANDBOX_MEMORY_BYTES, check_only};
 
 /// Above the well-known ports, and below the ports of outgoing connections.
@@ -16,7 +17,6 @@ impl Options {
     pub fn resolve(args: &RunArgs, churn: Option<&ExpandedChurn>) -> Result<Options, Failure> {
         let instances = churn.map_or(args.instances, |churn| churn.trace.nodes());
         check_only(args.output.only.as_ref(), instances)?;
-        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32);
         let name = args.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
             version: env!("CARGO_PKG_VERSION"),
@@ -42,7 +42,7 @@ impl Options {
             sandbox: args.instance.sandbox,
             topology: args.topology.clone(),
             topology_places: args.topology_places.into(),
-            workers: args.workers.unwrap_or(cores).min(instances),
+            workers: args.workers.unwrap_or(cores() as u32).min(instances),
             jit: match args.jit {
                 Jit::On => true,
                 Jit::Off => false,
@@ -101,39 +101,10 @@ mod tests {
 
     #[test]
     fn command_line_replays_itself() {
-        let all = [
-            "dir/app.lua",
-            "-n",
-            "5",
-            "--list-type",
-            "random",
-            "--list-size",
-            "3",
-            "--for",
-            "1m30s",
-            "--seed",
-            "7",
-            "--sandbox",
-            "--workers",
-            "2",
-            "--jit",
-            "off",
-            "--slice",
-            "500ms",
-            "--memory",
-            "64MB",
-            "--topology",
-            "star:latency=5ms",
-            "--topology-places",
-            "shuffled",
-            "--plot",
-            "ring",
-            "--check-time",
-            "1m",
-            "--",
-            "-x",
-            "it's",
-        ];
+        let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
+            --workers 2 --jit off --slice 500ms --memory 64MB --topology star:latency=5ms \
+            --topology-places shuffled --plot ring --check-time 1m -- -x it's";
+        let all: Vec<&str> = all.split(' ').collect();
         let first = resolve(&all).unwrap();
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
         assert_eq!(resolve(&words).unwrap(), first);

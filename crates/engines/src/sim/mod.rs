@@ -2,8 +2,8 @@
 //! use the same parts.
 
 pub mod args;
-pub mod capture;
-pub mod compare;
+pub(crate) mod capture;
+pub(crate) mod compare;
 pub mod folders;
 pub mod fork;
 pub(crate) mod listing;
@@ -11,11 +11,11 @@ mod memory;
 pub mod notable;
 pub mod options;
 pub mod prefix;
-pub mod recording;
+pub(crate) mod recording;
 pub mod release;
 pub mod run;
 mod run_reporter;
-pub mod seeds;
+pub(crate) mod seeds;
 
 pub use compare::command;
 

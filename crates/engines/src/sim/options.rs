@@ -206,47 +206,11 @@ mod tests {
 
     #[test]
     fn command_line_replays_itself() {
-        let all = [
-            "dir/app.lua",
-            "-n",
-            "5",
-            "--list-type",
-            "random",
-            "--list-size",
-            "3",
-            "--for",
-            "1m30s",
-            "--seed",
-            "7",
-            "--sandbox",
-            "--memory",
-            "64MB",
-            "--latency",
-            "normal(40ms,10ms)",
-            "--jitter",
-            "1.23456ms",
-            "--loss",
-            "1%",
-            "--duplicate",
-            "0.001",
-            "--bandwidth",
-            "10Mbps",
-            "--queue",
-            "7",
-            "--port",
-            "99",
-            "--plot",
-            "ring",
-            "--check-time",
-            "1m",
-            "--cpu-model",
-            "resume=20us",
-            "--judge-after",
-            "36s",
-            "--",
-            "-x",
-            "it's",
-        ];
+        let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
+            --memory 64MB --latency normal(40ms,10ms) --jitter 1.23456ms --loss 1% --duplicate 0.001 \
+            --bandwidth 10Mbps --queue 7 --port 99 --plot ring --check-time 1m --cpu-model resume=20us \
+            --judge-after 36s -- -x it's";
+        let all: Vec<&str> = all.split(' ').collect();
         let first = resolve(&all);
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
         assert_eq!(resolve(&words), first);

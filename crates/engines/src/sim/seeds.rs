@@ -16,7 +16,7 @@ use crate::interrupt::Interrupt;
 use crate::pool::{cores, execute_all};
 use crate::report::options::Options;
 use crate::report::progress;
-use crate::report::results::Results;
+use crate::report::results::{Results, read_json};
 
 /// The result of a seed in seeds.json.
 #[derive(Debug, Serialize)]
@@ -37,11 +37,8 @@ struct SeedResult {
 impl SeedResult {
     /// Reads the results of a seed's run.
     fn read(seed: u64, status: u8, folder: &Path) -> SeedResult {
-        let json = |name: &str| -> Value {
-            let text = std::fs::read(folder.join(name)).unwrap_or_default();
-            serde_json::from_slice(&text).unwrap_or_default()
-        };
-        let (simulation, summary) = (json("simulation.json"), json("summary.json"));
+        let simulation = read_json(&folder.join("simulation.json"));
+        let summary = read_json(&folder.join("summary.json"));
         let count = |value: &Value| value.as_u64().unwrap_or_default();
         let last_line = std::fs::read(folder.join("instances/1.log")).unwrap_or_default();
         let last_line = String::from_utf8_lossy(&last_line);

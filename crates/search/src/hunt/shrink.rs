@@ -49,6 +49,16 @@ fn words(message: &str) -> impl Iterator<Item = &str> {
     message.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
 }
 
+/// The period that covers those of several rules.
+fn whole_period(rules: &[FaultRule]) -> Option<RuleTime> {
+    let periods = rules.iter().filter_map(|rule| match rule.when {
+        RuleTime::During(from, to) => Some((from, to)),
+        RuleTime::At(_) => None,
+    });
+    let (from, to) = periods.reduce(|whole, one| (whole.0.min(one.0), whole.1.max(one.1)))?;
+    (rules.len() > 1).then_some(RuleTime::During(from, to))
+}
+
 pub struct Shrinker<'a> {
     pub pool: &'a mut RunnerPool,
     pub control: &'a SearchControl<'a>,
@@ -354,14 +364,8 @@ impl Shrinker<'_> {
         while let Some(rule) = case.script.faults.get(index).cloned() {
             let (same, mut faults): (Vec<FaultRule>, Vec<FaultRule>) =
                 case.script.faults.iter().cloned().partition(|other| other.fault == rule.fault);
-            let times = same.iter().filter_map(|rule| match rule.when {
-                RuleTime::During(from, to) => Some((from, to)),
-                RuleTime::At(_) => None,
-            });
-            let all = times.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)));
-            if let Some((from, to)) = all.filter(|_| same.len() > 1) {
-                faults
-                    .insert(index.min(faults.len()), FaultRule { when: RuleTime::During(from, to), ..rule });
+            if let Some(when) = whole_period(&same) {
+                faults.insert(index.min(faults.len()), FaultRule { when, ..rule });
                 let script = Script { faults, ..case.script.clone() };
                 case = self.try_cases(case.clone(), vec![TestCase { script, ..case }])?.0;
             }
@@ -382,14 +386,9 @@ impl Shrinker<'_> {
             };
             let (drops, mut faults): (Vec<FaultRule>, Vec<FaultRule>) =
                 case.script.faults.iter().cloned().partition(is_of_node);
-            let times = drops.iter().filter_map(|rule| match rule.when {
-                RuleTime::During(from, to) => Some((from, to)),
-                RuleTime::At(_) => None,
-            });
-            let whole = times.reduce(|whole, one| (whole.0.min(one.0), whole.1.max(one.1)));
-            if let Some((from, to)) = whole.filter(|_| drops.len() > 1) {
+            if let Some(when) = whole_period(&drops) {
                 let fault = Fault::Partition(vec![node_set([node]), NodeSelector::Rest]);
-                faults.push(FaultRule::new(RuleTime::During(from, to), fault));
+                faults.push(FaultRule::new(when, fault));
                 let script = Script { faults, ..case.script.clone() };
                 let most = self.events.saturating_mul(2);
                 case = self.try_within(case.clone(), vec![TestCase { script, ..case }], most)?.0;
