@@ -3,7 +3,7 @@
 /// Longer lines, such as generated code, are cut: they would hide the message.
 const WIDTH: usize = 160;
 
-/// Prepares a source line for the terminal: no newline, two blanks for a tab, limited length.
+/// Prepares a source line for the terminal: no newline, two spaces for a tab, limited length.
 pub fn on_one_line(line: &str) -> String {
     line.trim_end().replace('\t', "  ").chars().take(WIDTH).collect()
 }

@@ -47,7 +47,7 @@ pub struct Index {
     pub experiment: String,
     /// See [`DEFINITIONS`].
     pub definitions: u32,
-    /// Names of the figures, in the order of their columns in runs.csv.
+    /// Names of the metrics, in the order of their columns in runs.csv.
     pub figures: Vec<String>,
     /// By run: the release that made it. Archives of release 0.2.0 have none.
     #[serde(default)]
@@ -139,7 +139,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<String, Vec
         }
         own.add(&folder.join(input))?;
     }
-    if let Some(figures) = experiment.figures_file() {
+    if let Some(figures) = experiment.metrics_file() {
         own.add(&figures)?;
     }
     let root = own.common_folder();
@@ -156,7 +156,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<String, Vec
             files.insert(format!("{RESULTS}/{result}"), read_file(&path)?);
         }
     }
-    let figures = report.figure_names().into_iter().map(str::to_owned).collect();
+    let figures = report.metric_names().into_iter().map(str::to_owned).collect();
     let releases = report.records.iter().map(|record| (record.id.clone(), record.version.clone())).collect();
     let index = Index { experiment: file.clone(), definitions: DEFINITIONS, figures, releases };
     let versions =

@@ -56,7 +56,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         if let Some((line, message)) = report.unmeasured("no run measures").first().cloned() {
             return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
         }
-        let figures: Vec<String> = report.shown_figures().into_iter().map(str::to_owned).collect();
+        let figures: Vec<String> = report.shown_metrics().into_iter().map(str::to_owned).collect();
         let varied: Vec<String> = report.varied().into_iter().map(str::to_owned).collect();
         let key = |record: &RunRecord| {
             (varied.iter().map(|name| record.levels[name].clone()).collect(), record.seed)
@@ -96,7 +96,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
 }
 
-/// A row for each combination and figure: both means, and the mean difference of the pairs with its interval. Returns the
+/// A row for each combination and metric: both means, and the mean difference of the pairs with its interval. Returns the
 /// number of rows that have a difference too.
 fn table(
     figures: &[String],
@@ -122,9 +122,9 @@ fn table(
     // What a change does not touch is the same to the bit, and cannot seem to have an effect.
     let compared = rows.iter().filter(|(_, _, pairs)| pairs.iter().any(|(before, after)| before != after));
     let compared = compared.count();
-    let mut heading = varied.to_vec();
-    heading.extend(["figure".to_owned(), names[0].clone(), names[1].clone(), "difference".to_owned()]);
-    let mut table = vec![heading];
+    let mut header = varied.to_vec();
+    header.extend(["figure".to_owned(), names[0].clone(), names[1].clone(), "difference".to_owned()]);
+    let mut table = vec![header];
     for (levels, figure, pairs) in rows {
         let mean = |of: fn(&(f64, f64)) -> f64| {
             let values: Vec<f64> = pairs.iter().map(of).collect();

@@ -1,6 +1,6 @@
 //! The engines that can execute the runs of an experiment.
 
-/// The command that carries out the runs.
+/// The command that executes the runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Engine {
     #[default]

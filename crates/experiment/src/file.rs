@@ -27,7 +27,7 @@ pub struct Experiment {
     /// Programs, options of the engine's command and arguments of the program, in the order of the file.
     pub factors: Vec<Factor>,
     pub plots: Vec<Plot>,
-    /// File with own figures, if the experiment names one.
+    /// File with the user's metrics, if the experiment names one.
     pub figures: Option<PathBuf>,
 }
 
@@ -135,8 +135,8 @@ impl Experiment {
         paths
     }
 
-    /// The file that defines own figures, if there is one: that of the key `figures`, or figures.lua beside the program.
-    pub fn figures_file(&self) -> Option<PathBuf> {
+    /// The file that defines the user's metrics, if there is one: that of the key `figures`, or figures.lua beside the program.
+    pub fn metrics_file(&self) -> Option<PathBuf> {
         let beside =
             || self.apps().first().map(|app| app.with_file_name("figures.lua")).filter(|file| file.is_file());
         self.figures.clone().or_else(beside)
@@ -188,7 +188,7 @@ impl Experiment {
             })
         };
         for plot in &self.plots {
-            if let PlotKind::Figure { x, .. } = &plot.kind {
+            if let PlotKind::Metric { x, .. } = &plot.kind {
                 known(plot, x)?;
             }
             for name in [&plot.by, &plot.panels].into_iter().flatten() {

@@ -20,7 +20,7 @@ use crate::plan::{PlannedRun, Programs, all_runs};
 use crate::reference::is_same_level;
 use crate::report::Report;
 use crate::store::{RunRecord, Store};
-use crate::{FileArgs, check, own_figures};
+use crate::{FileArgs, check, user_metrics};
 
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
@@ -184,15 +184,15 @@ impl Loaded {
 
     pub fn report(&self) -> Result<Report<'_>, Failure> {
         let mut records = self.records();
-        let figures = self.experiment.figures_file();
+        let figures = self.experiment.metrics_file();
         complete_kinds(&mut records);
-        let undefined = own_figures::add(figures.as_deref(), &self.store, &mut records)?;
+        let undefined = user_metrics::add(figures.as_deref(), &self.store, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined })
     }
 }
 
-/// Gives each run that has succeeded the figures of all kinds of messages, with 0 for kinds that only other runs have sent.
+/// Gives each run that has succeeded the metrics of all kinds of messages, with 0 for kinds that only other runs have sent.
 fn complete_kinds(records: &mut [RunRecord]) {
     let names = records.iter().flat_map(|record| record.figures.keys());
     let of_kinds: BTreeSet<String> =

@@ -86,10 +86,10 @@ pub fn compressed(text: &[u8]) -> std::io::Result<Vec<u8>> {
 /// such table.
 pub fn read_part(results: &Path, name: &str) -> csv::Reader<Box<dyn Read>> {
     let columns = TABLES.iter().find(|(table, _)| *table == name).expect("one of the tables").1;
-    let heading = std::io::Cursor::new(format!("run,{columns}\n"));
+    let header = std::io::Cursor::new(format!("run,{columns}\n"));
     let input: Box<dyn Read> = match File::open(results.join(format!("{name}.gz"))) {
-        Ok(file) => Box::new(heading.chain(MultiGzDecoder::new(file))),
-        Err(_) => Box::new(heading),
+        Ok(file) => Box::new(header.chain(MultiGzDecoder::new(file))),
+        Err(_) => Box::new(header),
     };
     csv::Reader::from_reader(input)
 }
@@ -97,7 +97,7 @@ pub fn read_part(results: &Path, name: &str) -> csv::Reader<Box<dyn Read>> {
 /// Tables that a repeated simulation gives again.
 pub const REPEATED: [&str; 2] = [TABLES[0].0, TABLES[1].0];
 
-/// The rows of one of the tables in [`REPEATED`], without the processor time, which differs.
+/// The rows of one of the tables in [`REPEATED`], without the CPU time, which differs.
 pub fn repeated_rows(results: &Path, name: &str) -> Vec<csv::StringRecord> {
     let mut reader = read_part(results, name);
     let columns: Vec<bool> = reader

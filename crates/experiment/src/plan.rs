@@ -25,7 +25,7 @@ pub struct PlannedRun {
     pub app: PathBuf,
     /// Hash of the program.
     pub program: String,
-    /// Words of its command line behind the program, without `--seed`.
+    /// Words of its command line after the program, without `--seed`.
     pub options: Vec<String>,
     /// Arguments of the program.
     pub arguments: Vec<String>,

@@ -31,15 +31,15 @@ pub struct Plot {
 /// Content of a plot.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PlotKind {
-    /// A figure of each run over the levels of a factor: mean and confidence interval over the seeds.
-    Figure { x: String, y: String },
-    /// A counter of the engine or a measure over time, in intervals of so many seconds.
+    /// A metric of each run over the levels of a factor: mean and confidence interval over the seeds.
+    Metric { x: String, y: String },
+    /// A counter of the engine or a measure over time, in intervals of N seconds.
     Time { y: String, every: f64 },
     /// A measure over its key.
     Key { measure: String },
     /// Distribution of the samples of a measure, all seeds together.
     Distribution { measure: String },
-    /// Share of the samples of a measure in intervals of this width, all seeds together.
+    /// Fraction of the samples of a measure in intervals of this width, all seeds together.
     Histogram { measure: String, bin: f64 },
 }
 
@@ -62,7 +62,7 @@ pub enum Size {
     Page,
 }
 
-/// Data that are drawn beside the own ones.
+/// Data that are drawn beside the measured ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reference {
     /// Name in the legend.
@@ -78,11 +78,11 @@ pub enum ReferenceSource {
     Formula(String),
 }
 
-/// How far an own value may be from the reference.
+/// How far an measured value may be from the reference.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Tolerance {
     Absolute(f64),
-    /// Share of the reference.
+    /// Fraction of the reference.
     Relative(f64),
 }
 
@@ -136,7 +136,7 @@ impl Plot {
     /// Names of x and y in the data of the plot, and in files with references.
     pub fn columns(&self) -> [&str; 2] {
         match &self.kind {
-            PlotKind::Figure { x, y } => [x, y],
+            PlotKind::Metric { x, y } => [x, y],
             PlotKind::Time { y, .. } => ["seconds", y],
             PlotKind::Key { measure } => ["key", measure],
             PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => [measure, "share"],
@@ -145,7 +145,7 @@ impl Plot {
 
     /// Whether the plot tells the levels of a factor apart, or has only one of them.
     pub fn names(&self, factor: &str) -> bool {
-        let is_x = matches!(&self.kind, PlotKind::Figure { x, .. } if x == factor);
+        let is_x = matches!(&self.kind, PlotKind::Metric { x, .. } if x == factor);
         let lines = [&self.by, &self.panels];
         is_x || lines.into_iter().flatten().any(|name| name == factor) || self.only.contains_key(factor)
     }
@@ -248,7 +248,7 @@ impl Plot {
             (None, None, None, Some(measure)) => PlotKind::Histogram { measure, bin },
             (Some(x), Some(y), None, None) if x == "time" => PlotKind::Time { y, every },
             (Some(x), Some(measure), None, None) if x == "key" => PlotKind::Key { measure },
-            (Some(x), Some(y), None, None) => PlotKind::Figure { x, y },
+            (Some(x), Some(y), None, None) => PlotKind::Metric { x, y },
             _ => return Err(lines.error(line, "a plot has either `x` and `y`, or `cdf`, or `histogram`")),
         };
         let needs = [matches!(kind, PlotKind::Time { .. }), matches!(kind, PlotKind::Histogram { .. })];

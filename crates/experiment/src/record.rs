@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::store::{DEFINITIONS, RunRecord};
-use crate::{figures, parts, testbed};
+use crate::{metrics, parts, testbed};
 
 /// The standard error of a run, in its folder while it is in flight.
 pub const ERRORS: &str = "errors";
@@ -107,7 +107,7 @@ fn new_record(
         results: simulation["results"].as_str().map(str::to_owned),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         command: loaded.words(run),
-        figures: figures::of_run(results),
+        figures: metrics::of_run(results),
         definitions: DEFINITIONS,
     }
 }

@@ -1,4 +1,4 @@
-//! The reference of a plot: values of others from a CSV file, or a formula. They are drawn beside the own values, and
+//! The reference of a plot: values of others from a CSV file, or a formula. They are drawn beside the measured values, and
 //! compared with them.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ pub struct Value {
     pub levels: BTreeMap<String, String>,
 }
 
-/// A value of others and the own one of the same place.
+/// A value of others and the measured one of the same place.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Compared {
     pub panel: String,
@@ -138,7 +138,7 @@ pub fn is_same_level(one: &str, other: &str) -> bool {
     one == other || one.parse::<f64>().is_ok_and(|number| other.parse() == Ok(number))
 }
 
-/// Adds a reference to all panels that it belongs to, and compares the own values with it if `compares`.
+/// Adds a reference to all panels that it belongs to, and compares the measured values with it if `compares`.
 pub fn add_reference(
     chart: &mut Chart,
     experiment: &Experiment,

@@ -10,9 +10,9 @@ use splay_chart::number;
 use splay_engines::failure::Failure;
 use splay_model::similarity::most_similar;
 
-use crate::figures;
 use crate::file::Experiment;
 use crate::interval::Estimate;
+use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
 use crate::reference::Compared;
@@ -28,13 +28,13 @@ pub struct Report<'a> {
     pub records: Vec<RunRecord>,
     /// Runs that the experiment asks for.
     pub planned: &'a [PlannedRun],
-    /// Figures that the user defines, but that are no number in some run.
+    /// Metrics that the user defines, but that are no number in some run.
     pub undefined: BTreeSet<String>,
 }
 
 impl Report<'_> {
-    /// Every figure that some run has.
-    pub fn figure_names(&self) -> BTreeSet<&str> {
+    /// Every metric that some run has.
+    pub fn metric_names(&self) -> BTreeSet<&str> {
         self.records.iter().flat_map(|record| record.figures.keys().map(String::as_str)).collect()
     }
 
@@ -42,13 +42,13 @@ impl Report<'_> {
     pub fn unmeasured(&self, who: &str) -> Vec<(usize, String)> {
         let succeeded = || self.records.iter().filter(|record| record.succeeded());
         let Some(first) = succeeded().next() else { return Vec::new() };
-        let counters = figures::counters(&self.store.run(&first.id));
-        let figures = self.figure_names();
+        let counters = metrics::counters(&self.store.run(&first.id));
+        let figures = self.metric_names();
         let mut wrong = Vec::new();
         let measures: Vec<&str> = figures.iter().filter_map(|name| name.strip_suffix(".count")).collect();
         for plot in &self.experiment.plots {
             let (name, known): (&str, Vec<&str>) = match &plot.kind {
-                PlotKind::Figure { y, .. } => (y, figures.iter().copied().collect()),
+                PlotKind::Metric { y, .. } => (y, figures.iter().copied().collect()),
                 PlotKind::Time { y, .. } => {
                     (y, counters.keys().map(String::as_str).chain(measures.iter().copied()).collect())
                 }
@@ -77,12 +77,12 @@ impl Report<'_> {
         factors.map(|factor| factor.name.as_str()).collect()
     }
 
-    /// Figures that the plots show; without plots, the mean of each measure and the counters.
-    pub fn shown_figures(&self) -> Vec<&str> {
+    /// Metrics that the plots show; without plots, the mean of each measure and the counters.
+    pub fn shown_metrics(&self) -> Vec<&str> {
         let mut shown: Vec<&str> = Vec::new();
         for plot in &self.experiment.plots {
             let name = match &plot.kind {
-                PlotKind::Figure { y, .. } => y,
+                PlotKind::Metric { y, .. } => y,
                 PlotKind::Key { measure }
                 | PlotKind::Distribution { measure }
                 | PlotKind::Histogram { measure, .. } => measure,
@@ -93,18 +93,18 @@ impl Report<'_> {
             }
         }
         if shown.is_empty() {
-            shown = self.figure_names().into_iter().filter(|name| !name.contains('.')).collect();
+            shown = self.metric_names().into_iter().filter(|name| !name.contains('.')).collect();
         }
         shown
     }
 
-    /// A row for each combination: its levels, its runs, and the figures that the plots show.
+    /// A row for each combination: its levels, its runs, and the metrics that the plots show.
     pub fn table(&self) -> Rows {
-        let (varied, shown) = (self.varied(), self.shown_figures());
-        let mut heading: Vec<String> = varied.iter().map(|name| (*name).to_owned()).collect();
-        heading.extend(["runs", "failed"].map(str::to_owned));
-        heading.extend(shown.iter().map(|name| (*name).to_owned()));
-        let mut rows = vec![heading];
+        let (varied, shown) = (self.varied(), self.shown_metrics());
+        let mut header: Vec<String> = varied.iter().map(|name| (*name).to_owned()).collect();
+        header.extend(["runs", "failed"].map(str::to_owned));
+        header.extend(shown.iter().map(|name| (*name).to_owned()));
+        let mut rows = vec![header];
         let mut seen = BTreeSet::new();
         for run in self.planned {
             let levels: Vec<&str> = varied.iter().map(|name| run.levels[*name].as_str()).collect();
@@ -129,7 +129,7 @@ impl Report<'_> {
         rows
     }
 
-    /// A row for each value of a reference with the own one. The difference is marked if it is too large.
+    /// A row for each value of a reference with the measured one. The difference is marked if it is too large.
     pub fn comparison(&self, plot: &Plot, compared: &[Compared]) -> Rows {
         let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.clone().unwrap_or_default());
         let [x, _] = plot.columns();
@@ -138,11 +138,11 @@ impl Report<'_> {
             let far = if one.is_near { "" } else { " !" };
             [one.panel.clone(), one.line.clone(), one.x.clone(), number(one.reference), own + far]
         };
-        let heading = [panel.clone(), line.clone(), x.to_owned(), "reference".to_owned(), "here".to_owned()];
+        let header = [panel.clone(), line.clone(), x.to_owned(), "reference".to_owned(), "here".to_owned()];
         let has = [!panel.is_empty(), !line.is_empty(), true, true, true];
         let kept =
             |cells: [String; 5]| cells.into_iter().zip(has).filter_map(|(cell, has)| has.then_some(cell));
-        std::iter::once(heading).chain(compared.iter().map(row)).map(|cells| kept(cells).collect()).collect()
+        std::iter::once(header).chain(compared.iter().map(row)).map(|cells| kept(cells).collect()).collect()
     }
 
     /// Name of a plot in messages.
@@ -172,10 +172,10 @@ impl Report<'_> {
         Ok((page, comparisons))
     }
 
-    /// A row for each run: levels, seed, status, hashes, seconds, figures.
+    /// A row for each run: levels, seed, status, hashes, seconds, metrics.
     fn runs_csv(&self) -> Vec<u8> {
         let factors = self.experiment.names();
-        let figures = self.figure_names();
+        let figures = self.metric_names();
         let mut writer = csv::Writer::from_writer(Vec::new());
         writer.write_record(columns(&factors, &figures)).expect("writing into memory does not fail");
         for record in &self.records {
@@ -200,13 +200,13 @@ impl Report<'_> {
         writer.into_inner().expect("writing into memory does not fail")
     }
 
-    /// Plots that show a figure of the engine while the program measures something of the same name.
+    /// Plots that show a metric of the engine while the program measures something of the same name.
     pub fn ambiguous(&self) -> Vec<(usize, String)> {
-        let names = self.figure_names();
+        let names = self.metric_names();
         let ambiguous = self.experiment.plots.iter().filter_map(|plot| {
-            let PlotKind::Figure { y, .. } = &plot.kind else { return None };
+            let PlotKind::Metric { y, .. } = &plot.kind else { return None };
             let is_both =
-                figures::OF_ENGINE.contains(&y.as_str()) && names.contains(format!("{y}.count").as_str());
+                metrics::OF_ENGINE.contains(&y.as_str()) && names.contains(format!("{y}.count").as_str());
             let message = format!("`{y}` is the figure of the engine; that of the program is `{y}.mean`");
             is_both.then_some((plot.line, message))
         });
@@ -219,7 +219,7 @@ pub const FIXED_COLUMNS: [&str; 8] =
     ["id", "seed", "status", "reason", "program", "recording", "real_seconds", "results"];
 
 /// Names of all columns of `runs.csv`. No two are the same: pandas would rename one, and other readers lose it. A factor keeps
-/// its name before a figure, whose name gets `.mean`.
+/// its name before a metric, whose name gets `.mean`.
 pub fn columns(factors: &[&str], figures: &BTreeSet<&str>) -> Vec<String> {
     let mut columns = FIXED_COLUMNS.map(str::to_owned).to_vec();
     let names = factors.iter().map(|name| (name, ".level")).chain(figures.iter().map(|name| (name, ".mean")));

@@ -1,6 +1,6 @@
-//! Who carries out which run. Each process has a folder of its own, with a mark that it touches again and again, and claims
-//! a run before it begins. Host names and process numbers do not tell processes apart, because containers share them. Locks
-//! of files do not hold on every NFS, but exclusive creation does.
+//! Decides which process executes which run. Each process has a folder of its own, with a mark that it touches at intervals,
+//! and claims a run before it begins. Host names and process numbers do not tell processes apart, because containers share
+//! them. Locks of files do not hold on every NFS, but exclusive creation does.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -59,10 +59,10 @@ struct Owner {
 pub enum Claim {
     /// The run is this process's.
     Own {
-        /// Processes that died while they carried out the run.
+        /// Processes that died while they executed the run.
         deaths: u32,
     },
-    /// Another process carries it out.
+    /// Another process executes it.
     Held(String),
 }
 
@@ -180,7 +180,7 @@ impl Session {
                 return Ok(Claim::Held(holder));
             }
             deaths = earlier + 1;
-            // Two processes may come here at once, and one removes the other's claim. Then both carry out the run, each in a
+            // Two processes may come here at once, and one removes the other's claim. Then both execute the run, each in a
             // folder of its own, and the first whole one counts.
             let _ = fs::remove_file(&path);
         }

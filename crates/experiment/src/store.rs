@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use serde::{Deserialize, Serialize};
 use splay_engines::failure::Failure;
 
-use crate::figures;
+use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::session::Session;
 
@@ -35,14 +35,14 @@ pub struct RunRecord {
     pub version: String,
     /// The command that repeats the run.
     pub command: Vec<String>,
-    /// Figures of the run, by name.
+    /// Metrics of the run, by name.
     pub figures: BTreeMap<String, f64>,
     /// See [`DEFINITIONS`].
     #[serde(default)]
     pub definitions: u32,
 }
 
-/// Number of the definitions of figures. Those of runs with an earlier one are computed again.
+/// Number of the definitions of metrics. Those of runs with an earlier one are computed again.
 pub const DEFINITIONS: u32 = 1;
 
 impl RunRecord {
@@ -86,7 +86,7 @@ impl Store {
         Ok(self.session.get_or_init(|| session))
     }
 
-    /// A new folder for something that is under way. It belongs to this process alone.
+    /// A new folder for something that is in flight. It belongs to this process alone.
     pub fn aside(&self, name: &str) -> Result<PathBuf, Failure> {
         let path = self.session()?.folder().join(name);
         fs::create_dir(&path).map_err(|source| Failure::Write { path: path.clone(), source })?;
@@ -135,7 +135,7 @@ impl Store {
         let mut record: RunRecord = serde_json::from_slice(&fs::read(&path).ok()?).ok()?;
         if record.definitions < DEFINITIONS {
             record.definitions = DEFINITIONS;
-            record.figures = figures::of_run(&folder);
+            record.figures = metrics::of_run(&folder);
             // Without a place for them, they are computed each time.
             let _ = serde_json::to_vec_pretty(&record).map(|text| self.write(&path, &text));
         }

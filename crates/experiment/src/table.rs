@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 
-/// The first row is the heading.
+/// The first row is the header.
 pub type Rows = Vec<Vec<String>>;
 
 /// How a table is printed.
@@ -43,9 +43,9 @@ pub fn aligned(rows: &[Vec<String>]) -> String {
 fn markdown(rows: &Rows) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
     let mut lines = rows.iter().map(|row| line(row.iter().map(|cell| cell.replace('|', "\\|")).collect()));
-    let heading = lines.next().unwrap_or_default();
+    let header = lines.next().unwrap_or_default();
     let columns = rows.first().map_or(0, Vec::len);
-    heading + &line(vec!["---:".to_owned(); columns]) + &lines.collect::<String>()
+    header + &line(vec!["---:".to_owned(); columns]) + &lines.collect::<String>()
 }
 
 fn latex(rows: &Rows) -> String {
@@ -55,9 +55,9 @@ fn latex(rows: &Rows) -> String {
         format!("  {} \\\\\n", cells.join(" & "))
     };
     let mut lines = rows.iter().map(line);
-    let heading = lines.next().unwrap_or_default();
+    let header = lines.next().unwrap_or_default();
     format!(
-        "\\begin{{tabular}}{{{}}}\n  \\hline\n{heading}  \\hline\n{}  \\hline\n\\end{{tabular}}\n",
+        "\\begin{{tabular}}{{{}}}\n  \\hline\n{header}  \\hline\n{}  \\hline\n\\end{{tabular}}\n",
         "r".repeat(columns),
         lines.collect::<String>()
     )

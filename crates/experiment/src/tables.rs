@@ -53,8 +53,8 @@ pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
         if all.is_empty() {
             continue;
         }
-        let heading = compressed(format!("run,{columns}\n").as_bytes());
-        all.insert(0, heading.map_err(|source| Failure::Write { path: path.clone(), source })?);
+        let header = compressed(format!("run,{columns}\n").as_bytes());
+        all.insert(0, header.map_err(|source| Failure::Write { path: path.clone(), source })?);
         store.write(&path, &all.concat())?;
     }
     Ok(())

@@ -1,5 +1,5 @@
 //! `splay experiment verify`: repeats some runs of an archive, and shows that the program makes its results. Recordings,
-//! samples and figures of these runs have to be the same, and tables and plots have to follow from those of all runs.
+//! samples and metrics of these runs have to be the same, and tables and plots have to follow from those of all runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -18,9 +18,9 @@ use splay_engines::temporary::TemporaryFolder;
 use crate::archive::{INDEX, Index, RESULTS};
 use crate::check::CommandLine;
 use crate::engine::Engine;
-use crate::figures::OF_ENGINE;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
+use crate::metrics::OF_ENGINE;
 use crate::parts;
 use crate::plan::PlannedRun;
 use crate::report::{FIXED_COLUMNS, Report};
@@ -42,7 +42,7 @@ pub struct VerifyArgs {
     no_progress: bool,
 }
 
-/// Greatest relative difference between two computations of a figure.
+/// Greatest relative difference between two computations of a metric.
 const TOLERANCE: f64 = 1e-9;
 
 pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
@@ -183,7 +183,7 @@ impl Archived {
         self.rows.get(run)?.get(at).map(String::as_str)
     }
 
-    /// The figures of a run by their names.
+    /// The metrics of a run by their names.
     fn figures(&self, loaded: &Loaded, run: &str) -> BTreeMap<&str, f64> {
         let fixed = FIXED_COLUMNS.len() - usize::from(self.index.is_none());
         let first = fixed + loaded.experiment.names().len();
@@ -225,7 +225,7 @@ impl Archived {
         let then = self.figures(loaded, &now.id);
         let names: BTreeSet<&str> =
             then.keys().copied().chain(now.figures.keys().map(String::as_str)).collect();
-        // Release 0.1.0 computed other medians, and could mistake a measure for a figure of the engine.
+        // Release 0.1.0 computed other medians, and could mistake a measure for a metric of the engine.
         let is_comparable = |name: &&str| {
             let is_ambiguous = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.mean"));
             self.index.is_some() || !(name.ends_with(".median") || name.ends_with(".mean") || is_ambiguous)
@@ -294,7 +294,7 @@ impl Archived {
     }
 }
 
-/// Whether two computations of a figure gave the same.
+/// Whether two computations of a metric gave the same.
 fn are_same(then: Option<f64>, now: Option<f64>) -> bool {
     match (then, now) {
         (Some(then), Some(now)) => then == now || (then - now).abs() <= TOLERANCE * then.abs().max(now.abs()),

@@ -211,7 +211,7 @@ impl Block {
             self.annotation(annotation);
             return;
         }
-        // One blank separates the dashes from the text; further ones belong to the text.
+        // One space separates the dashes from the text; further ones belong to the text.
         let text = comment.strip_prefix(' ').unwrap_or(comment).trim_end();
         if text.starts_with("```") {
             self.in_listing = !self.in_listing;

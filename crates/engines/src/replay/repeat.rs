@@ -22,9 +22,9 @@ use crate::report::source_errors::ProgramSources;
 use crate::sim::compare::describe_difference;
 use crate::sim::folders::InstanceFolders;
 use crate::sim::options::{configuration, network, scenario};
-use crate::viewer::{PageHead, PageRecorder, watch};
+use crate::viewer::{PageHead, ViewerRecorder, watch};
 
-/// Simulation steps between two looks at the reports.
+/// Simulation steps between two readings of the reports.
 const STEPS: u32 = 64;
 
 /// A run that has been repeated.
@@ -80,7 +80,7 @@ pub fn repeat_run(
     program: &Arc<Program>,
     mut recorder: Recorder,
 ) -> Result<RepeatedRun, Failure> {
-    let page = PageRecorder::default();
+    let page = ViewerRecorder::default();
     recorder.set_observer(page.observer());
     let mut run = StartedRun::new(head.options, program, recorder)?;
     watch(&mut run.simulation, Some(&page));

@@ -35,7 +35,7 @@ use crate::report::options::Options;
 use crate::shipped::without_folder;
 use crate::sim::options;
 use crate::temporary::TemporaryFolder;
-use crate::viewer::{PageHead, document, exact_looks};
+use crate::viewer::{PageHead, document, exact_snapshots};
 
 /// The server ends when no page has been open for this time: a page that is loaded again is away for a moment.
 const CLOSING_TIME: Duration = Duration::from_secs(4);
@@ -304,7 +304,7 @@ async fn watch(
         let mut started = StartedRun::new(&options, program, Recorder::new())?;
         let (values, received) = channel();
         let watcher = Box::new(ExpressionWatcher { code: question.code, values });
-        let looks = exact_looks(&started.simulation);
+        let looks = exact_snapshots(&started.simulation);
         started.simulation.worker().watch_states(watcher, Some(instance), looks);
         started.run_to(options.time_limit.unwrap_or(Duration::MAX))?;
         started.simulation.stop();

@@ -17,7 +17,7 @@ const MAX_OPERATIONS: usize = 12;
 /// Time for the check of a history, if no option says otherwise.
 pub const DEFAULT_CHECK_TIME: Duration = Duration::from_secs(1);
 
-/// A search takes so many steps in a second, or more. Steps are counted instead of time, so that a run has the same
+/// A search takes this number of steps in a second, or more. Steps are counted instead of time, so that a run has the same
 /// result on every machine.
 const STEPS_PER_SECOND: f64 = 5e6;
 

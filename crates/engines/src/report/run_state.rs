@@ -1,4 +1,4 @@
-//! The state of a run, computed from its events. Pure: events in, figures out.
+//! The state of a run, computed from its events. Pure: events in, metrics out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -78,7 +78,7 @@ impl ProgramSources {
     /// The first position in a message that lies in a file of the program.
     fn position_in<'a>(&self, line: &'a str) -> Option<Position<'a>> {
         numbered(line).find_map(|(before, number)| {
-            // A path may contain blanks, and so may the text before it.
+            // A path may contain spaces, and so may the text before it.
             let starts = before.char_indices().filter(|(_, c)| c.is_whitespace() || "('\"`".contains(*c));
             let starts = std::iter::once(0).chain(starts.map(|(at, c)| at + c.len_utf8()));
             starts

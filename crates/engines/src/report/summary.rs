@@ -1,5 +1,5 @@
 //! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
-//! summary.json with all figures.
+//! summary.json with all metrics.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

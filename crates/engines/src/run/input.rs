@@ -6,7 +6,7 @@ use splay_runtime::host::Report;
 #[derive(Debug)]
 pub enum DispatcherInput {
     Report(Report),
-    /// A worker has carried out churn or a fault.
+    /// A worker has executed churn or a fault.
     Scenario(ScenarioReport),
     /// A worker has ended: it has no instances left, or it failed.
     WorkerDone {

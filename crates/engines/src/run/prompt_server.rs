@@ -34,7 +34,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A cancelled evaluation is interrupted after computing for this long without a pause.
 const INTERRUPT_AFTER: Duration = Duration::from_millis(50);
 
-/// Evaluations under way, by the prompt's number: the run's number, and the handle that interrupts them.
+/// Evaluations in flight, by the prompt's number: the run's number, and the handle that interrupts them.
 type Evaluations = Mutex<HashMap<u64, (EvaluationNumber, EvaluationStopper)>>;
 
 pub struct PromptServer {

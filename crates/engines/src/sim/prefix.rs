@@ -23,7 +23,7 @@ use splay_simulator::simulation::Progress;
 
 use super::args::SimArgs;
 use super::folders::{FilesSnapshot, InstanceFolders};
-use super::fork::{SingleThread, fork, leave, own_memory, unshare_large_pages};
+use super::fork::{SingleThread, fork, leave, own_memory, unshare_huge_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
@@ -189,7 +189,7 @@ impl ForkedRun {
         self.started
             .write_all(&std::process::id().to_ne_bytes())
             .map_err(Failure::system("report a forked run"))?;
-        unshare_large_pages();
+        unshare_huge_pages();
         simulation.change_faults(faults);
         reporter.catch_up(reports, reported);
         Ok((files, simulation))

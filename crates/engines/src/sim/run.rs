@@ -28,7 +28,7 @@ use crate::report::options::{Options, shell_line};
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
-use crate::viewer::{PageRecorder, watch};
+use crate::viewer::{ViewerRecorder, watch};
 
 /// Greatest number of entries of the recording that are printed after a violation.
 const PRINTED_ENTRIES: usize = 20;
@@ -42,7 +42,7 @@ const PAGE_FILE: &str = "page.html";
 /// Simulation steps between two readings of the real clock.
 pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 
-/// Makes a run from its start, or from the beginning that it shares with others.
+/// Makes a run from its start, or from its common prefix with others.
 pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
     let options = Options::simulated(args)?;
     let program = Arc::new(Program::load(&options.app)?);
@@ -60,7 +60,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some(capture) = &capture {
         recorder.set_observer(Capture::observer(capture));
     }
-    let page = args.page.as_ref().map(|file| (PageRecorder::default(), file));
+    let page = args.page.as_ref().map(|file| (ViewerRecorder::default(), file));
     if let Some((page, _)) = &page {
         recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
     }

@@ -224,7 +224,7 @@ impl RunReporter {
         }
     }
 
-    /// Writes the results of a simulation that has ended; the text of `introduction` comes before its figures.
+    /// Writes the results of a simulation that has ended; the text of `introduction` comes before its metrics.
     pub fn finish(
         &mut self,
         simulation: &mut Simulation,

@@ -73,7 +73,7 @@ pub struct Columns {
     what: Vec<u32>,
     text: Vec<u32>,
     call: Vec<i64>,
-    /// The cause of a message is so many before it; 0: no message is; -1: one that the page lacks.
+    /// The cause of a message is N messages before it; 0: no message is; -1: one that the page lacks.
     cause: Vec<i64>,
     whats: Vec<String>,
     texts: Vec<String>,

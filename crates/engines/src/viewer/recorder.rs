@@ -45,14 +45,14 @@ struct Collected {
     events: Vec<Event>,
     lines: usize,
     words: Option<Json>,
-    /// The run is being stopped: later ends are not part of the story.
+    /// The run is being stopped: later ends are not part of the event summary.
     is_stopping: bool,
     violated: Option<u64>,
 }
 
 /// Collects the data of a run's page.
 #[derive(Clone, Default)]
-pub struct PageRecorder(Arc<Mutex<Collected>>);
+pub struct ViewerRecorder(Arc<Mutex<Collected>>);
 
 /// What the page says about a run besides its data.
 #[derive(Debug, Clone)]
@@ -93,7 +93,7 @@ fn words_beside(program: &Path) -> Option<Json> {
 }
 
 /// Receives the events of the run for its page.
-pub struct PageEvents(PageRecorder);
+pub struct ViewerEvents(ViewerRecorder);
 
 /// The data of a page: see docs/reference/page.md.
 #[derive(Serialize)]
@@ -128,7 +128,7 @@ struct PageData<'a> {
     states: Vec<Vec<(u64, BTreeMap<String, Json>)>>,
 }
 
-impl PageRecorder {
+impl ViewerRecorder {
     fn lock(&self) -> MutexGuard<'_, Collected> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -140,8 +140,8 @@ impl PageRecorder {
     }
 
     /// Returns the reporter that receives the events.
-    pub fn events(&self) -> PageEvents {
-        PageEvents(self.clone())
+    pub fn events(&self) -> ViewerEvents {
+        ViewerEvents(self.clone())
     }
 
     /// Adds what an instance shows from a time on, and the change of its state.
@@ -229,7 +229,7 @@ impl Collected {
     }
 }
 
-impl Reporter for PageEvents {
+impl Reporter for ViewerEvents {
     fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
         let mut page = self.0.lock();
         let at = event.at.as_micros() as u64;

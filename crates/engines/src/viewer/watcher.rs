@@ -12,17 +12,17 @@ use splay_runtime::worker::StateWatcher;
 use splay_simulator::Simulation;
 use splay_simulator::network::SharedRecorder;
 
-use super::PageRecorder;
+use super::ViewerRecorder;
 use super::states::{State, difference, plain_json, state_of};
 use crate::failure::complain;
 
-/// Looks of a page that miss no state. Each forks the process, which takes about a millisecond ...
-const EXACT_LOOKS: u32 = 3_000;
+/// Snapshots of a trace viewer that miss no state. Each forks the process, which takes about a millisecond ...
+const EXACT_SNAPSHOTS: u32 = 3_000;
 
-/// ... up to this number of instances. Larger runs have fewer looks.
+/// ... up to this number of instances. Larger runs have fewer snapshots.
 const CHEAP_INSTANCES: u32 = 100;
 
-/// A recording without a page has so many times fewer.
+/// A recording without a page has fewer, by this factor.
 const RECORDING_DIVISOR: u32 = 6;
 
 /// Everything that an instance shows at one time.
@@ -37,21 +37,21 @@ pub struct Shown {
 }
 
 struct Watcher {
-    page: Option<PageRecorder>,
+    page: Option<ViewerRecorder>,
     recorder: SharedRecorder,
     /// By position.
     last: BTreeMap<u32, State>,
     has_words: bool,
 }
 
-/// Number of looks at a simulation that miss no state.
-pub fn exact_looks(simulation: &Simulation) -> u32 {
-    EXACT_LOOKS * CHEAP_INSTANCES / simulation.instances().max(CHEAP_INSTANCES)
+/// Number of snapshots of a simulation that miss no state.
+pub fn exact_snapshots(simulation: &Simulation) -> u32 {
+    EXACT_SNAPSHOTS * CHEAP_INSTANCES / simulation.instances().max(CHEAP_INSTANCES)
 }
 
 /// Follows the states and the causes of messages. Called before the instances start.
-pub fn watch(simulation: &mut Simulation, page: Option<&PageRecorder>) {
-    let looks = exact_looks(simulation) / if page.is_some() { 1 } else { RECORDING_DIVISOR };
+pub fn watch(simulation: &mut Simulation, page: Option<&ViewerRecorder>) {
+    let looks = exact_snapshots(simulation) / if page.is_some() { 1 } else { RECORDING_DIVISOR };
     let watcher = Watcher {
         page: page.cloned(),
         recorder: simulation.recorder(),

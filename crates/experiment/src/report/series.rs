@@ -7,8 +7,8 @@ use splay_engines::failure::Failure;
 
 use super::Report;
 use crate::factor::{Factor, Level, Role};
-use crate::figures::{self, Sample};
 use crate::interval::Estimate;
+use crate::metrics::{self, Sample};
 use crate::plot::{Axis, Plot, PlotKind, ReferenceSource, Size};
 use crate::reference::{Compared, add_reference};
 use crate::store::RunRecord;
@@ -27,7 +27,7 @@ fn number_of(key: u64) -> f64 {
 }
 
 impl Report<'_> {
-    /// The chart of a plot with its references, and the own values beside those.
+    /// The chart of a plot with its references, and the measured values beside those.
     pub fn picture(&self, plot: &Plot) -> Result<(Chart, Vec<Compared>), Failure> {
         let mut chart = self.chart(plot);
         let is_file = |source: &ReferenceSource| matches!(source, ReferenceSource::File(_));
@@ -60,7 +60,7 @@ impl Report<'_> {
             .collect();
         let (mut axes, style) = self.axes(plot);
         let mut places = Vec::new();
-        if let PlotKind::Figure { x, .. } = &plot.kind {
+        if let PlotKind::Metric { x, .. } = &plot.kind {
             places = places_of(self.experiment.factor(x).expect("checked when the file was read"));
         }
         if let PlotKind::Key { measure } = &plot.kind {
@@ -128,7 +128,7 @@ impl Report<'_> {
         let share = "share of samples";
         let [x, y] = plot.columns();
         let (y_label, style) = match &plot.kind {
-            PlotKind::Figure { .. } | PlotKind::Key { .. } => (None, Style::Points),
+            PlotKind::Metric { .. } | PlotKind::Key { .. } => (None, Style::Points),
             PlotKind::Time { y, .. } => (self.is_counter(y).then(|| format!("{y} per second")), Style::Curve),
             PlotKind::Distribution { .. } => (Some(share.to_owned()), Style::Steps),
             PlotKind::Histogram { bin, .. } => (Some(share.to_owned()), Style::Bars(*bin)),
@@ -143,12 +143,12 @@ impl Report<'_> {
 
     fn is_counter(&self, name: &str) -> bool {
         let first = self.records.iter().find(|record| record.succeeded());
-        first.is_some_and(|record| figures::counters(&self.store.run(&record.id)).contains_key(name))
+        first.is_some_and(|record| metrics::counters(&self.store.run(&record.id)).contains_key(name))
     }
 
     fn samples(&self, record: &RunRecord, measure: &str) -> impl Iterator<Item = Sample> {
         let measure = measure.to_owned();
-        figures::samples(&self.store.run(&record.id))
+        metrics::samples(&self.store.run(&record.id))
             .into_iter()
             .filter(move |sample| sample.measure == measure)
     }
@@ -163,7 +163,7 @@ impl Report<'_> {
                 .collect()
         };
         match &plot.kind {
-            PlotKind::Figure { x, y } => {
+            PlotKind::Metric { x, y } => {
                 let factor = self.experiment.factor(x).expect("checked when the file was read");
                 let levels = factor.levels.iter().enumerate();
                 let point = |(place, level): (usize, &Level)| {
@@ -181,7 +181,7 @@ impl Report<'_> {
                 let is_counter = self.is_counter(y);
                 let runs = records.iter().map(|record| {
                     let rows: Vec<(f64, f64)> = if is_counter {
-                        figures::counters(&self.store.run(&record.id)).remove(y).unwrap_or_default()
+                        metrics::counters(&self.store.run(&record.id)).remove(y).unwrap_or_default()
                     } else {
                         self.samples(record, y).map(|sample| (sample.seconds, sample.value)).collect()
                     };

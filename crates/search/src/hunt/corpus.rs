@@ -91,7 +91,7 @@ mod tests {
             limit: Duration::from_secs(9),
             script: Script::default(),
             latency: None,
-            aims: Vec::new(),
+            targeted: Vec::new(),
         };
         let case = TestCase {
             seed: 17,

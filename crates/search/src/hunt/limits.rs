@@ -1,4 +1,4 @@
-//! Limits of the user for generated faults: nodes that are spared, and how many are struck.
+//! Limits of the user for generated faults: nodes that are spared, and how many are affected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -11,23 +11,23 @@ use splay_model::script::{FaultRule, NodeSelector};
 use super::generate::listed_nodes;
 use super::kind::FaultKind;
 
-/// Which nodes faults may strike.
+/// Which nodes faults may affect.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct FaultLimits {
-    /// Nodes that are never struck.
+    /// Nodes that are never affected.
     pub spared: Vec<SparedNodes>,
-    /// Greatest number of nodes that faults of a kind strike in one run.
+    /// Greatest number of nodes that faults of a kind affect in one run.
     pub at_most: Vec<MostNodes>,
 }
 
-/// Nodes that no fault strikes: `1-3`, or none of one kind: `crash:1`.
+/// Nodes that no fault affects: `1-3`, or none of one kind: `crash:1`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SparedNodes {
     kind: Option<FaultKind>,
     nodes: InstanceSet,
 }
 
-/// `disk:1`: faults of this kind strike no more nodes.
+/// `disk:1`: faults of this kind affect no more nodes.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct MostNodes {
     kind: FaultKind,
@@ -43,7 +43,7 @@ fn fault_kind(name: &str) -> Result<FaultKind, String> {
     }
 }
 
-/// Kinds that strike single nodes.
+/// Kinds that affect single nodes.
 const STRIKING_KINDS: [FaultKind; 6] = [
     FaultKind::Pause,
     FaultKind::Crash,

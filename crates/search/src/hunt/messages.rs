@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use splay_engines::report::check_results::{Undecided, VerdictState};
 
-use super::aim::Aim;
 use super::generate::FaultGenerator;
-use super::moments::MomentKind;
+use super::injection::PointKind;
+use super::targets::TargetedFault;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunRequest {
@@ -25,8 +25,8 @@ pub struct RunRequest {
     pub latency: Option<String>,
     /// Whether the answer includes packets and faults.
     pub detailed: bool,
-    pub aims: Vec<Aim>,
-    /// Decides which faults the aims may add.
+    pub targeted: Vec<TargetedFault>,
+    /// Decides which targeted faults are allowed.
     pub generator: FaultGenerator,
 }
 
@@ -86,12 +86,12 @@ pub struct RunOutcome {
     pub assumptions: Vec<(String, String)>,
     /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
     pub seen: Vec<String>,
-    /// The kinds of moments in the time of faults, and the number of each.
-    pub moments: Vec<(MomentKind, u32)>,
-    /// The aims that have struck, and their rules.
-    pub strikes: Vec<(Aim, String)>,
+    /// The kinds of injection points in the time of faults, and the number of each.
+    pub points: Vec<(PointKind, u32)>,
+    /// The targeted faults that were injected, and their rules.
+    pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
-    pub struck_moments: Vec<String>,
+    pub injections_in_words: Vec<String>,
     /// Present if the request asked for it.
     pub detail: Option<RunDetail>,
 }

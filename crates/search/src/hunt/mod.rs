@@ -1,8 +1,7 @@
 //! `splay hunt`: runs many simulations with different seeds and faults until one violates a check, then
-//! shrinks that run. `search.rs` chooses the runs, `aim.rs` the moments of their faults, `shrink.rs` shrinks the failing one, `runner.rs` executes
-//! runs in processes of their own.
+//! shrinks that run. `search.rs` chooses the runs, `targets.rs` their targeted faults, `shrink.rs` shrinks the failing one, and
+//! `runner.rs` executes runs in processes of their own.
 
-mod aim;
 pub mod args;
 mod assumptions;
 mod corpus;
@@ -10,16 +9,17 @@ mod coverage;
 mod coverage_page;
 pub(crate) mod diagram;
 mod generate;
+mod injection;
 mod kind;
 mod limits;
 pub(crate) mod messages;
-mod moments;
 pub(crate) mod monitor;
 mod pool;
 pub(crate) mod report;
 mod runner;
 mod search;
 mod shrink;
+mod targets;
 mod verdict;
 
 use std::process::{Command, ExitCode, Stdio};
@@ -38,7 +38,6 @@ use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
 
-use aim::Aim;
 use args::{DEFAULT_RUNS, HuntArgs};
 use corpus::Corpus;
 use generate::FaultGenerator;
@@ -49,6 +48,7 @@ use pool::RunnerPool;
 use report::HuntReport;
 use search::{Search, SearchStats};
 use shrink::Shrinker;
+use targets::TargetedFault;
 
 /// No run violated anything, because nothing was checked.
 pub const STATUS_UNCHECKED: u8 = 5;
@@ -65,7 +65,7 @@ pub struct TestCase {
     /// Latency of its network, as `--latency` takes it; `None`: that of the command line.
     pub latency: Option<&'static str>,
     /// More faults, whose times the run finds.
-    pub aims: Vec<Aim>,
+    pub targeted: Vec<TargetedFault>,
 }
 
 /// Shared by search and shrinking: the progress line, and whether the user pressed Ctrl-C.
@@ -117,7 +117,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         limit: args.time_limit,
         script: own.unwrap_or_default(),
         latency: None,
-        aims: Vec::new(),
+        targeted: Vec::new(),
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
     let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
@@ -145,7 +145,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         generator: &generator,
         runs,
         budget: args.budget,
-        moments: &first.moments,
+        points: &first.points,
         varies_latency: args.world.network.has_default_latency(),
         varies_size: !user_faults && options.churn.is_none(),
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
@@ -170,7 +170,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         };
         let before = shrinker.run_detailed(&failing.case)?;
         shrinker.events = before.as_ref().map_or(u32::MAX, |outcome| outcome.events.all());
-        let smallest = shrinker.shrink(failing.case.clone(), &failing.aims)?;
+        let smallest = shrinker.shrink(failing.case.clone(), &failing.targeted)?;
         let after = shrinker.run_detailed(&smallest)?;
         let runs = shrinker.runs;
         if let Some(corpus) = &corpus {
@@ -196,7 +196,7 @@ fn has_unreachable_places(program: &Program) -> bool {
     String::from_utf8_lossy(&program.text).contains("check.unreachable")
 }
 
-/// Makes the run without generated faults, which shows the moments, deadlines and assumptions of the application.
+/// Executes the run without generated faults. It shows the application's injection points, deadlines and assumptions.
 fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
     pool.submit(start.clone(), false);
     while !interrupt.is_requested() {

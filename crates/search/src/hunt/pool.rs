@@ -23,7 +23,7 @@ pub struct RunnerPool {
     /// By runner: its run in flight.
     runs: Vec<Option<(RunId, TestCase)>>,
     last_run_id: u64,
-    /// Decides which faults aims may add.
+    /// Decides which targeted faults are allowed.
     pub generator: FaultGenerator,
     /// See `splay sim --judge-after`.
     pub judge_after: Option<Duration>,
@@ -35,7 +35,7 @@ pub struct RunnerPool {
 
 pub struct FinishedRun {
     pub id: RunId,
-    /// The requested run, with rules in place of its aims.
+    /// The requested run, with rules in place of its targeted faults.
     pub case: TestCase,
     pub outcome: RunOutcome,
 }
@@ -80,7 +80,7 @@ impl RunnerPool {
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,
-            aims: case.aims.clone(),
+            targeted: case.targeted.clone(),
             generator: FaultGenerator { nodes: case.instances, ..self.generator.clone() },
         };
         let runner = self.runs.iter().position(Option::is_none).expect("a runner is idle");
@@ -99,8 +99,8 @@ impl RunnerPool {
         };
         let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
         let (id, mut case) = self.runs[runner].take().expect("a runner answers only requests");
-        case.aims.clear();
-        for (_, rule) in &outcome.strikes {
+        case.targeted.clear();
+        for (_, rule) in &outcome.injected {
             case.script.faults.extend(Script::parse(rule).expect("a written rule can be read").faults);
         }
         Ok(Some(FinishedRun { id, case, outcome }))

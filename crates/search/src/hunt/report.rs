@@ -50,7 +50,7 @@ struct RunSize {
     instances: u32,
     virtual_seconds: f64,
     events: FaultEvents,
-    /// The moments at which faults began.
+    /// The injection points at which faults began.
     moments: Vec<String>,
     /// Hash of the recording.
     recording: Option<String>,
@@ -87,7 +87,7 @@ impl RunSize {
             instances: case.instances,
             virtual_seconds: rounded_seconds(outcome.map_or(case.limit, |outcome| outcome.now)),
             events: outcome.map_or(FaultEvents::default(), |outcome| outcome.events),
-            moments: outcome.map_or(Vec::new(), |outcome| outcome.struck_moments.clone()),
+            moments: outcome.map_or(Vec::new(), |outcome| outcome.injections_in_words.clone()),
             recording: outcome.map(|outcome| outcome.recording.clone()),
         }
     }

@@ -20,8 +20,8 @@ use splay_model::script::Script;
 use splay_runtime::program::Program;
 
 use super::args::HuntArgs;
+use super::injection::Injector;
 use super::messages::{RunOutcome, RunRequest};
-use super::moments::Moments;
 use super::monitor::{Judgement, observe};
 
 /// Serves requests until standard input ends.
@@ -59,16 +59,16 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     let verdict_after = request.judge_after.filter(|_| request.needs_verdict);
     let judgement = Judgement { failures: args.failures, check_time: options.check_time, verdict_after };
     let rules = scenario.faults().map_or(Vec::new(), |script| script.faults.clone());
-    let moments = Rc::new(RefCell::new(Moments::new(request.generator, rules, request.aims)));
-    let striker = moments.clone();
+    let injector = Rc::new(RefCell::new(Injector::new(request.generator, rules, request.targeted)));
+    let hooked = injector.clone();
     let outcome = observe(config, request.limit, judgement, request.detailed, |simulation| {
-        simulation.strike(Box::new(move |step| striker.borrow_mut().before(step)));
+        simulation.strike(Box::new(move |step| hooked.borrow_mut().before(step)));
     })?;
-    let mut moments = moments.borrow_mut();
+    let mut injector = injector.borrow_mut();
     Ok(RunOutcome {
-        moments: std::mem::take(&mut moments.counts).into_iter().collect(),
-        strikes: std::mem::take(&mut moments.strikes),
-        struck_moments: std::mem::take(&mut moments.sentences),
+        points: std::mem::take(&mut injector.counts).into_iter().collect(),
+        injected: std::mem::take(&mut injector.injected),
+        injections_in_words: std::mem::take(&mut injector.sentences),
         ..outcome
     })
 }

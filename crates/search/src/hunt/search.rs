@@ -10,22 +10,22 @@ use splay_engines::report::check_results::VerdictState;
 use splay_model::script::Script;
 use splay_model::seed::SplitMix64;
 
-use super::aim::{Aim, Targets};
 use super::generate::{FaultGenerator, active_periods, only_reorders};
+use super::injection::PointKind;
 use super::messages::{FoundViolation, RunOutcome};
-use super::moments::MomentKind;
 use super::pool::{FinishedRun, RunId, RunnerPool};
+use super::targets::{TargetedFault, Targets};
 use super::{SearchControl, TestCase, note};
 
 /// Number of runs after which a result influences the choice of new ones. It limits the useful number of
 /// cores.
 const LEARNING_DELAY: u64 = 64;
 
-/// Share of the runs that vary an earlier run.
-const MUTATION_SHARE: f64 = 0.6;
+/// Fraction of the runs that vary an earlier run.
+const MUTATION_FRACTION: f64 = 0.6;
 
 /// The first runs have only faults at random times, which suffice for plain mistakes.
-const RUNS_WITHOUT_AIMS: u64 = 40;
+const UNTARGETED_RUNS: u64 = 40;
 
 pub struct Search<'a> {
     /// The run without generated faults; its seed is the first one.
@@ -43,8 +43,8 @@ pub struct Search<'a> {
     pub varies_size: bool,
     /// Runs of earlier hunts, which come first.
     pub kept: &'a [TestCase],
-    /// The moments of the first run.
-    pub moments: &'a [(MomentKind, u32)],
+    /// The injection points of the first run.
+    pub points: &'a [(PointKind, u32)],
 }
 
 /// Protocols that agree need three nodes.
@@ -87,8 +87,8 @@ pub struct FailingRun {
     pub run: u64,
     pub case: TestCase,
     pub found: FoundViolation,
-    /// The aims that have struck in it.
-    pub aims: Vec<Aim>,
+    /// The targeted faults that were injected in it.
+    pub targeted: Vec<TargetedFault>,
 }
 
 /// Runs that reached new states, and all states reached so far.
@@ -124,19 +124,19 @@ impl Search<'_> {
         }
         let mut random = SplitMix64::stream(first.seed, number);
         let plain = self.random_case(number, corpus, &mut random);
-        if number < RUNS_WITHOUT_AIMS {
+        if number < UNTARGETED_RUNS {
             return plain;
         }
-        let aimed = match random.below(8) {
+        let targeted = match random.below(8) {
             0..4 => {
                 let (seed, script) = (first.seed.wrapping_add(number), first.script.clone());
-                Some(TestCase { seed, script, aims: targets.usual_aims(&mut random), ..plain.clone() })
+                Some(TestCase { seed, script, targeted: targets.usual_faults(&mut random), ..plain.clone() })
             }
-            4 => Some(TestCase { aims: targets.usual_aims(&mut random), ..plain.clone() }),
+            4 => Some(TestCase { targeted: targets.usual_faults(&mut random), ..plain.clone() }),
             5 => targets.rare_case(&mut random),
             _ => None,
         };
-        aimed.filter(|case| !case.aims.is_empty()).unwrap_or(plain)
+        targeted.filter(|case| !case.targeted.is_empty()).unwrap_or(plain)
     }
 
     /// A missed deadline does not count if faults began while it ran. Returns the run without them.
@@ -154,7 +154,7 @@ impl Search<'_> {
         let seed = first.seed.wrapping_add(number);
         let latency =
             if self.varies_latency { LATENCIES[random.below(LATENCIES.len() as u32) as usize] } else { None };
-        if corpus.cases.is_empty() || random.unit() >= MUTATION_SHARE {
+        if corpus.cases.is_empty() || random.unit() >= MUTATION_FRACTION {
             let instances = self.cluster_size(random);
             let generator = FaultGenerator { nodes: instances, ..self.generator.clone() };
             let script = generator.add_rules(&first.script, random);
@@ -190,7 +190,7 @@ impl Search<'_> {
         let begun = Instant::now();
         let mut corpus = Corpus::default();
         let mut follow_ups = Vec::new();
-        let mut targets = Targets::new(self.generator, &self.start, self.moments);
+        let mut targets = Targets::new(self.generator, &self.start, self.points);
         let (mut next, mut learned, mut last) = (0, 0, self.runs);
         let mut in_progress: BTreeMap<RunId, u64> = BTreeMap::new();
         let mut made: BTreeMap<u64, (TestCase, RunOutcome)> = BTreeMap::new();
@@ -200,7 +200,7 @@ impl Search<'_> {
                 while learned + LEARNING_DELAY <= next
                     && let Some((case, outcome)) = made.remove(&learned)
                 {
-                    targets.learn(&case, &outcome.moments);
+                    targets.learn(&case, &outcome.points);
                     follow_ups
                         .extend(outcome.found.as_ref().and_then(|found| self.without_excuse(&case, found)));
                     corpus.learn(case, &outcome);
@@ -235,9 +235,13 @@ impl Search<'_> {
                     && number < last
                 {
                     last = number;
-                    let aims = outcome.strikes.iter().map(|(aim, _)| *aim).collect();
-                    failing =
-                        Some(FailingRun { run: number + 1, case: case.clone(), found: found.clone(), aims });
+                    let targeted = outcome.injected.iter().map(|(fault, _)| *fault).collect();
+                    failing = Some(FailingRun {
+                        run: number + 1,
+                        case: case.clone(),
+                        found: found.clone(),
+                        targeted,
+                    });
                 }
                 made.insert(number, (case, outcome));
             }

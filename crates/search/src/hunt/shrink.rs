@@ -12,11 +12,11 @@ use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::SplitMix64;
 use splay_runtime::host::VERDICT;
 
-use super::aim::Aim;
 use super::generate::{FaultGenerator, listed_nodes, node_set};
 use super::messages::{FoundViolation, LostPacket, RunOutcome};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::counts_as_violation;
+use super::targets::TargetedFault;
 use super::{SearchControl, TestCase};
 
 const MAX_RUNS: u32 = 1000;
@@ -27,8 +27,8 @@ const MAX_IDLE_RUNS: u32 = 150;
 /// Random runs per batch.
 const BATCH_RUNS: u32 = 50;
 
-/// Numbers of moments that pass before a single aim strikes.
-const EARLY_MOMENTS: [u32; 8] = [0, 1, 2, 3, 4, 6, 9, 14];
+/// Numbers of injection points that pass before a single targeted fault is injected.
+const EARLY_POINTS: [u32; 8] = [0, 1, 2, 3, 4, 6, 9, 14];
 
 const MAX_ROUNDS: u32 = 3;
 
@@ -76,10 +76,10 @@ pub struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Returns the smallest failing run that was found. `aims` have struck in the given one.
-    pub fn shrink(&mut self, case: TestCase, aims: &[Aim]) -> Result<TestCase, Failure> {
+    /// Returns the smallest failing run that was found. `targeted` were injected in the given one.
+    pub fn shrink(&mut self, case: TestCase, targeted: &[TargetedFault]) -> Result<TestCase, Failure> {
         let max_limit = case.limit;
-        let case = self.aim_alone(case, aims)?;
+        let case = self.target_alone(case, targeted)?;
         let case = self.resolve_nodes(case)?;
         let plain = TestCase { latency: None, ..case.clone() };
         let case = if plain == case { case } else { self.try_cases(case, vec![plain])?.0 };
@@ -102,17 +102,17 @@ impl Shrinker<'_> {
         self.shorten_run(case)
     }
 
-    /// Tries each aim without all other faults, the last one first. To remove rules does not find these runs, because the
-    /// moment then comes at another time.
-    fn aim_alone(&mut self, case: TestCase, aims: &[Aim]) -> Result<TestCase, Failure> {
+    /// Tries each targeted fault without all other faults, the last one first. Removing rules does not find these runs,
+    /// because the injection point then comes at another time.
+    fn target_alone(&mut self, case: TestCase, targeted: &[TargetedFault]) -> Result<TestCase, Failure> {
         let mut candidates = Vec::new();
-        let mut aims = aims.to_vec();
-        aims.dedup();
-        for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_MOMENTS) {
-            candidates.extend(aims.iter().rev().copied().map(|mut aim| {
-                aim.skip = skip;
+        let mut targeted = targeted.to_vec();
+        targeted.dedup();
+        for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_POINTS) {
+            candidates.extend(targeted.iter().rev().copied().map(|mut fault| {
+                fault.skip = skip;
                 let seed = case.seed.wrapping_add(skip.into());
-                TestCase { seed, latency, script: Script::default(), aims: vec![aim], ..case.clone() }
+                TestCase { seed, latency, script: Script::default(), targeted: vec![fault], ..case.clone() }
             }));
         }
         Ok(self.try_cases(case, candidates)?.0)

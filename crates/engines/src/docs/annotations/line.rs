@@ -108,7 +108,7 @@ fn meaning(text: &str) -> String {
     text.trim().trim_start_matches('#').trim().to_owned()
 }
 
-/// Splits `TYPE rest` at the end of the type: at a blank outside of brackets and quotes, which is not beside
+/// Splits `TYPE rest` at the end of the type: at a space outside of brackets and quotes, which is not beside
 /// a `|`, a `,` inside of `fun(...)` or the `:` before a function's result.
 fn split_type(text: &str) -> (&str, &str) {
     let bytes = text.as_bytes();

@@ -39,17 +39,17 @@ pub enum Command {
 
 /// Executes commands. Returns true if the worker has to stop.
 pub(super) fn execute_commands(worker: &mut Worker, commands: impl IntoIterator<Item = Command>) -> bool {
-    commands.into_iter().any(|command| carry_out(worker, command))
+    commands.into_iter().any(|command| execute(worker, command))
 }
 
 /// Waits for a command and executes it.
 pub(super) fn wait_for_commands(worker: &mut Worker, commands: &Receiver<Command>) -> bool {
     // If all senders are gone, waiting would never end.
-    commands.recv().map_or(true, |command| carry_out(worker, command))
+    commands.recv().map_or(true, |command| execute(worker, command))
         || execute_commands(worker, commands.try_iter())
 }
 
-fn carry_out(worker: &mut Worker, command: Command) -> bool {
+fn execute(worker: &mut Worker, command: Command) -> bool {
     match command {
         Command::Stop => return true,
         Command::Evaluate { instance, evaluation, code, stopper, on_report } => {

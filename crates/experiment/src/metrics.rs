@@ -44,11 +44,11 @@ pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
     counters
 }
 
-/// Figures that every run has. They keep their names if the program measures something of the same name.
+/// Metrics that every run has. They keep their names if the program measures something of the same name.
 pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
 
-/// Computes the figures of a run from its files: the engine's counters for each instance, and count, mean, median and 99th
-/// percentile of each measure. The mean has the measure's name, or `NAME.mean` if another figure has that.
+/// Computes the metrics of a run from its files: the engine's counters for each instance, and count, mean, median and 99th
+/// percentile of each measure. The mean has the measure's name, or `NAME.mean` if another metric has that.
 pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
     let summary = read_json(&folder.join("summary.json"));
     let instances = summary["instances"].as_f64().unwrap_or(1.0).max(1.0);
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_figure_has_a_name_of_its_own() {
+    fn each_metric_has_a_name_of_its_own() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
         write("summary.json", r#"{"instances": 1, "duration_seconds": 2.5}"#);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_a_run_become_figures() {
+    fn files_of_a_run_become_metrics() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
         write(

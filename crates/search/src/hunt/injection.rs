@@ -1,5 +1,5 @@
-//! Moments of a run: the points between two steps of a node. Moments are of one kind if their steps are, whatever their nodes
-//! and data. This file counts the kinds that a run shows, strikes at those that the run aims at, and puts moments into words.
+//! Injection points: the points between two steps of a node. Points are of one kind if their steps are, whatever their nodes
+//! and data. This file counts the kinds that a run shows, injects the run's targeted faults, and describes points in words.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use splay_runtime::driver::{FileChange, Step};
 use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
 
-use super::aim::Aim;
 use super::generate::FaultGenerator;
+use super::targets::TargetedFault;
 
 /// Further kinds of a run are ignored: messages of binary protocols can look all different.
 const MAX_KINDS: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct MomentKind {
+pub struct PointKind {
     /// Hash of the steps before and after it.
     hash: u64,
     /// The step after it.
@@ -57,51 +57,51 @@ impl std::fmt::Display for StepName {
     }
 }
 
-/// The moments of one run.
-pub struct Moments {
+/// The injection points of one run.
+pub struct Injector {
     generator: FaultGenerator,
     calls: Calls,
     /// By node: its last step, unless it has waited since.
     previous: BTreeMap<u32, StepName>,
-    /// Number of moments of each kind, in the time of faults.
-    pub counts: BTreeMap<MomentKind, u32>,
-    aims: Vec<Aim>,
-    /// The rules of the script, and those that aims have added.
+    /// Number of injection points of each kind, in the time of faults.
+    pub counts: BTreeMap<PointKind, u32>,
+    targeted: Vec<TargetedFault>,
+    /// The rules of the script, and those that targeted faults have added.
     rules: Vec<FaultRule>,
-    /// The aims that have struck, and their rules.
-    pub strikes: Vec<(Aim, String)>,
+    /// The targeted faults that were injected, and their rules.
+    pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
     pub sentences: Vec<String>,
 }
 
-impl Moments {
-    pub fn new(generator: FaultGenerator, rules: Vec<FaultRule>, aims: Vec<Aim>) -> Moments {
-        Moments {
+impl Injector {
+    pub fn new(generator: FaultGenerator, rules: Vec<FaultRule>, targeted: Vec<TargetedFault>) -> Injector {
+        Injector {
             generator,
             calls: Calls::default(),
             previous: BTreeMap::new(),
             counts: BTreeMap::new(),
-            aims,
+            targeted,
             rules,
-            strikes: Vec::new(),
+            injected: Vec::new(),
             sentences: Vec::new(),
         }
     }
 
-    /// Handles the moment before a step. Returns the rule of a fault that begins at it.
+    /// Handles the injection point before a step. Returns the rule of a fault that begins at it.
     pub fn before(&mut self, step: &NodeStep<'_>) -> Option<FaultRule> {
         if step.at >= self.generator.until {
             return None;
         }
         let (next, name) = self.name(step)?;
         let previous = self.previous.remove(&step.node).unwrap_or_default();
-        let kind = MomentKind {
+        let kind = PointKind {
             hash: previous.hash.rotate_left(1) ^ name.hash,
             next,
             unsynced: step.has_unsynced_data,
             granted: previous.is_grant,
         };
-        let rule = self.count(kind).and_then(|count| self.strike(kind, count, step));
+        let rule = self.count(kind).and_then(|count| self.inject(kind, count, step));
         let begins_here = |rule: &&FaultRule| {
             (rule.when.start(), rule.before_step) == (step.at, Some(step.number))
                 && rule.stepping_node() == Some(step.node)
@@ -114,8 +114,8 @@ impl Moments {
         rule
     }
 
-    /// Counts a moment. Returns its number among those of its kind, from 1.
-    fn count(&mut self, kind: MomentKind) -> Option<u32> {
+    /// Counts an injection point. Returns its number among those of its kind, from 1.
+    fn count(&mut self, kind: PointKind) -> Option<u32> {
         let has_room = self.counts.len() < MAX_KINDS;
         let count =
             if has_room { self.counts.entry(kind).or_default() } else { self.counts.get_mut(&kind)? };
@@ -123,10 +123,10 @@ impl Moments {
         Some(*count)
     }
 
-    /// Uses up an aim that is due. An aim whose fault is not allowed at present waits for the next moment of its kind.
-    fn strike(&mut self, kind: MomentKind, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
-        let index = self.aims.iter().position(|aim| aim.moment == kind && aim.skip < count)?;
-        let rule = self.aims[index].rule(step, self.generator.until)?;
+    /// Uses up a targeted fault that is due. A fault that is not allowed at present waits for the next point of its kind.
+    fn inject(&mut self, kind: PointKind, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
+        let index = self.targeted.iter().position(|fault| fault.point == kind && fault.skip < count)?;
+        let rule = self.targeted[index].rule(step, self.generator.until)?;
         // Delays do not excuse a missed deadline, so they must not add up.
         let delays = |rule: &FaultRule| {
             matches!((&rule.fault, rule.when), (Fault::Delay(..), RuleTime::During(from, to)) if (from..to).contains(&step.at))
@@ -140,7 +140,7 @@ impl Moments {
             self.rules.pop();
             return None;
         }
-        self.strikes.push((self.aims.remove(index), rule.to_string()));
+        self.injected.push((self.targeted.remove(index), rule.to_string()));
         Some(rule)
     }
 
@@ -204,7 +204,7 @@ fn grants(results: &[u8]) -> bool {
     values.peek().is_some() && values.all(|value| value.as_bool() != Some(false))
 }
 
-/// Says at which moment a fault began: "instance 1 crashed between `decide` to 2 and writing `decisions`".
+/// Says at which injection point a fault began: "instance 1 crashed between `decide` to 2 and writing `decisions`".
 fn sentence(rule: &FaultRule, step: &NodeStep<'_>, previous: &StepName, next: &StepName) -> String {
     let loses_power = matches!(
         rule.fault,

@@ -1,5 +1,5 @@
-//! Figures that the user defines in `figures.lua` beside the program. They are computed from the files of the runs, so
-//! a new figure needs no new run. Each run keeps its figures until `figures.lua` changes.
+//! Metrics that the user defines in `figures.lua` beside the program. They are computed from the files of the runs, so
+//! a new metric needs no new run. Each run keeps its metrics until `figures.lua` changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,7 +11,7 @@ use splay_engines::failure::Failure;
 use splay_engines::input::program_files::read_file;
 use splay_engines::pool::own_command;
 
-use crate::figures::{self, Sample};
+use crate::metrics::{self, Sample};
 use crate::store::{RunRecord, Store};
 
 /// The program that calls the user's function.
@@ -29,7 +29,7 @@ struct Run<'a> {
     counters: BTreeMap<String, Vec<(f64, f64)>>,
 }
 
-/// Figures of a run as they are kept, with the hash of the file that defined them.
+/// Metrics of a run as they are kept, with the hash of the file that defined them.
 #[derive(Serialize, Deserialize)]
 struct Kept {
     definition: String,
@@ -66,7 +66,7 @@ fn list_or_empty_object<'de, D: serde::Deserializer<'de>, T: DeserializeOwned>(
     }
 }
 
-/// Adds the user's figures to the runs that succeeded. Returns the names of those that are no number in some run.
+/// Adds the user's metrics to the runs that succeeded. Returns the names of those that are no number in some run.
 pub fn add(
     file: Option<&Path>,
     store: &Store,
@@ -99,11 +99,11 @@ pub fn add(
     for record in &missing {
         let results = store.run(&record.id);
         let mut samples: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
-        for sample in figures::samples(&results) {
+        for sample in metrics::samples(&results) {
             samples.entry(sample.measure.clone()).or_default().push(sample);
         }
         let RunRecord { id, seed, levels, figures, .. } = &**record;
-        let run = Run { id, seed: *seed, levels, figures, samples, counters: figures::counters(&results) };
+        let run = Run { id, seed: *seed, levels, figures, samples, counters: metrics::counters(&results) };
         serde_json::to_writer(&mut lines, &run).expect("plain data always has a JSON form");
         lines.push(b'\n');
     }
