@@ -13,7 +13,7 @@ local M = {}
 ---@return string text
 M.encode = core.encode
 
---- Decodes a base64 text. The function ignores blanks, line ends and missing padding.
+--- Decodes a base64 text. The function ignores spaces, line ends and missing padding.
 ---
 --- `base64.decode("aGVsbG8=")  --> "hello"`
 ---

@@ -1,5 +1,5 @@
 # House style of Lua sources: two-space indents, at most 100 columns and 500 lines of code a file (without
-# comments and blanks), nothing trailing, and an annotation above every public
+# comments and empty lines), nothing trailing, and an annotation above every public
 # function of a library.
 
 function complain(line, what) {

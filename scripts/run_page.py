@@ -102,7 +102,7 @@ def look_at_violation(page: Page) -> None:
     found = re.search(r"watch it: (\S+)", told)
     assert found, told
     page.goto(Path(found[1]).absolute().as_uri())
-    # It opens before the violation, which the story ends with.
+    # It opens before the violation, with which the event summary ends.
     expect(page.locator(".story li.violated")).to_contain_text("one holds the lock: 2 hold it")
     expect(page.locator(".story li.violated.later")).to_have_count(1)
 

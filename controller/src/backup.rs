@@ -1,4 +1,4 @@
-//! Backups of a controller's data folder: an archive with the database as it was at one moment, the certificate and
+//! Backups of a controller's data folder: an archive with the database as it was at one instant, the certificate and
 //! the result files. The controller may run meanwhile.
 
 use std::fs::File;
@@ -128,7 +128,7 @@ fn check_space(config: &Config, file: &Path, with_results: bool) -> anyhow::Resu
     } else {
         0
     };
-    // The copy of the database exists twice for a moment: as a file and in the archive.
+    // The copy of the database briefly exists twice: as a file and in the archive.
     let results = if with_results { size_of(&config.data.join(RESULTS)) } else { 0 };
     let needed = 2 * size_of(&config.data.join(DATABASE)) + results;
     if needed + reserve > free {

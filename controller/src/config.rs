@@ -57,7 +57,7 @@ pub struct Config {
     /// Largest size of a job's key store, in bytes: keys, values and the last thousand changes.
     #[serde(deserialize_with = "fields::bytes")]
     pub max_etcd_bytes: usize,
-    /// Share of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
+    /// Fraction of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
     pub max_exclusive_share: f64,
     /// Seconds between two status messages of a splayd.
     #[serde(deserialize_with = "fields::whole_seconds")]
@@ -234,7 +234,7 @@ impl Config {
         }
         if !(0.0..=1.0).contains(&self.max_exclusive_share) {
             let share = self.max_exclusive_share;
-            return wrong(&format!("max_exclusive_share is {share}: a share from 0 to 1 is allowed"));
+            return wrong(&format!("max_exclusive_share is {share}: it must be a fraction from 0 to 1"));
         }
         if !(0.0..=36_500.0).contains(&self.retention.days) {
             return wrong(&format!(

@@ -76,8 +76,8 @@ fn database_room((free, total): (u64, u64), reusable: u64, reserve: Option<u64>)
     (free.saturating_sub(reserve) + if can_write { reusable } else { 0 }, can_write)
 }
 
-/// Measures the room of the disks. The hub does so between two commits: a figure that had waited in its queue would not count
-/// the reports before it, and their space would be given away twice.
+/// Measures the free disk space. The hub does so between two commits: a value that had waited in its queue would not
+/// count the reports before it, and their space would be given away twice.
 #[derive(Debug)]
 pub struct DiskWatch {
     /// Data folder; `None`: the database is elsewhere.

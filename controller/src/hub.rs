@@ -344,7 +344,7 @@ impl HubTask {
         Ok(())
     }
 
-    /// Stores the changes, then carries out the actions.
+    /// Stores the changes, then executes the actions.
     async fn store_and_act(&mut self) -> Result<(), StoreError> {
         let mut commit = Commit::default();
         let actions = self.prepare_actions(&mut commit).await?;
@@ -413,7 +413,7 @@ impl HubTask {
         Ok(())
     }
 
-    /// Carries out the actions whose outcome the state must know before its changes are stored. Returns all actions.
+    /// Executes the actions whose outcome the state must know before its changes are stored. Returns all actions.
     async fn prepare_actions(&mut self, commit: &mut Commit) -> Result<Vec<Action>, StoreError> {
         let mut all = Vec::new();
         loop {

@@ -116,11 +116,11 @@ struct SplaydBlocks {
 pub struct LogRange {
     /// Only what was stored up to this arrival.
     pub until: Option<u64>,
-    /// Only the end of the log: at least so many lines, if there are as many, and few more.
+    /// Only the end of the log: at least this many lines, if it has them, and few more.
     pub recent: Option<u64>,
 }
 
-/// Returns the time from which on a log has at least so many lines; `None`: it has no more.
+/// Returns the time after which a log has at least the given number of lines; `None`: it has no more.
 fn start_of_last(blocks: &[BlockInfo], lines: u64) -> Option<u64> {
     let mut starts: Vec<(u64, u64)> = blocks.iter().map(|block| (block.first_us, block.lines)).collect();
     starts.sort_unstable_by(|a, b| b.cmp(a));
@@ -177,7 +177,7 @@ pub struct LogReader {
 }
 
 impl LogReader {
-    /// Opens the log as it is stored at the moment.
+    /// Opens the log as it is currently stored.
     pub async fn open(
         store: Store,
         job: String,

@@ -20,7 +20,7 @@ use splay_protocol::api::{NewJoinToken, Role, User};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
-/// Deploys SPLAY jobs on many machines.
+/// Deploy SPLAY jobs on many machines.
 ///
 /// `serve` runs the controller. The other commands work on its data folder, also while it runs.
 /// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 wrong configuration.
@@ -35,15 +35,14 @@ struct Arguments {
 enum Command {
     /// Accept splayds and users, and run jobs
     ///
-    /// The first start makes a certificate and an administrator, `admin`, whose password is printed
-    /// once. SIGTERM and Ctrl-C end it in order; jobs go on and are taken up again at the next start.
+    /// The first start creates a certificate and an administrator, `admin`, whose password is printed
+    /// once. SIGTERM and Ctrl-C shut it down gracefully; jobs continue, and the next start resumes them.
     /// SIGHUP renews the certificate.
     #[command(
-        after_help = "Examples:\n  splay-controller serve\n  splay-controller serve --data /var/lib/splay --listen 0.0.0.0:8443 --url https://splay.example.org:8443\n  splay-controller serve --config /etc/splay/controller.toml --database postgres://splay@localhost/splay"
+        after_help = "Examples:\n  splay-controller serve\n  splay-controller serve --data /var/lib/splay --url https://splay.example.org:8443\n  splay-controller serve --config controller.toml --database postgres://splay@localhost/splay"
     )]
     Serve {
-        /// URL at which splayds and users reach the controller, for join tokens and its own
-        /// certificate [default: from --listen]
+        /// Announce this URL in join tokens and in the controller's own certificate [default: from --listen]
         #[arg(long, value_name = "URL")]
         url: Option<String>,
         #[command(flatten)]
@@ -76,7 +75,7 @@ enum Command {
         #[command(flatten)]
         options: CommonOptions,
     },
-    /// Print the job table each instance of a job receives, one JSON object a line
+    /// Print the job table each instance of a job receives, one JSON object per line
     ///
     /// The lists depend on the options alone: the same seed gives the same lists everywhere, so
     /// this shows what `splay run` with the same options tells its instances.
@@ -88,18 +87,18 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum TokenCommand {
-    /// Make a join token and print it
+    /// Create a join token and print it
     #[command(
         after_help = "Examples:\n  splay-controller token create\n  splay-controller token create --uses 40 --expires 2d --url https://controller.example:8443"
     )]
     Create {
-        /// Number of splayds that can enrol with the token
+        /// Let N splayds enrol with the token
         #[arg(long, default_value = "1", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         uses: u32,
-        /// Lifetime: seconds, or a number with s, m, h or d
+        /// Let the token expire after this time: seconds, or a number with s, m, h or d
         #[arg(long, default_value = "7d", value_name = "TIME", value_parser = parse_duration)]
         expires: f64,
-        /// URL at which splayds reach the controller (default: the URL of its last start)
+        /// Direct splayds to the controller at this URL (default: the URL of its last start)
         #[arg(long, value_name = "URL")]
         url: Option<String>,
         #[command(flatten)]
@@ -116,7 +115,7 @@ enum UserCommand {
     Add {
         /// Name of the user
         name: String,
-        /// Rights of the user
+        /// Give the user this role
         #[arg(long, value_enum, default_value = "user")]
         role: RoleName,
         /// Read the password from standard input
@@ -148,28 +147,28 @@ enum RoleName {
 /// Options that several commands share.
 #[derive(Debug, clap::Args)]
 struct CommonOptions {
-    /// Configuration file (TOML); flags override it
+    /// Read this configuration file (TOML); options override it
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Folder of the database, results and the certificate
+    /// Keep the database, the results and the certificate in this folder
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// URL of a PostgreSQL database (default: a file in the data folder)
+    /// Use the PostgreSQL database at this URL (default: a file in the data folder)
     #[arg(long, value_name = "URL")]
     database: Option<String>,
-    /// Address and port to listen on (serve)
+    /// Listen on this address and port (serve)
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
-    /// Folder of result files, shared by all controllers of a database (serve)
+    /// Keep result files in this folder, which all controllers of a database share (serve)
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
-    /// URL at which other controllers on the same database reach this one (serve)
+    /// Announce this URL to the other controllers of the database (serve)
     #[arg(long, value_name = "URL")]
     internal_url: Option<String>,
-    /// Certificate chain in PEM (serve)
+    /// Present this certificate chain, in PEM (serve)
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// Private key of the certificate in PEM (serve)
+    /// Use this private key of the certificate, in PEM (serve)
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
 }

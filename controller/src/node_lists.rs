@@ -9,19 +9,19 @@ use splay_model::{ListType, NodeLists, loopback_nodes};
 /// Options of `splay-controller lists`.
 #[derive(Debug, clap::Args)]
 pub struct NodeListOptions {
-    /// Instances in the job
+    /// Assume a job of N instances
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     instances: u32,
-    /// Port of the first instance; the others follow
+    /// Assign consecutive ports from this one on
     #[arg(long, value_name = "PORT", default_value = "20000", value_parser = clap::value_parser!(u16).range(1..))]
     first_port: u16,
-    /// First nodes of the job, or random ones
+    /// Fill each list with the first nodes, or with random ones
     #[arg(long, value_enum, default_value = "head")]
     list_type: ListKind,
-    /// Nodes in a list (default: all)
+    /// Put K nodes into each list (default: all)
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
     list_size: Option<u32>,
-    /// Seed of random lists
+    /// Seed the random lists
     #[arg(long, value_name = "SEED", default_value = "1")]
     seed: u64,
     /// Print only the table of the instance at this position, counted from 1

@@ -14,7 +14,7 @@ use crate::store::{Commit, Store, StoreError};
 /// Size of the parts in which a file is read.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Place and size limit of result files.
+/// Location and size limit of result files.
 #[derive(Debug, Clone)]
 pub struct ResultStorage {
     /// Folder of result files; absent: the database.

@@ -185,7 +185,7 @@ impl Sessions {
     }
 
     /// Refuses a second machine with the key of a splayd that is connected. Its machine was probably copied after it had
-    /// joined. If both were let in, they would replace each other's sessions for ever.
+    /// joined. If both were let in, they would replace each other's sessions forever.
     async fn refuse_clone(
         &self,
         known: &SplaydRecord,
@@ -326,7 +326,7 @@ impl Sessions {
         let message = match decode(bytes) {
             Ok(message) => message,
             Err(DecodeError::Message(error)) => {
-                // The splayd would repeat a report for ever that does not count.
+                // The splayd would retransmit a rejected report forever.
                 if let Ok(AnyReport { report }) = decode(bytes) {
                     tracing::warn!(splayd, "a report is not understood: {error}");
                     let job = report.event.into_values().next().unwrap_or_default().job;

@@ -1,4 +1,4 @@
-//! No report of a splayd ends the controller, or is repeated for ever. Bad values are in the history of the job.
+//! No report of a splayd ends the controller, or is repeated forever. Bad values are in the history of the job.
 
 use std::time::Duration;
 

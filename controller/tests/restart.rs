@@ -15,7 +15,7 @@ async fn wait_for(client: &Client, id: &str, state: &str) -> serde_json::Value {
     client.get(&path).await
 }
 
-/// Kills a controller at ever later moments of a job. Every time, each instance starts once, and
+/// Kills a controller at ever later points of a job. Every time, each instance starts once, and
 /// each line and result is stored once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_controller_killed_at_any_moment_loses_nothing() {
@@ -134,7 +134,7 @@ async fn churn_is_replayed_and_survives_a_lost_splayd_and_a_restart() {
     assert_eq!((&job["instances"], &job["churn"]["spares"]), (&json!(4), &json!(2)));
     until("the first three", async || controller.client.get(&format!("/jobs/{id}")).await["running"] == 3)
         .await;
-    // The splayd of position 2 is lost for good: its instance moves to a spare seat and runs again.
+    // The splayd of position 2 is lost permanently: its instance moves to a spare seat and runs again.
     let lost = controller.client.get(&format!("/jobs/{id}")).await["members"][1]["splayd_name"].clone();
     let number: usize = lost.as_str().unwrap().strip_prefix("node-").unwrap().parse().unwrap();
     splayds[number - 1].kill();

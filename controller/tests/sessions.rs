@@ -139,7 +139,7 @@ async fn protocol_errors_end_only_the_session_that_causes_them() {
         b"nonsense".to_vec(),
         vec![b'l'; 100],
         vec![b'x'; MAX_MESSAGE_BYTES + 10],
-        // No splayd has sent so many reports.
+        // No splayd has sent that many reports.
         encode(&report(u64::MAX, done())),
         // A second greeting.
         encode(&Identity::new("x", 1, &join).enrol(Identity::new("x", 1, &join).hello(b"", vec![], "a"))),

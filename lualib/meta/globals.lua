@@ -132,7 +132,7 @@ job.on_stop = nil
 
 --- A table that the application sets to show its overlay. `splay plot` and `splay run --plot` draw
 --- it as a ring, a tree or a graph. Each field is a value, or a function that returns it. The
---- runtime reads the fields when the instance ends in any way, and on a testbed whenever somebody
+--- runtime reads the fields when the instance ends in any way, and on a testbed whenever a user
 --- looks at the job. So a function must neither wait nor change anything. A node is a table with
 --- `ip` and `port`.
 ---
@@ -189,7 +189,7 @@ view.links = nil
 ---@type splay.Node|false|fun(): splay.Node|false|nil
 view.parent = nil
 
---- A short text beside the node.
+--- A short label next to the node.
 ---
 --- ```lua not run: it is read when the instance ends
 --- view.label = function() return state end
@@ -197,10 +197,10 @@ view.parent = nil
 ---@type string|fun(): string?
 view.label = nil
 
---- One word for what this instance is at present. The page of a run colours the node by it, and
---- tells its changes.
+--- One word for the current role of this instance. The trace viewer colours the node by it, and
+--- lists its changes.
 ---
---- ```lua not run: a page reads it
+--- ```lua not run: the trace viewer reads it
 --- view.status = function() return role end
 --- ```
 ---
@@ -208,9 +208,9 @@ view.label = nil
 ---@type string|boolean|fun(): string|boolean|nil
 view.status = nil
 
---- Values that the page of a run shows for this instance: texts, numbers, nodes, and lists of them.
+--- Values that the trace viewer shows for this instance: texts, numbers, nodes, and lists of them.
 ---
---- ```lua not run: a page reads it
+--- ```lua not run: the trace viewer reads it
 --- view.state = function() return { term = term, leader = leader } end
 --- ```
 ---
@@ -218,10 +218,10 @@ view.status = nil
 ---@type table<string, any>|fun(): table<string, any>?
 view.state = nil
 
---- Words for the page of a run, such as sentences for changes of the status. The reference has a
---- list of them.
+--- Texts and styles for the trace viewer, such as sentences for changes of the status. The
+--- reference lists the keys.
 ---
---- ```lua not run: a page reads it
+--- ```lua not run: the trace viewer reads it
 --- view.words = { story = { leader = "Node {n} leads term {term}." } }
 --- ```
 ---

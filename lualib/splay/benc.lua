@@ -88,7 +88,7 @@ function M.receive(socket, max_length)
   return received(pcall(core.decode, bytes))
 end
 
--- The object to wrap sends and receives blocks already.
+-- The wrapped object already sends and receives blocks.
 local function class()
   local wrap, is_wrapped = require("splay.wrapped").class("#BENC", {
     send = function(self, data) return self.super:send(core.encode(data)) end,

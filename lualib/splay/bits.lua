@@ -61,7 +61,7 @@ function M.bits_to_ascii(bits)
   return table.concat(bytes)
 end
 
---- Shows bits as digits, with a blank after every eighth digit.
+--- Shows bits as digits, with a space after every eighth digit.
 ---
 --- `bits.show_bits("\5\128")  --> "00000101 10000000 "`
 ---

@@ -111,7 +111,7 @@ function M.eventually(name, condition, within)
   core.wake(within)
 end
 
---- Reports a violation. Call it at a place that the program must never reach.
+--- Reports a violation. Call it at a point that the program must never reach.
 ---
 --- ```lua
 --- local votes = { 1, 2, 3 }
@@ -123,8 +123,8 @@ end
 ---@param reason any? details for the report
 function M.unreachable(name, reason) violate(name, reason == nil and "was reached" or reason) end
 
---- Requires that at least one instance reaches a place in the program. Call the returned function
---- at that place. If no instance calls it during the run, the run violates the property.
+--- Requires that at least one instance reaches a point in the program. Call the returned function
+--- at that point. If no instance calls it during the run, the run violates the property.
 ---
 --- ```lua
 --- local repaired = check.reachable("a successor was replaced")
@@ -132,7 +132,7 @@ function M.unreachable(name, reason) violate(name, reason == nil and "was reache
 --- ```
 ---
 --- Errors: none.
----@param name string name of the property, reported if no instance reaches the place
+---@param name string name of the property, reported if no instance reaches the point
 ---@return fun() mark
 function M.reachable(name)
   if not declared[name] then

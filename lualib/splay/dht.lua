@@ -7,7 +7,7 @@
 ---
 --- Since: 0.1
 local bxor, tohex = require("bit").bxor, require("bit").tohex
-local core = require "splay.dht_core" -- nil from it: the Lua code below decides
+local core = require "splay.dht_core" -- if it returns nil, the Lua code below decides
 local base = require "splay.base_core"
 local tonumber, type, floor, byte = tonumber, type, math.floor, string.byte
 local concat, sort = table.concat, table.sort

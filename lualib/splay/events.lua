@@ -219,7 +219,7 @@ function M.periodic(period, f, force)
         else
           local count = (left_out[i] or 0) + 1
           left_out[i] = count
-          -- A few skipped calls are common in protocols, above all at the start.
+          -- A few skipped calls are common in protocols, especially at the start.
           if count == (tell_at[i] or 10) then
             tell_at[i] = 2 * count
             local text = "Periodic: %s still runs when it is due again; %d calls left out"
@@ -231,8 +231,8 @@ function M.periodic(period, f, force)
   end)
 end
 
---- Calls a function in rounds that all instances begin at the same moment: each time that so many
---- seconds have passed since the start of the job. Papers that simulate by cycles assume such
+--- Calls a function in rounds that all instances begin at the same time: at each multiple of the
+--- period after the start of the job. Papers that simulate by cycles assume such
 --- rounds. Each call has a new thread and gets the number of the round, which counts from 1.
 ---
 --- ```lua

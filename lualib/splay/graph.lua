@@ -62,7 +62,7 @@ end
 ---@return integer[]
 function Graph:degrees() return core.degrees(self.packed) end
 
---- Returns the clustering coefficient: the share of pairs of a node's neighbours that are
+--- Returns the clustering coefficient: the fraction of pairs of a node's neighbours that are
 --- neighbours too, as the mean over all nodes. A node with fewer than two neighbours counts as 0.
 ---
 --- `graph.new({ { 2, 3 }, { 3 }, {} }):clustering()  --> 1`
@@ -98,7 +98,7 @@ function Graph:without(positions)
   return setmetatable(rest, Graph)
 end
 
--- Returns the links of the instances that have answered, as places among these instances.
+-- Returns the links of the instances that have answered, as indexes into these instances.
 local function among_live(found)
   local value_of, all, places = require("splay.messages_core").node, {}, {}
   for position = 1, table.maxn(found) do
@@ -120,9 +120,9 @@ end
 
 --- Records the properties of the overlay of all live instances of a simulation as samples of
 --- `splay.measure`: the `indegree` of each node and its standard `deviation`, `clustering`, `path`,
---- `diameter`, and `outside`: the share of nodes that are not in the largest connected part. For
---- each of `removed`, a number of percent, `outside` has a sample without so many random nodes;
---- this number is its key.
+--- `diameter`, and `outside`: the fraction of nodes outside the largest connected component. For
+--- each percentage in `removed`, `outside` has a sample after removing that many random nodes;
+--- the percentage is its key.
 ---
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`

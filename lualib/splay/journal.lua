@@ -90,7 +90,7 @@ local function version_of(text)
   return text:find("^%d+\n") and 1 or text:find(HEADS[2]) and 2 or 1, 1
 end
 
--- Appends the pieces to a file beside the journal and returns a warning about them.
+-- Appends the pieces to a file next to the journal and returns a warning about them.
 local function set_aside(name, pieces)
   local aside = name .. ".damaged"
   local file, reason = io.open(aside, "ab")
@@ -108,7 +108,7 @@ local function set_aside(name, pieces)
 end
 
 local function read(name)
-  -- Opened to append first, which creates it: a file that cannot be read is no empty journal.
+  -- Opened to append first, which creates it: a file that cannot be read is not an empty journal.
   local file, reason = io.open(name, "ab")
   if not file then return nil, reason end
   file:close()
@@ -133,7 +133,7 @@ end
 ---@param name string name of the file
 ---@return splay.journal? journal nil after an error
 ---@return table|string records in the order of their `append`, or the reason of an error
----@return string? damage description of the unreadable bytes and of their new place
+---@return string? damage description of the unreadable bytes and of the file that keeps them
 function M.open(name)
   local text, reason = read(name)
   if not text then return nil, reason end

@@ -6,7 +6,7 @@ local own, embedded, own_modules = core.own, core.embedded, core.own_modules
 local loadfile, error, type, find = loadfile, error, type, string.find
 own().package, own().loaded = package, package.loaded
 
--- Stands in `package.loaded` for a module whose file runs. `module` replaces what is no table.
+-- Marks a module in `package.loaded` while its file runs. `module` replaces any non-table.
 local function LOADING() end
 
 -- Modules that `splay.published` completes for the program.

@@ -69,7 +69,7 @@ M.global_out = require("splay.out").print()
 -- Lines on standard output keep their level, so that the engine can store it.
 local plain_out, mark = M.global_out, require("splay.base_core").level
 
---- Returns the line of a message: the label of its level and its values, separated by four blanks.
+--- Returns the line of a message: the label of its level and its values, separated by four spaces.
 ---
 --- `log.global_write(3, "a", nil)  --> "W: a    nil"`
 ---

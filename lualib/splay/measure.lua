@@ -9,7 +9,7 @@
 ---
 --- `splay run` and `splay sim` write the samples to `samples.csv` in the results, with the time and
 --- the instance of each. On a testbed a sample is a line of the instance's log. `splay experiment`
---- computes mean, median and other figures of all runs from them.
+--- computes mean, median and other metrics of all runs from them.
 ---
 --- Since: 0.2
 local core = require "splay.measure_core"

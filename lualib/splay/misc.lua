@@ -98,7 +98,7 @@ M.equals = M.equal
 ---
 --- Manual: 'splay.misc'
 ---@param s string
----@param sep string? default a blank
+---@param sep string? default a space
 ---@return string[]
 function M.split(s, sep)
   if sep == "" then return { s } end
@@ -164,7 +164,7 @@ end
 M.random_peek_one = M.random_pick_one
 local pick_one = M.random_pick_one
 
---- Returns a random element of an array, or an array of `n` elements from different places.
+--- Returns a random element of an array, or an array of `n` elements from different indexes.
 ---
 --- `misc.random_pick({ 1, 2, 3 })  --> such as 2`
 --- `misc.random_pick({ 1, 2, 3 }, 2)  --> such as { 3, 1 }`

@@ -1,5 +1,5 @@
---- Shows a program all instances of a simulation at one moment. No message is sent, so the protocol
---- behaves as if nobody looked.
+--- Shows a program all instances of a simulation at one instant. No message is sent, so the
+--- observation does not affect the protocol.
 ---
 --- ```lua
 --- view = { "a", "b" }

@@ -23,7 +23,7 @@ local M = {}
 ---@field blacklist string[]? hosts that the instance cannot contact; `*` is a wildcard
 ---@field local_ip string? address that replaces the argument of `bind`
 ---@field udp_options boolean? true: the program can set options of UDP sockets
----@field udp_drop_ratio number? share of the sent datagrams that are dropped, from 0 to 1
+---@field udp_drop_ratio number? fraction of the sent datagrams that are dropped, from 0 to 1
 
 --- Sets the limits. This is possible only once. A forbidden operation fails with `nil,
 --- "restricted"`.

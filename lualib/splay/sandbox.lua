@@ -123,7 +123,7 @@ local function complete(name, module)
 end
 
 
---- As Lua's, for the libraries of SPLAY, `package.preload`, the modules beside the program and
+--- As Lua's, for the libraries of SPLAY, `package.preload`, the modules of the program and
 --- the native libraries of the job.
 ---
 --- `require "ffi"  --> nil, "not permitted"`

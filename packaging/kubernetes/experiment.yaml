@@ -1,4 +1,4 @@
-# A sweep of `splay experiment` as an Indexed Job. Each of 40 pods carries out one part of the runs. The claim
+# A sweep of `splay experiment` as an Indexed Job. Each of 40 pods executes one part of the runs. The claim
 # `experiments` is a volume that all pods can write (ReadWriteMany); it holds gossip.toml and the program, and
 # gets the results. Afterwards, `splay experiment show gossip.toml` in that folder writes the report.
 apiVersion: batch/v1

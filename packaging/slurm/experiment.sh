@@ -5,7 +5,7 @@
 #   job=$(sbatch --parsable --array=1-40 experiment.sh gossip.toml)
 #   sbatch --dependency=afterany:$job --wrap "splay experiment show gossip.toml"
 #
-# A task that is killed or reaches its time limit loses only the runs under way. Submit any array again: its tasks carry out
+# A task that is killed or reaches its time limit loses only the runs in progress. Submit any array again: its tasks execute
 # what is missing. A task fails if one of its own runs does.
 #SBATCH --job-name=splay-experiment
 #SBATCH --cpus-per-task=2

@@ -109,43 +109,43 @@ impl Default for JobMaxima {
 /// Command-line options. An absent option leaves the value to the file.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ConfigOptions {
-    /// Configuration file (default: /etc/splay/splayd.toml, if it exists)
+    /// Read this configuration file (default: /etc/splay/splayd.toml, if it exists)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Folder for the key, unsent reports, cached files and running jobs
+    /// Keep the key, unsent reports, cached files and running jobs in this folder
     #[arg(long, value_name = "DIR")]
     pub data_directory: Option<PathBuf>,
-    /// Name of this splayd
+    /// Give this splayd a name
     #[arg(long)]
     pub name: Option<String>,
-    /// Label for placement, as KEY or KEY=VALUE; can be repeated
+    /// Set a label for placement, as KEY or KEY=VALUE; repeatable
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
-    /// Address at which other hosts reach the instances
-    #[arg(long)]
+    /// Announce this address to the instances on other machines
+    #[arg(long, help_heading = "Network")]
     pub address: Option<String>,
-    /// Ports for instances, as FIRST-LAST
-    #[arg(long, value_name = "FIRST-LAST")]
+    /// Give instances the ports of this range
+    #[arg(long, value_name = "FIRST-LAST", help_heading = "Network")]
     pub ports: Option<String>,
-    /// Instances hosted at the same time
-    #[arg(long, value_name = "N")]
+    /// Host at most N instances at the same time
+    #[arg(long, value_name = "N", help_heading = "Limits")]
     pub max_instances: Option<u32>,
-    /// Bytes that an instance may send per second: 1MB, 512k ... (0: no limit)
-    #[arg(long, value_name = "SIZE", value_parser = size_limit)]
+    /// Limit the bytes that an instance sends per second, such as 1MB (0: no limit)
+    #[arg(long, value_name = "SIZE", value_parser = size_limit, help_heading = "Limits")]
     pub send_rate: Option<u64>,
-    /// Bytes that an instance may receive per second
-    #[arg(long, value_name = "SIZE", value_parser = size_limit)]
+    /// Limit the bytes that an instance receives per second
+    #[arg(long, value_name = "SIZE", value_parser = size_limit, help_heading = "Limits")]
     pub receive_rate: Option<u64>,
-    /// Bytes that all instances of a job may send per second together
-    #[arg(long, value_name = "SIZE", value_parser = size_limit)]
+    /// Limit the bytes that all instances of a job send per second
+    #[arg(long, value_name = "SIZE", value_parser = size_limit, help_heading = "Limits")]
     pub job_send_rate: Option<u64>,
-    /// Bytes that all instances of a job may receive per second together
-    #[arg(long, value_name = "SIZE", value_parser = size_limit)]
+    /// Limit the bytes that all instances of a job receive per second
+    #[arg(long, value_name = "SIZE", value_parser = size_limit, help_heading = "Limits")]
     pub job_receive_rate: Option<u64>,
-    /// Share of a processor core an instance may use, in thousandths (0: no limit)
-    #[arg(long, value_name = "P")]
+    /// Limit each instance to P thousandths of a CPU core (0: no limit)
+    #[arg(long, value_name = "P", help_heading = "Limits")]
     pub cpu_permille: Option<u32>,
-    /// User that runs the jobd processes, if splayd runs as root
+    /// Run the jobd processes as this user, if splayd runs as root
     #[arg(long, value_name = "USER")]
     pub worker_user: Option<String>,
 }
@@ -353,7 +353,7 @@ impl Config {
             *slot = option.unwrap_or(*slot);
         }
         maxima.cpu_permille = options.cpu_permille.unwrap_or(maxima.cpu_permille);
-        // Both places can limit the rate of a job: the lower value counts.
+        // Both keys can limit the rate of a job: the lower value counts.
         for (slot, rate) in [
             (&mut maxima.job_send_bytes_per_second, job.send_bytes_per_second),
             (&mut maxima.job_receive_bytes_per_second, job.receive_bytes_per_second),

@@ -111,7 +111,7 @@ pub async fn join(config: &Config, token: JoinToken) -> Result<String, DaemonErr
     let data = DataFolder::open(&config.data_directory)?;
     let mut session_config = joining_config(config, data.key()?, token);
     let opened = match session::open(&session_config, Vec::new(), (0, 0)).await {
-        // The key was revoked, which is for good. A token is for any key.
+        // A revoked key stays revoked, but a token enrols any new key.
         Err(SessionError::Refused(_, RefusedCode::Key)) => {
             let (key, bytes) = data.new_key()?;
             session_config.key = key;
@@ -133,7 +133,7 @@ pub async fn join(config: &Config, token: JoinToken) -> Result<String, DaemonErr
     Ok(welcome.splayd)
 }
 
-/// Runs until a signal ends it, or until the controller refuses this splayd for good.
+/// Runs until a signal ends it, or until the controller refuses this splayd permanently.
 pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonError> {
     let data = DataFolder::open(&config.data_directory)?;
     let session_config = session_config(&config, &data, token)?;

@@ -1,4 +1,4 @@
-//! The jobs on this splayd: carries out the controller's orders, handles messages from jobd
+//! The jobs on this splayd: executes the controller's orders, handles messages from jobd
 //! processes, and reports events. One task owns all jobs and never blocks.
 
 mod counters;
@@ -164,7 +164,7 @@ impl JobHost {
         self.config.blacklist.iter().chain(&self.settings.blacklist).cloned().collect()
     }
 
-    /// Carries out an order of the controller.
+    /// Executes an order of the controller.
     pub fn handle_order(&mut self, order: ToSplayd) {
         match order {
             ToSplayd::Deploy(order) => self.deploy(order),

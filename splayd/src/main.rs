@@ -39,7 +39,7 @@ const STATUS_CONFIGURATION: u8 = 3;
 /// The controller refuses this splayd, and another attempt would not help.
 const STATUS_REFUSED: u8 = 4;
 
-/// Hosts SPLAY application instances on one machine.
+/// Host SPLAY application instances on one machine.
 ///
 /// A splayd joins a controller once, with a token made there, and then hosts instances of the jobs
 /// that users submit to it. To run an application on this machine alone, use `splay run`.
@@ -62,7 +62,7 @@ enum Command {
     /// if the configuration is wrong.
     #[command(after_help = "Examples:\n  splayd check\n  splayd check --instances 5000 --json")]
     Check {
-        /// Instances to host at the same time (default: as configured)
+        /// Check for N instances at the same time (default: as configured)
         #[arg(long, value_name = "N")]
         instances: Option<NonZeroU32>,
         /// Print the facts and findings as one JSON object
@@ -73,7 +73,7 @@ enum Command {
     },
     /// Join a controller
     ///
-    /// Makes this splayd's key, shows it to the controller with the token, and remembers the
+    /// Creates this splayd's key, presents it to the controller with the token, and remembers the
     /// controller in the data folder. `splayd run` then needs no token.
     #[command(after_help = "Examples:\n  splayd join splay-join:v1:eyJ1cmwi...\n  \
                             splayd join --data-directory ./data @token")]

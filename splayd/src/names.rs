@@ -157,7 +157,7 @@ impl NamesProcess {
         let waiting: Arc<Mutex<HashMap<u64, Sender<Answer>>>> = Arc::default();
         let asked = waiting.clone();
         std::thread::Builder::new().name("names".to_owned()).spawn(move || {
-            // Dropping the child would not end it, but its exit status is nobody's business.
+            // Dropping the child would not end it, but its exit status does not matter.
             let _process = process;
             while let Ok(Some(answer)) = pipe::read::<Answer>(&mut output) {
                 let sender = asked.lock().unwrap_or_else(PoisonError::into_inner).remove(&answer.number);

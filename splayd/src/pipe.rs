@@ -217,7 +217,7 @@ pub struct EndReport {
     pub step: u64,
     /// Planned time of that step.
     pub planned_us: u64,
-    /// Time at which that step was carried out.
+    /// Time at which that step was executed.
     pub acted_us: u64,
     /// Number of the instance in this jobd.
     pub instance: u64,

@@ -255,7 +255,7 @@ pub struct SessionTask {
 }
 
 impl SessionTask {
-    /// Reconnects for ever. Returns only an error that another attempt cannot fix.
+    /// Reconnects forever. Returns only an error that another attempt cannot fix.
     pub async fn run(mut self) -> SessionError {
         let mut pause = BACKOFF.0;
         loop {

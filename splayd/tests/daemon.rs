@@ -341,7 +341,7 @@ async fn churn_starts_and_ends_single_instances() {
         step(4, 1, Action::Start, &[1, 3]),
     ];
     let agenda = Agenda { job: "j1".into(), steps };
-    // The agenda is sent twice, but each step is carried out once.
+    // The agenda is sent twice, but each step is executed once.
     session.send(ToSplayd::Agenda(agenda.clone())).await;
     session.send(ToSplayd::Agenda(agenda)).await;
     let crashed = controller.event(&mut session, ended).await;

@@ -188,7 +188,7 @@ async fn jobd_runs_as_the_configured_user() {
     assert_eq!(controller.ends()[&1].ending, Ending::Finished);
 }
 
-/// Computes for 0.8 s of processor time without a wait.
+/// Computes for 0.8 s of CPU time without a wait.
 const COMPUTING: &str = "local begin = os.clock() while os.clock() - begin < 0.8 do end";
 
 #[tokio::test]

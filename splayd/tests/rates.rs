@@ -1,4 +1,4 @@
-//! Rates, processor shares and emulated networks on a real splayd. Instances measure them, and the
+//! Rates, CPU shares and emulated networks on a real splayd. Instances measure them, and the
 //! tests accept a wide range.
 
 use std::collections::BTreeMap;
@@ -269,7 +269,7 @@ events.run(function()
 end)
 "#;
 
-/// Two places with 15 ms between each of them and the router. The second one's link to the router
+/// Two sites with 15 ms between each of them and the router. The second one's link to the router
 /// is slow and loses a fifth of the packets.
 const TOPOLOGY: &str = r#"<topology>
 <vertices><vertex int_idx="0" role="gateway"/><vertex int_idx="1" role="virtnode" int_vn="1"/>
@@ -283,7 +283,7 @@ const TOPOLOGY: &str = r#"<topology>
 <specs><client-stub dbl_plr="0" dbl_kbps="80000" int_delayms="15" int_qlen="1000"/></specs>
 </topology>"#;
 
-/// A job whose instances are at the places of a topology.
+/// A job whose instances are at the sites of a topology.
 fn placed(controller: &mut FakeController, mut order: JobOrder, topology: &str) -> JobOrder {
     order.files.push(ShippedFile {
         path: ".topology".into(),
@@ -315,7 +315,7 @@ async fn round_trips_follow_the_topology() {
     let controller = measured(4, &TOPOLOGY.replace("LOSS", "0")).await;
     let lines = controller.lines();
     for position in [1, 2] {
-        let place = format!("[splayd] at place {position} of the topology");
+        let place = format!("[splayd] at site {position} of the topology");
         assert!(lines.iter().any(|(at, _, text)| *at == position && *text == place), "{lines:#?}");
     }
     for word in ["connect", "stream", "datagram"] {

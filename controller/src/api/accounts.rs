@@ -280,7 +280,7 @@ pub async fn release_jobs_of_removed_users(store: &Store, hub: &Hub) -> ApiResul
         owners.remove(&row.user.name);
     }
     for name in owners.iter().filter(|name| check_name(name).is_ok()) {
-        tracing::info!("the jobs of {name}, who is no user, get another owner");
+        tracing::info!("the jobs of the removed user {name} get another owner");
         release_jobs(store, hub, name).await?;
     }
     Ok(())

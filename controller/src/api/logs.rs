@@ -271,7 +271,7 @@ struct LogFollower {
     filter: LogFilter,
     reader: Option<LogReader>,
     /// The reader covers the blocks up to this arrival. With the number of lines since then, it
-    /// identifies a place in the stream.
+    /// identifies a position in the stream.
     start: u64,
     lines: u64,
     /// Lines at the beginning that the client has received on an earlier connection.
@@ -350,7 +350,7 @@ impl EventSource for LogFollower {
     }
 }
 
-/// Returns the place in the stream after which a client continues.
+/// Returns the position in the stream after which a client continues.
 fn last_event_id(headers: &HeaderMap) -> ApiResult<Option<(u64, u64)>> {
     let Some(value) = headers.get("last-event-id").filter(|value| !value.is_empty()) else { return Ok(None) };
     let place = value.to_str().ok().and_then(|text| {

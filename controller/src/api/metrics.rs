@@ -1,4 +1,4 @@
-//! Figures about the testbed, for `/health` and for Prometheus.
+//! Metrics of the testbed, for `/health` and for Prometheus.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use splay_protocol::api::{self, BASE};
 use splay_protocol::submission::Submission;
 
-/// Place of the types in the document.
+/// Location of the types in the document.
 const SCHEMAS: &str = "/components/schemas";
 
 /// Path, method, required role, summary and answer: a type of the API, `[TYPE]` for a list, `+TYPE` for something new, or
@@ -59,7 +59,7 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
         "/jobs/{id}/counters",
         "get",
         "user",
-        "Live instances, traffic and processor time in each second",
+        "Live instances, traffic and CPU time in each second",
         "[JobCounters]",
     ),
     ("/jobs/{id}/overlay", "get", "user", "The overlay that its instances expose", "overlay"),

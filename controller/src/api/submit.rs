@@ -293,7 +293,7 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
             .map_err(|error| format!("submission.topology: {error}"))?;
         if topology.places() < s.instances as usize && s.churn.is_none() {
             return Err(format!(
-                "submission.topology: has places for {} instances, not for {}",
+                "submission.topology: has sites for {} instances, not for {}",
                 topology.places(),
                 s.instances
             ));
@@ -365,7 +365,7 @@ mod tests {
         );
         assert_eq!(
             wrong(|s| (s.instances, s.topology) = (3, Some("0,1\n1,0".into()))),
-            "submission.topology: has places for 2 instances, not for 3"
+            "submission.topology: has sites for 2 instances, not for 3"
         );
         let past = wrong(|s| s.scheduled_at = Some(1_577_836_800.0));
         assert_eq!(past, "submission.scheduled_at: 2020-01-01T00:00:00Z is in the past");

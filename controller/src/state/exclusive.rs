@@ -1,5 +1,5 @@
-//! Exclusive jobs: no other job gets seats on their machines. All of these jobs together may keep a share of the testbed,
-//! and a job counts with all seats of its machines towards the limits of its user.
+//! Exclusive jobs: no other job gets seats on their machines. All of these jobs together may keep a fraction of the
+//! testbed, and a job counts with all seats of its machines towards the limits of its user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ struct Machine<'a> {
     splayd: &'a Splayd,
     /// Seats that the job can use.
     seats: u32,
-    /// Seats that nobody else can use then.
+    /// Seats that other jobs cannot use meanwhile.
     cost: u32,
     /// Decides between equal ones.
     tie: u64,
@@ -137,7 +137,8 @@ fn choose_further<'a>(
         sums
     };
     let (seats, cost) = (sums(|machine| machine.seats), sums(|machine| machine.cost));
-    // The smallest neighbours that suffice. Their sums grow, because the splayds are sorted.
+    // Binary search for the first window of `count` machines with enough seats. Their sums grow, because the splayds
+    // are sorted.
     let suffice = |count: usize| {
         let (mut start, mut end) = (0, rest.len() + 1 - count);
         while start < end {
@@ -171,7 +172,7 @@ pub(super) fn machines_to_reserve(
 }
 
 impl State {
-    /// Sets the share of the splayds that exclusive jobs may keep together.
+    /// Sets the fraction of the splayds that exclusive jobs may keep together.
     pub fn set_exclusive_share(&mut self, share: f64) {
         self.exclusive_share = share;
     }

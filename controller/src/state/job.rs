@@ -62,7 +62,7 @@ pub struct NativeBuild {
     pub name: String,
     /// Operating system, for example `linux`.
     pub os: String,
-    /// Processor architecture, for example `x86_64`.
+    /// CPU architecture, for example `x86_64`.
     pub architecture: String,
     /// SHA-256 digest, in hexadecimal.
     pub sha256: String,
@@ -105,7 +105,7 @@ pub struct JobProgress {
     pub events: u64,
     /// Events of the churn schedule that were sent.
     pub churn_sent: usize,
-    /// Events of the churn schedule that were carried out.
+    /// Events of the churn schedule that were executed.
     pub churn_done: u64,
     /// Number of instances that moved to another seat.
     pub moved: u64,

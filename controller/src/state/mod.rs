@@ -1,6 +1,6 @@
 //! The state of the controller: splayds, jobs, and the seats that connect them. It takes events and
 //! returns actions, and uses no clock, socket or store. The caller must store
-//! [`State::take_changes`] before it carries out the actions.
+//! [`State::take_changes`] before it executes the actions.
 
 mod checked_report;
 mod churn;
@@ -145,7 +145,7 @@ pub enum Event {
         /// Time for `job.on_stop` hooks; absent: the value of the submission.
         grace_us: Option<Micros>,
     },
-    /// Somebody looks at what the instances of a job show of themselves.
+    /// A user requests the views of a job's instances.
     Look(String),
     /// The logs and results of a job are no longer needed.
     Remove {
@@ -218,7 +218,7 @@ pub enum Rejected {
     Protocol(String),
 }
 
-/// Action for the caller. Actions must be carried out in order.
+/// Action for the caller. Actions must be executed in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
     /// Send a message that only this splayd gets.
@@ -320,7 +320,7 @@ pub struct State {
     /// Use of the testbed by jobs that have left memory.
     past_use: PastUse,
     storage: Storage,
-    /// Share of the splayds that exclusive jobs may keep together.
+    /// Fraction of the splayds that exclusive jobs may keep together.
     exclusive_share: f64,
     /// Log lines that splayds have sent since this controller began to lead.
     received_lines: u64,

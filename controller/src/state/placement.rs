@@ -41,7 +41,7 @@ pub struct PlacementRequest<'a> {
 }
 
 impl PlacementRequest<'_> {
-    /// Seats of a splayd that the job may take, if it has so many for it.
+    /// Seats of a splayd that the job may take, given the number that it has for the job.
     pub(super) fn most(&self, splayd: &Splayd, seats: u32) -> u32 {
         match self.spec.submission.per_splayd {
             0 => seats,
@@ -217,7 +217,7 @@ fn count(request: &PlacementRequest<'_>, id: &str) -> usize {
     request.same.unwrap_or(&[]).iter().filter(|same| *same == id).count()
 }
 
-/// Share of the seats in use, in units of 2^-32.
+/// Fraction of the seats in use, in units of 2^-32.
 fn occupancy(used: u32, splayd: &Splayd) -> u64 {
     (u64::from(used) << 32) / u64::from(splayd.record.info.max_instances.max(1))
 }

@@ -53,7 +53,7 @@ impl State {
 
     /// Returns the splayds that are kept free for earlier exclusive jobs, or an error if another job comes first: no later
     /// one may overtake a job that has waited for seats for long, unless it ends before that one can start. One that waits
-    /// for something else holds up nobody.
+    /// for something else blocks no other job.
     pub(super) fn reserved_before(&self, now: Micros, id: &str) -> Result<BTreeSet<String>, PlacementError> {
         let submitted = self.jobs[id].spec.submitted_us;
         let waited = |job: &Job| now.saturating_sub(job.waits_since.unwrap_or(now)) >= self.timing.overtake;

@@ -140,7 +140,7 @@ impl Splayd {
         None
     }
 
-    /// Returns the first filter that the splayd fails for the moment. A splayd without a status message fails them.
+    /// Returns the first filter that the splayd currently fails. A splayd without a status message fails them.
     pub fn failed_changing_filter(&self, filters: &Filters) -> Option<String> {
         let status = self.status.as_ref().map(|(_, status)| status);
         let under = |least: u64, has: fn(&Status) -> u64| status.is_none_or(|status| has(status) < least);

@@ -1,4 +1,4 @@
-//! Tests the state machine with simulated splayds that carry out their orders at once.
+//! Tests the state machine with simulated splayds that execute their orders at once.
 
 mod bookkeeping;
 mod links;
@@ -133,7 +133,7 @@ impl Simulation {
         self.apply(Input::Tick);
     }
 
-    /// Lets the splayds carry out their orders.
+    /// Lets the splayds execute their orders.
     fn settle(&mut self) {
         self.state.take_changes();
         for action in self.state.take_actions() {

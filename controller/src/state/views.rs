@@ -1,4 +1,4 @@
-//! Asks splayds for the views of a job's instances when somebody looks, and stores them.
+//! Asks splayds for the views of a job's instances when a user requests them, and stores them.
 
 use splay_model::view::MAX_VIEW_BYTES;
 use splay_protocol::api::InstanceState;

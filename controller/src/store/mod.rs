@@ -206,7 +206,7 @@ impl Store {
         Ok(transaction.commit().await?)
     }
 
-    /// Writes the SQLite database to a new file, as it is at this moment.
+    /// Writes a snapshot of the SQLite database to a new file.
     pub async fn copy_to(&self, path: &Path) -> Result<()> {
         let name = path.display().to_string().replace('\'', "''");
         sqlx::query(sqlx::AssertSqlSafe(format!("VACUUM INTO '{name}'"))).execute(&self.read).await?;
@@ -493,7 +493,7 @@ impl Store {
         self.change(sqlx::query("DELETE FROM native WHERE sha256 = $1").bind(sha256.to_owned())).await
     }
 
-    /// Carries out one statement. Returns true if it has changed a row.
+    /// Executes one statement. Returns true if it has changed a row.
     async fn change(&self, query: sqlx::query::Query<'_, Any, AnyArguments>) -> Result<bool> {
         let mut transaction = self.begin().await?;
         let changed = query.execute(&mut *transaction).await?.rows_affected() > 0;

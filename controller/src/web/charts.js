@@ -3,7 +3,7 @@
 import { follow, get } from "./api.js";
 import { h, size, span } from "./page.js";
 
-/** Samples are looked for in so many of the last lines: a long log takes too long to read. */
+/** The page looks for samples in this many of the last lines: a long log takes too long to read. */
 const SEARCHED_LINES = 200_000;
 
 const WIDTH = 320;
@@ -14,10 +14,10 @@ const count = (value) => (value >= 100 || Number.isInteger(value) ? Math.round(v
 /** Quantities of the counters. Rows cover a second, later a minute: all but live instances are shown for each second. */
 const QUANTITIES = [
   ["live instances", (row) => row.live, count],
-  ["messages a second", (row) => row.messages / row.length, count],
-  ["sent a second", (row) => row.bytes / row.length, size],
-  ["remote calls a second", (row) => row.calls / row.length, count],
-  ["processor time a second", (row) => row.cpu_seconds / row.length, (value) => `${value.toFixed(2)} s`],
+  ["messages per second", (row) => row.messages / row.length, count],
+  ["bytes sent per second", (row) => row.bytes / row.length, size],
+  ["remote calls per second", (row) => row.calls / row.length, count],
+  ["CPU time per second", (row) => row.cpu_seconds / row.length, (value) => `${value.toFixed(2)} s`],
 ];
 
 function svg(tag, attributes, ...children) {

@@ -22,12 +22,12 @@ function figures(job) {
   const sum = (field) => used.reduce((total, usage) => total + usage[field], 0);
   const ms = (value) => `${value.toFixed(1)} ms`;
   return h("div", { class: "cards" },
-    job.ended_at ? figure(`${job.finished} / ${job.instances}`, "instances finished") : figure(`${job.running} / ${job.instances}`, "instances run"),
+    job.ended_at ? figure(`${job.finished} / ${job.instances}`, "instances finished") : figure(`${job.running} / ${job.instances}`, "instances running"),
     job.failed > 0 && figure(job.failed, "failed"),
     job.started_at && figure(span((job.ended_at ?? Date.now() / 1000) - job.started_at), job.ended_at ? "ran for" : "running for"),
-    skew && figure(ms(skew.p99_ms), "start skew, all but 1 %"),
-    churn && figure(`${churn.done} / ${churn.steps}`, "steps of churn"),
-    churn?.lateness && figure(ms(churn.lateness.p99_ms), "churn late by, all but 1 %"),
+    skew && figure(ms(skew.p99_ms), "start skew, 99th percentile"),
+    churn && figure(`${churn.done} / ${churn.steps}`, "churn events"),
+    churn?.lateness && figure(ms(churn.lateness.p99_ms), "churn delay, 99th percentile"),
     figure(job.logs.lines.toLocaleString(), "log lines"),
     used.length > 0 && figure(sum("calls_made").toLocaleString(), "remote calls of ended instances"),
     used.length > 0 && figure(size(sum("sent_bytes")), "sent by them"));
@@ -99,7 +99,7 @@ function log({ signal, attempt }, id) {
     reading = new AbortController();
     lines.replaceChildren();
     attempt(() => follow("/jobs/{id}/logs/follow", { id }, query(), AbortSignal.any([signal, reading.signal]), (heard) => {
-      // Who has scrolled up reads.
+      // A user who has scrolled up keeps the position.
       const below = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
       heard.slice(-MOST_LINES).map(line).forEach(insert);
       while (lines.childElementCount > MOST_LINES) lines.firstChild.remove();

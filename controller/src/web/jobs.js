@@ -47,7 +47,7 @@ export async function jobs(page, before) {
       found.length === 0 && before && h("p", null, "No job is older."),
       found.length === 0 && !before
         && h("p", null, "No job yet. ", h("a", { href: "#/submit" }, "Submit one"), ", or type ",
-          h("code", null, "splay submit apps/chord.lua -n 50"), "."),
+          h("code", null, "splay submit chord -n 50"), "."),
       found.length > 0
         && table(["Job", "State", "Instances", "Why", "Owner", "Submitted", "Ran for"], [...found].reverse().map(row)),
       h("p", { class: "row" }, before && h("a", { href: "#/jobs" }, "Latest jobs"), older),

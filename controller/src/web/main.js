@@ -27,7 +27,7 @@ function tell(error) {
   trouble.hidden = false;
 }
 
-/** Runs something a page has begun; a refusal is told above it. */
+/** Runs an action of a page, and shows its error above the page. */
 export async function attempt(action) {
   try {
     const result = await action();

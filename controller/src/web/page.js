@@ -46,7 +46,7 @@ export const ago = (at) => `${span(Date.now() / 1000 - at)} ago`;
 
 export const when = (at) => new Date(at * 1000).toLocaleString();
 
-/** Keeps the page's content from being made anew, and so from losing the reader's place, where nothing has changed. */
+/** Skips rendering if nothing has changed, so that the scroll position stays. */
 export function shower(main) {
   let shown;
   return (key, make) => {

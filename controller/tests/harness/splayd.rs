@@ -113,7 +113,7 @@ impl FakeSplayd {
         self.cut(away);
     }
 
-    /// Stops it for good.
+    /// Stops it permanently.
     pub fn kill(&self) {
         self.task.abort();
     }

@@ -27,7 +27,7 @@ const FONT_SIZE: i32 = 14;
 const LINE_HEIGHT: i32 = 20;
 
 /// Name of the only own line in the legend, if it stands beside others.
-const OWN_NAME: &str = "here";
+const OWN_NAME: &str = "measured";
 
 /// Draws charts below each other.
 pub fn stacked_svg(charts: &[Chart]) -> String {

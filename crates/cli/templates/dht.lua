@@ -15,7 +15,7 @@ M.replicas = 2 -- nodes that store each value
 M.values = 10 -- values that each node stores and reads again
 M.pause = 2 -- seconds for the others to start, and at the end to finish
 
--- Returns the place of a text on the ring: 40 hexadecimal digits, which sort like the numbers.
+-- Returns the position of a text on the ring: 40 hexadecimal digits, which sort like the numbers.
 function M.hash(text) return crypto.evp.digest("sha1", text) end
 
 -- Returns the nodes that store a key: the first ones whose hash follows that of the key.

@@ -35,7 +35,7 @@ function M.main()
   local peer = misc.random_pick(job.nodes)
   print(M.ask(peer))
   events.sleep(M.pause)
-  events.exit() -- the server would run for ever
+  events.exit() -- the server would run forever
 end
 
 -- A test that requires this file has no `job`, so nothing runs.

@@ -23,7 +23,7 @@ describe("a node", function()
   end)
 end)
 
-it("a node that is not there is told of", function()
+it("reports a node that does not answer", function()
   expect(app.ask({ ip = "127.0.0.1", port = 20002 })).contains("127.0.0.1:20002 did not answer")
 end)
 

@@ -388,7 +388,7 @@ only = { size = 4 }
     );
     let near = experiment(&workspace, &["run", "cost.toml"]).ended(0);
     let rows: Vec<Vec<&str>> = near.out.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert!(rows.contains(&vec!["app", "size", "reference", "here"]), "{near:#?}");
+    assert!(rows.contains(&vec!["app", "size", "reference", "measured"]), "{near:#?}");
     assert!(rows.contains(&vec!["dear", "4", "5900", "6000"]), "{near:#?}");
     assert!(near.err.contains("plot 1: 4 values are within 5 % of the reference"), "{near:#?}");
     let panels = workspace.read("runs/experiments/cost/plot-2.csv");

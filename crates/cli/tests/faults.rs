@@ -64,3 +64,14 @@ fn faults_of_simulations_are_rejected() {
         assert!(outcome.err.contains(expected), "{outcome:#?}");
     }
 }
+
+#[test]
+fn simulations_refuse_a_script_from_a_pipe() {
+    let workspace = Workspace::with("");
+    for (option, file) in [("--faults", "/dev/stdin"), ("--churn", "/dev/stdin"), ("--faults", "-")] {
+        let mut splay = workspace.splay(&["sim", "app.lua", "-n", "2", option, file]);
+        splay.write_stdin("at 0.5s crash {2}\n");
+        let outcome = Outcome::of(splay).ended(2);
+        assert!(outcome.err.contains("needs a regular file, not a pipe"), "{outcome:?}");
+    }
+}

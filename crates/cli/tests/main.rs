@@ -14,6 +14,7 @@ mod faults;
 mod figures;
 mod files;
 mod guide;
+mod help;
 mod hunt;
 mod lua;
 mod messages;

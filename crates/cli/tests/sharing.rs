@@ -86,7 +86,7 @@ fn branches_of_an_experiment_equal_whole_runs() {
         [("instances = [4, 70]\nfor = '8s'", 10), ("instances = 4\nsandbox = true\nfor = ['5s', '8s']", 12)]
     {
         let told = compare(keys, 0);
-        assert!(told.contains(&format!("{runs} runs shared their beginning")), "{told}");
+        assert!(told.contains(&format!("{runs} runs shared a common prefix")), "{told}");
     }
 }
 

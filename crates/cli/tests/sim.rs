@@ -294,7 +294,7 @@ fn checks_end_a_run_and_tell_how_to_see_it_again() {
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "--for", "60s"])).ended(1);
     assert!(outcome.err.contains("splay: 5.000s violated in [1]: few: 5 are too many"), "{outcome:?}");
     assert!(outcome.err.contains("a check was violated: stopping 2 instances"), "{outcome:?}");
-    assert!(outcome.err.contains("splay: what came last:\n"), "{outcome:?}");
+    assert!(outcome.err.contains("splay: last events:\n"), "{outcome:?}");
     assert!(
         outcome.err.contains("splay: violated at 5s with seed 1; to see it again: splay sim app.lua -n 2")
     );

@@ -100,7 +100,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
 
     // Changing one's own password asks two questions, both without echo.
     let mut change = terminal(&workspace, &["users", "password"]);
-    change.shows("Password so far: ");
+    change.shows("Current password: ");
     change.type_keys("long-enough\r");
     change.shows("New password of ann: ");
     change.type_keys("longer-than-enough\r");

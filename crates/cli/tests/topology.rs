@@ -57,7 +57,7 @@ fn errors_name_their_line() {
         .stderr(contains("star: m: is not one of n, latency"));
     splay(folder, &["topology", "show", "star", "1", "11"])
         .code(2)
-        .stderr(contains("has places 1 to 10, not 11"));
+        .stderr(contains("has sites 1 to 10, not 11"));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn simulations_run_on_topologies() {
     assert!(output.is_empty(), "{output:?}");
     splay(folder, &["sim", "ping.lua", "-n", "3", "--topology", "two.csv"])
         .code(2)
-        .stderr("splay: two.csv has places for 2 instances, not for 3\n");
+        .stderr("splay: two.csv has sites for 2 instances, not for 3\n");
     splay(folder, &["sim", "ping.lua", "--latency", "pareto(1ms,1)"])
         .code(2)
         .stderr(contains("is not a shape"));
@@ -178,5 +178,5 @@ fn a_topology_that_is_none_is_told_with_its_line() {
     assert!(outcome.err.contains("bad.csv:2: "), "{outcome:?}");
     workspace.run(2, &["--topology", "nowhere.xml"]).ended(3);
     let outcome = workspace.run(3, &["--topology", "star:n=2"]).ended(2);
-    assert!(outcome.err.contains("star:n=2 has places for 2 instances, not for 3"), "{outcome:?}");
+    assert!(outcome.err.contains("star:n=2 has sites for 2 instances, not for 3"), "{outcome:?}");
 }

@@ -35,10 +35,10 @@ Exit status:
   3    the application's file, that of --churn or of a topology is missing or unreadable
   4    the application's file is not valid Lua, or that of --churn or of a topology is wrong
   5    the machine cannot host it: a port is taken, or too little memory or too few file descriptors
-  6    results, a picture or output cannot be written; nobody reads the output any more, as in
+  6    results, a picture or output cannot be written; or the output is closed, as in
        `splay run app.lua | head`: all instances are stopped
   15   a history of splay.check was too long to check: --check-time gives it more time
-  70   a worker broke down (a bug in splay)
+  70   a worker crashed (a bug in splay)
   130  interrupted";
 
 #[derive(Debug, thiserror::Error)]

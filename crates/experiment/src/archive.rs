@@ -35,7 +35,7 @@ const TABLES: [&str; 5] =
 pub struct PackArgs {
     #[command(flatten)]
     file: FileArgs,
-    /// Name of the archive [default: the experiment's, with .tar.gz].
+    /// Write the archive to this file [default: the experiment's name, with .tar.gz].
     #[arg(long, short, value_name = "FILE.tar.gz", value_hint = ValueHint::FilePath)]
     output: Option<PathBuf>,
 }
@@ -172,7 +172,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<String, Vec
 fn readme(name: &str, file: &str, versions: &str, is_repeated: bool, table: &str) -> String {
     let verify = if is_repeated {
         "
-Repeat ten of the runs, and compare their recordings and figures with these:
+Repeat ten of the runs, and compare their recordings and metrics with these:
 
     splay experiment verify . --runs 10
 "
@@ -183,7 +183,7 @@ Repeat ten of the runs, and compare their recordings and figures with these:
         "# {name}
 
 `{file}` describes the experiment. `results/` has the report, each plot with its data, a row for each run in `runs.csv`,
-and the samples and counters of all runs. splay {versions} made the runs.
+and the samples and counters of all runs. splay {versions} executed the runs.
 {verify}
 Repeat the whole experiment:
 

@@ -88,7 +88,8 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
     let examples = examples(experiment);
     let mut factors = examples.iter().map(Example::factor);
     if let Some(factor) = factors.find(|factor| DECIDED.contains(&factor.name.as_str())) {
-        let message = format!("`{}` is decided by `splay experiment`: seeds are in `seeds`", factor.name);
+        let message =
+            format!("`{}` is set by `splay experiment` itself: write seeds in `seeds`", factor.name);
         return Err(wrong(experiment, factor, message));
     }
     check_engine(experiment, &examples, cli)?;

@@ -22,7 +22,7 @@ const FILES: &str = "files";
 pub struct CleanArgs {
     #[command(flatten)]
     file: FileArgs,
-    /// Say how many runs there are; delete nothing.
+    /// Count these runs without deleting them.
     #[arg(long)]
     dry_run: bool,
 }

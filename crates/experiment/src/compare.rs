@@ -86,12 +86,10 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         .count();
     complain(&format!("{} pairs of runs; {same} with the same recording", pairs().count()));
     if compared > 1 {
-        complain(&format!(
-            "{compared} rows differ; with a confidence of 95 %, all of their intervals are right"
-        ));
+        complain(&format!("intervals are simultaneous at 95 % (Bonferroni, {compared} comparisons)"));
     }
     if failed > 0 {
-        complain(&format!("{failed} pairs have a failed run and are in no mean"));
+        complain(&format!("{failed} pairs have a failed run and are excluded from the means"));
     }
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
 }
@@ -123,7 +121,7 @@ fn table(
     let compared = rows.iter().filter(|(_, _, pairs)| pairs.iter().any(|(before, after)| before != after));
     let compared = compared.count();
     let mut header = varied.to_vec();
-    header.extend(["figure".to_owned(), names[0].clone(), names[1].clone(), "difference".to_owned()]);
+    header.extend(["metric".to_owned(), names[0].clone(), names[1].clone(), "difference".to_owned()]);
     let mut table = vec![header];
     for (levels, figure, pairs) in rows {
         let mean = |of: fn(&(f64, f64)) -> f64| {
@@ -200,7 +198,7 @@ mod tests {
             table(&texts(&["hops"]), &texts(&["instances"]), &[texts(&["10"])], names, &old, new)
         };
         let (rows, compared) = table(&new);
-        assert_eq!(rows[0], ["instances", "figure", "v1", "v2", "difference"]);
+        assert_eq!(rows[0], ["instances", "metric", "v1", "v2", "difference"]);
         assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "3", "-1 ± 0"])[..], 1));
         let (rows, compared) = table(&old);
         assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "4", "0 ± 0"])[..], 0));

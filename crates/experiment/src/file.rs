@@ -56,7 +56,7 @@ impl Experiment {
             };
             let text = || {
                 text_of(value.get_ref())
-                    .ok_or_else(|| lines.error(line, format!("`{}` is no text", key.get_ref())))
+                    .ok_or_else(|| lines.error(line, format!("`{}` must be a string", key.get_ref())))
             };
             match key.get_ref().as_ref() {
                 "title" => experiment.title = Some(text()?),
@@ -87,7 +87,7 @@ impl Experiment {
                 "plot" if !has_plots => {}
                 "plot" => {
                     let DeValue::Array(items) = value.get_ref() else {
-                        return Err(lines.error(line, "write each plot as a table of its own: [[plot]]"));
+                        return Err(lines.error(line, "write each plot as a separate table: [[plot]]"));
                     };
                     for item in items {
                         experiment.plots.push(Plot::read(&lines, item)?);
@@ -146,7 +146,7 @@ impl Experiment {
     fn check_factors(&self, lines: &Lines<'_>) -> Result<(), Failure> {
         for (at, factor) in self.factors.iter().enumerate() {
             if self.factors[..at].iter().any(|earlier| earlier.name == factor.name) {
-                let message = format!("`{}` has two meanings, which cannot be told apart", factor.name);
+                let message = format!("`{}` is ambiguous: it has two meanings", factor.name);
                 return Err(lines.error(factor.line, message));
             }
             for set in factor.levels.iter().flat_map(|level| &level.sets) {
@@ -351,7 +351,11 @@ only = { instances = 20, churn = "none" }
             ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),
             ("cdf = ", "x_range = [3, 1]\ncdf = ", "18: `x_range` must be two numbers, the least first"),
             ("cdf = ", "tolerance = 1\ncdf = ", "17: `tolerance` needs a `reference`"),
-            ("cdf = ", "reference = \"a.csv\"\ntolerance = \"x\"\ncdf = ", "19: `tolerance` must be a share"),
+            (
+                "cdf = ",
+                "reference = \"a.csv\"\ntolerance = \"x\"\ncdf = ",
+                "19: `tolerance` must be a percentage",
+            ),
             ("cdf = ", "y_times = 0\ncdf = ", "18: `y_times` must be a number above 0, not `0`"),
         ] {
             let failure = parse(&WHOLE.replace(from, to)).unwrap_err();

@@ -50,24 +50,26 @@ pub use check::CommandLine;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay experiment run gossip.toml --dry-run    list the runs and an estimate of their time
-  splay experiment run gossip.toml              carry out the runs that are missing
-  splay experiment run gossip.toml --seeds 1 --only loss=5%   a first look at a part of them
-  splay experiment run chord/path-length        a figure that comes with an application, in any folder
-  splay experiment show gossip.toml             print the table, write plots and report.html
-  splay experiment show gossip.toml --format latex   the table for a paper
-  splay experiment compare gossip.toml HEAD~1   the program as it was and as it is, seed by seed
-  splay experiment pack gossip.toml             one archive for reviewers
-  splay experiment verify gossip.tar.gz         repeat some of its runs and compare the recordings
+  printf 'app = \"epidemic\"\\nseeds = \"1-3\"\\ninstances = [10, 20]\\n' > sizes.toml
+  splay experiment run sizes.toml --dry-run        list the runs, and estimate their time
+  splay experiment run sizes.toml --seeds 1        execute some of them, for a first look
+  splay experiment run sizes.toml                  execute the missing runs, and report
+  splay experiment show sizes.toml --format latex  print the table for a paper
+  splay experiment pack sizes.toml                 write one archive for reviewers
+  splay experiment verify sizes.tar.gz --runs 2    repeat some of its runs, and compare them
+  splay apps copy epidemic && sed 's/fanout = 2/fanout = 3/' epidemic.lua > wider.lua
+  splay experiment compare sizes.toml epidemic.lua wider.lua
+                                                   compare two versions, seed by seed
+  splay experiment run chord/path-length           reproduce a figure of a paper (`splay apps`)
 
-docs/reference/experiment.md has all keys of the file, the guide's chapter \"An experiment\" an example. Results are in runs/experiments/NAME: runs.csv
-with a row for each run, plots as SVG with their data as CSV, and report.html. Ctrl-C and a crash lose only
-the runs that are under way; more seeds or levels extend what is there.
+docs/reference/experiment.md lists all keys of the file. The results are in runs/experiments/NAME:
+report.html, runs.csv with a row for each run, and the plots as SVG, PDF and CSV. Ctrl-C and a crash
+lose only the runs in progress. More seeds or levels in the file add runs to the finished ones.
 
-Exit status: 0 done, 1 a run failed or a value is too far from a plot's reference, 2 wrong command line, 3 a file is missing, 4 the experiment's file is
-wrong, 6 results cannot be written, 130 interrupted.";
+Exit status: 0 done, 1 a run failed or a value is too far from its reference, 2 wrong command line,
+3 a file is missing, 4 the experiment file is wrong, 6 results cannot be written, 130 interrupted.";
 
-/// Make the runs of an experiment, and plot them.
+/// Run an experiment with many seeds, and plot its results.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExperimentArgs {
@@ -77,11 +79,11 @@ pub struct ExperimentArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Carry out the runs that are missing, then report.
+    /// Execute the missing runs, then report.
     Run(RunMissingArgs),
-    /// Print the table and write the report of the runs that are there.
+    /// Print the table and write the report of the finished runs.
     Show(ShowArgs),
-    /// Compare two versions of the program under the same runs.
+    /// Compare two versions of the program with the same seeds.
     Compare(compare::CompareArgs),
     /// Delete runs that the file does not ask for any more.
     Clean(clean::CleanArgs),
@@ -93,10 +95,10 @@ enum Action {
 
 #[derive(Debug, Args)]
 struct FileArgs {
-    /// File of the experiment, or the name of one that comes with an application, such as chord/path-length.
+    /// Experiment file, or the name of one that comes with an application, such as chord/path-length.
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
     file: PathBuf,
-    /// Folder of all results.
+    /// Keep the results in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }
@@ -107,7 +109,7 @@ struct ShowArgs {
     file: FileArgs,
     #[command(flatten)]
     selection: Selection,
-    /// How the tables are printed.
+    /// Print the tables in this format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     format: Format,
 }
@@ -118,11 +120,13 @@ struct RunMissingArgs {
     file: FileArgs,
     #[command(flatten)]
     selection: Selection,
-    /// List the missing runs and estimate their time; run nothing.
+    /// List the missing runs and estimate their time, without running them.
     #[arg(long)]
     dry_run: bool,
-    /// Carry out part K of N alone, or with `any` the runs that no other process has begun: machines that share
-    /// the folder divide the runs among them. The exit status is that of these runs.
+    /// Execute only part K of N, or with `any` the runs that no other process has claimed.
+    ///
+    /// Machines that share the results folder divide the runs in this way. The exit status is that of the executed
+    /// runs.
     #[arg(long, value_name = "K/N")]
     part: Option<Part>,
     #[command(flatten)]
@@ -132,16 +136,16 @@ struct RunMissingArgs {
 /// How missing runs are carried out.
 #[derive(Debug, Args)]
 struct RunOptions {
-    /// Most runs at a time [default: the number of cores; 1 on real sockets and on a testbed].
+    /// Execute at most N runs in parallel [default: the number of cores; 1 on real sockets and on a testbed].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Repeat failed runs.
     #[arg(long)]
     again: bool,
-    /// Make every run from its start, also if others differ only in later faults. The results are the same.
+    /// Simulate every run from its start, without sharing common prefixes. The results are the same.
     #[arg(long)]
     from_start: bool,
-    /// No progress line (there is none anyway unless standard error is a terminal).
+    /// Hide the progress line, which appears only if standard error is a terminal.
     #[arg(long)]
     no_progress: bool,
 }
@@ -293,7 +297,7 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let estimate = match loaded.times().estimate(missing.iter().copied(), options.jobs(loaded)) {
         Some(time) => format!("about {}", estimate::short(time)),
-        None => "no estimate before a run is there".to_owned(),
+        None => "no estimate before the first run has finished".to_owned(),
     };
     complain(&format!("{} runs are missing: {estimate}", missing.len()));
     Ok(ExitCode::SUCCESS)
@@ -303,7 +307,7 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
     let report = loaded.report()?;
     if report.records.is_empty() {
         let message =
-            format!("no run is there yet: splay experiment run {}", loaded.experiment.path.display());
+            format!("no run has finished yet: splay experiment run {}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
     let (page, comparisons) = report.write()?;
@@ -317,7 +321,9 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
     if failed > 0 {
-        complain(&format!("{failed} runs failed and are in no mean; the report has their commands"));
+        complain(&format!(
+            "{failed} runs failed and are excluded from the means; the report has their commands"
+        ));
     }
     let mut is_far = false;
     for (at, compared) in comparisons.iter().enumerate().filter(|(_, compared)| !compared.is_empty()) {
@@ -327,7 +333,7 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
         is_far |= far > 0 || all == 0;
         let name = report.name_of(at);
         complain(&match (all, far) {
-            (0, _) => format!("{name}: no own value is where the reference has one"),
+            (0, _) => format!("{name}: no measured value matches a row of the reference"),
             (1, 0) => format!("{name}: the value is within {tolerance} of the reference"),
             (_, 0) => format!("{name}: {all} values are within {tolerance} of the reference"),
             _ => format!("{name}: {far} of {all} values are further than {tolerance} from the reference"),

@@ -46,10 +46,10 @@ pub struct Input {
 /// A part of an experiment, for a first look.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Selection {
-    /// Only these seeds, whatever the file says: 1-5 or 3,7.
+    /// Use these seeds instead of the file's, such as 1-5 or 3,7.
     #[arg(long, value_name = "LIST")]
     seeds: Option<Seeds>,
-    /// Only these levels of a factor. May be given several times.
+    /// Use only these levels of a factor; repeatable.
     #[arg(long, value_name = "NAME=LEVEL,...", value_parser = chosen_levels)]
     only: Vec<(String, Vec<String>)>,
 }

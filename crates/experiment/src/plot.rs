@@ -227,7 +227,7 @@ impl Plot {
             Some((at, text)) => Some(tolerance(&text).ok_or_else(|| {
                 lines.error(
                     at,
-                    format!("`tolerance` must be a share such as \"10%\" or a number, not `{text}`"),
+                    format!("`tolerance` must be a percentage such as \"10%\" or a number, not `{text}`"),
                 )
             })?),
         };

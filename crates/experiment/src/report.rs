@@ -59,7 +59,7 @@ impl Report<'_> {
             if !known.contains(&name) && figures.contains(name) {
                 wrong.push((
                     plot.line,
-                    format!("`{name}` is one figure for each run, and this plot needs samples or a counter"),
+                    format!("`{name}` is a metric with one value for each run, and this plot needs samples or a counter"),
                 ));
             } else if !known.contains(&name) && !self.undefined.contains(name) {
                 let near = most_similar(name, known.iter().copied());
@@ -138,7 +138,8 @@ impl Report<'_> {
             let far = if one.is_near { "" } else { " !" };
             [one.panel.clone(), one.line.clone(), one.x.clone(), number(one.reference), own + far]
         };
-        let header = [panel.clone(), line.clone(), x.to_owned(), "reference".to_owned(), "here".to_owned()];
+        let header =
+            [panel.clone(), line.clone(), x.to_owned(), "reference".to_owned(), "measured".to_owned()];
         let has = [!panel.is_empty(), !line.is_empty(), true, true, true];
         let kept =
             |cells: [String; 5]| cells.into_iter().zip(has).filter_map(|(cell, has)| has.then_some(cell));
@@ -207,7 +208,7 @@ impl Report<'_> {
             let PlotKind::Metric { y, .. } = &plot.kind else { return None };
             let is_both =
                 metrics::OF_ENGINE.contains(&y.as_str()) && names.contains(format!("{y}.count").as_str());
-            let message = format!("`{y}` is the figure of the engine; that of the program is `{y}.mean`");
+            let message = format!("`{y}` is the metric of the engine; that of the program is `{y}.mean`");
             is_both.then_some((plot.line, message))
         });
         ambiguous.collect()

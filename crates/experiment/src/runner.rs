@@ -128,7 +128,7 @@ impl Runner<'_> {
         if let prefixes @ [_, _, ..] = execution.scheduler.prefixes() {
             let mean = prefixes.iter().sum::<Duration>().as_secs() / prefixes.len() as u64;
             complain(&format!(
-                "{} runs shared their beginning with others: {mean} s of virtual time on average",
+                "{} runs shared a common prefix with others: {mean} s of virtual time on average",
                 prefixes.len()
             ));
         }

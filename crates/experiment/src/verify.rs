@@ -34,10 +34,10 @@ pub struct VerifyArgs {
     /// Archive of `splay experiment pack`, or the folder that it was unpacked to.
     #[arg(value_name = "ARCHIVE", value_hint = ValueHint::AnyPath)]
     archive: PathBuf,
-    /// Number of runs to repeat, chosen at random.
+    /// Repeat N random runs.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// No progress line (there is none anyway unless standard error is a terminal).
+    /// Hide the progress line, which appears only if standard error is a terminal.
     #[arg(long)]
     no_progress: bool,
 }
@@ -61,7 +61,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     };
     let mut loaded = Loaded::of(experiment, Store::new(&runs, "repeated"), cli)?;
     if loaded.experiment.engine != Engine::Sim {
-        let message = "only simulations repeat to the bit: these runs used real sockets";
+        let message = "only simulations repeat exactly: these runs used real sockets";
         return Err(Failure::Usage(message.to_owned()));
     }
     for run in loaded.planned.iter_mut().filter(|run| archived.earlier_release(&run.id).is_some()) {
@@ -70,7 +70,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     let known = loaded.planned.iter().filter(|run| archived.rows.contains_key(&run.id));
     let chosen: Vec<&PlannedRun> = known.sample(&mut rand::rng(), verify.runs as usize);
     if chosen.is_empty() {
-        let message = "results/runs.csv has none of the runs that the program and the experiment's file describe: \
+        let message = "results/runs.csv has none of the runs that the program and the experiment file describe: \
                        they were changed after the runs";
         return Err(Failure::NotFound(message.to_owned()));
     }
@@ -120,7 +120,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
                     "the corrected model changes {changed}, and {files} files do not follow from the archived runs"
                 )
             }
-            (0, 0) => "every recording is the same, and every figure".to_owned(),
+            (0, 0) => "every recording is the same, and so is every metric".to_owned(),
             (0, files) => format!("they are the same, but {files} files do not follow from them"),
             (runs, _) => format!("{runs} differ"),
         }
@@ -340,5 +340,5 @@ fn experiment_in(folder: &Path) -> Result<PathBuf, Failure> {
         .filter(|path| path.extension().is_some_and(|ending| ending == "toml"));
     files
         .next()
-        .ok_or_else(|| Failure::NotFound(format!("{}: no experiment's file (*.toml)", folder.display())))
+        .ok_or_else(|| Failure::NotFound(format!("{}: no experiment file (*.toml)", folder.display())))
 }

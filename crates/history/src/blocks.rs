@@ -6,7 +6,7 @@
 /// What an operation or transaction did to the register. Values are numbered; 0 is the one before all writes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Access {
-    /// Who did it.
+    /// Index of the operation or transaction that made the access.
     pub(crate) place: usize,
     pub(crate) called: u64,
     /// `u64::MAX`: never.

@@ -1,4 +1,4 @@
-//! Known kinds of anomalies, put at a random place of the history of a correct store.
+//! Known kinds of anomalies, put at a random position in the history of a correct store.
 
 use splay_history::{Budget, Model, Phase, Verdict, check};
 

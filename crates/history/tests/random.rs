@@ -15,7 +15,7 @@ pub fn history(model: Model, events: &Events) -> History {
     history
 }
 
-/// An operation under way: its name, arguments, and results once it has taken effect.
+/// A pending operation: its name, arguments, and results once it has taken effect.
 struct Open {
     name: &'static str,
     arguments: Vec<Value>,
@@ -26,7 +26,7 @@ struct Open {
 pub struct Plan {
     pub clients: usize,
     pub operations: usize,
-    /// One of so many operations ends without a result; 0: none.
+    /// One in this many operations ends without a result; 0: none.
     pub unknown: usize,
     /// Whether values are written again.
     pub repeats: bool,

@@ -85,7 +85,9 @@ impl Seeker<'_> {
             self.findings.push(Finding {
                 at: call.callee.at,
                 code: FindingKind::WaitOutside,
-                message: format!("`events.{function}` raises an error in the main chunk, which is no thread"),
+                message: format!(
+                    "`events.{function}` raises an error in the main chunk, which is not a thread"
+                ),
                 hint: Some("put it into `events.run(function() ... end)`".to_owned()),
             });
         }

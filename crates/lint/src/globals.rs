@@ -40,7 +40,7 @@ fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
                 let locals = view.facts.local_names.iter().map(String::as_str);
                 did_you_mean(name, known.chain(assigned).chain(locals)).or_else(|| {
                     let local = view.facts.local_names.contains(name);
-                    local.then(|| "a `local` of that name is not in sight here".to_owned())
+                    local.then(|| "a `local` of that name is not in scope here".to_owned())
                 })
             }
         };

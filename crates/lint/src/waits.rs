@@ -210,8 +210,8 @@ impl Seeker<'_> {
                     at: target.at,
                     code: FindingKind::TornUpdate,
                     message: format!(
-                        "the index `#{table}` is read before `{call}` is called, which may wait: what another \
-                         thread adds meanwhile is overwritten"
+                        "the index `#{table}` is read before `{call}` is called, which may wait: an entry that \
+                         another thread adds during the wait is overwritten"
                     ),
                     hint: Some(format!("first `local value = {call}(...)`, then assign it")),
                 });
@@ -237,8 +237,8 @@ impl Seeker<'_> {
                 at: target.at,
                 code: FindingKind::TornUpdate,
                 message: format!(
-                    "`{shown}` is read before `{call}` is called, which may wait: what another thread makes of it \
-                     meanwhile is lost"
+                    "`{shown}` is read before `{call}` is called, which may wait: a change by another thread \
+                     during the wait is lost"
                 ),
                 hint: Some(format!("first `local value = {call}(...)`, then use it")),
             });

@@ -47,7 +47,7 @@ pub type Entry = (Symbol, String);
 #[derive(Debug, Default)]
 pub struct Frame {
     pub title: String,
-    /// Figures below the title.
+    /// Statistics below the title.
     pub subtitle: String,
     pub legend: Vec<Entry>,
     /// Size of the area for shapes, which begins at (0, 0).

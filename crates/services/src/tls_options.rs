@@ -6,7 +6,7 @@ use clap::{Args, ValueHint};
 
 #[derive(Debug, Args)]
 pub struct ServerCertificates {
-    /// Folder with server-cert.pem, server-key.pem and ca-cert.pem.
+    /// Read server-cert.pem, server-key.pem and ca-cert.pem from this folder.
     #[arg(id = "tls_certificates", long = "tls-certificates", value_name = "FOLDER", default_value = ".", value_hint = ValueHint::DirPath)]
     pub folder: PathBuf,
     /// Require client certificates signed by ca-cert.pem.
@@ -16,11 +16,10 @@ pub struct ServerCertificates {
 
 #[derive(Debug, Args)]
 pub struct ClientCertificates {
-    /// Folder with ca-cert.pem, which signs the server's certificate, and with client-cert.pem and
-    /// client-key.pem if the server requires them.
+    /// Read ca-cert.pem from this folder, and client-cert.pem and client-key.pem if the server requires them.
     #[arg(id = "tls_certificates", long = "tls-certificates", value_name = "FOLDER", default_value = ".", value_hint = ValueHint::DirPath)]
     pub folder: PathBuf,
-    /// Name in the server's certificate, if it differs from the address.
+    /// Expect this name in the server's certificate, instead of the address.
     #[arg(id = "tls_hostname", long = "tls-hostname", value_name = "NAME")]
     pub hostname: Option<String>,
 }

@@ -22,7 +22,7 @@ fn find_in(passwd: &str, name: &str) -> Option<(u32, u32)> {
     })
 }
 
-/// Switches to a user for good, with its group and no others. The process must have one thread.
+/// Switches to a user permanently, with its group and no others. The process must have one thread.
 pub fn become_user(uid: u32, gid: u32) -> io::Result<()> {
     let check = |status: libc::c_int| if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) };
     // SAFETY: the system calls take numbers; the list of groups is empty, so its pointer is not

@@ -33,7 +33,7 @@ pub struct StopReason {
     pub detail: String,
     pub step: u64,
     pub planned_us: u64,
-    /// Time at which the stop was carried out.
+    /// Time at which the stop was executed.
     pub acted_us: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Reads the global `view` of instances when somebody looks, and collects views until they are sent.
+//! Reads the global `view` of instances on request, and collects views until they are sent.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

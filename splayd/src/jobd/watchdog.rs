@@ -1,9 +1,9 @@
-//! The watchdog of jobd finds workers that an instance blocks for good.
+//! The watchdog of jobd finds workers that an instance blocks permanently.
 //!
 //! The runtime cuts an instance that runs too long. But a pattern match or a finaliser that never
 //! ends cannot be cut, and a single thread cannot be killed. The watchdog abandons such a worker:
 //! it reports the blocking instance as ended by its limit and the worker's other instances as lost,
-//! and lets the kernel run the thread only when a processor is idle. Instances of other workers go
+//! and lets the kernel run the thread only when a CPU is idle. Instances of other workers go
 //! on, and the process ends with the last of them. Killing the whole process would end all
 //! instances of the job on this machine.
 
@@ -24,7 +24,7 @@ use crate::pipe::{EndReport, FromJobd, LimitReport};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Processor time that an instance may take to close, beyond its slice.
+/// CPU time that an instance may take to close, beyond its slice.
 const CLOSE_TIME: Duration = Duration::from_secs(2);
 
 struct WatchedWorker {

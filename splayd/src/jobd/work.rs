@@ -1,4 +1,4 @@
-//! Reports once a second what the instances have sent, and the processor time that they took.
+//! Reports once a second what the instances have sent, and the CPU time that they took.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const START_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Work of all workers since the job's start.
 pub struct WorkCounter {
     workers: Vec<WorkerState>,
-    /// Processor time of this process at the job's start: loading the instances is not their work.
+    /// CPU time of this process at the job's start: loading the instances is not their work.
     cpu_before_us: AtomicU64,
 }
 

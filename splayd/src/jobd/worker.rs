@@ -206,7 +206,7 @@ impl JobWorker {
         let setup = &self.context.setup;
         let limits = &setup.limits;
         if let Some(place) = self.context.traffic.as_ref().and_then(|traffic| traffic.place(position)) {
-            let text = format!("[splayd] at place {place} of the topology");
+            let text = format!("[splayd] at site {place} of the topology");
             self.reports.borrow_mut().output.add_system_line(local_us(), position, &text);
         }
         let first = job.me().port;
@@ -438,7 +438,7 @@ impl JobWorker {
         }
     }
 
-    /// Carries out the actions that are due.
+    /// Executes the actions that are due.
     fn run_due_actions(&mut self) {
         while let Some(entry) = self.planned.first_entry() {
             if entry.key().0 > Instant::now() {

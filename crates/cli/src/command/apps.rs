@@ -13,16 +13,17 @@ use super::new::write_new;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay apps                          what there is
-  splay run chord -n 50               run one by its name; so do sim, hunt, check, submit ...
-  splay apps chord                    its parameters, and the figures of its paper
-  splay experiment run chord/path-length   one of these figures, beside the paper's values
-  splay apps copy chord               write chord.lua and its figures into this folder, to change them
+  splay apps                   list the applications
+  splay run chord -n 10        run one by its name; sim, hunt, check and submit take names too
+  splay apps chord             show its parameters, and the figures of its paper
+  splay experiment run chord/path-length
+                               reproduce one of these figures, next to the paper's values
+  splay apps copy chord        write chord.lua and its experiments into this folder, to change them
 
-A file of that name in the current folder comes before the application. Files that are
-there already are never written over. docs/reference/applications.md has parameters and output.
+A file of that name in the current folder takes precedence over the application. `copy`
+overwrites no file. docs/reference/applications.md has parameters and output.
 
-Exit status: 0 done, 2 wrong command line or no application of that name, 6 a file is there
+Exit status: 0 done, 2 wrong command line or no application of that name, 6 a file exists
 already or cannot be written.";
 
 /// List the applications that come with splay, or copy one.
@@ -35,8 +36,8 @@ pub struct AppsArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Write an application into the current folder, with the modules that it requires and its figures.
-    #[command(after_help = "Examples:\n  splay apps copy chord\n  splay run chord.lua -n 50")]
+    /// Write an application into the current folder, with the modules that it requires and its experiments.
+    #[command(after_help = "Examples:\n  splay apps copy chord\n  splay run chord.lua -n 10")]
     Copy {
         /// Name of the application.
         #[arg(value_name = "NAME")]

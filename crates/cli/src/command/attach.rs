@@ -12,21 +12,18 @@ use splay_engines::prompt::attach::socket;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay run chord.lua -n 50 --attach -- stay
-                                           a run that can be attached to, and that goes on
-  splay attach 7                           instance 7 of the latest such run in runs/
-  splay attach chord 7                     of the latest run of chord.lua
-  splay attach runs/chord/20260215T094521Z-cb76 7
-  splay attach chord 7 -e 'n.id' -e 'print(#n.finger)'
-                                           for scripts: no prompt
+  splay run chord -n 10 --attach -- stay     start a run; then, in another terminal:
+  splay attach 7                             open a prompt in instance 7 of the latest such run
+  splay attach chord 7                       take the latest run of chord
+  splay attach runs/chord/latest 7           take the run with these results
+  splay attach chord 7 -e 'job.me.port'      evaluate code without a prompt
 
-Code is evaluated in a new thread of the instance, between its own threads and under the same
-limits (--slice, --memory, --sandbox). What that thread prints is shown here and is not in the
-run's logs; what threads print that it starts is in the logs. Ctrl-C kills the thread, and so does
-the end of this command. Keys are those of `splay repl`.
+The code runs in a new thread of the instance, under the same limits (--slice, --memory, --sandbox).
+Its output appears here and not in the run's logs; threads that it starts write to the logs. Ctrl-C
+kills the thread, and so does the end of this command. The keys are those of `splay repl`.
 
-Exit status: 0; 1 if code of -e or from a pipe failed or could not be finished; 2 wrong command line,
-3 no such run or instance, or it is over or without --attach; 130 interrupted.";
+Exit status: 0; 1 if code of -e or from a pipe failed or could not be finished; 2 wrong command
+line, 3 no such run or instance, or it is over or without --attach; 130 interrupted.";
 
 /// Open a prompt in an instance of a run started with --attach.
 #[derive(Debug, Args)]
@@ -39,11 +36,10 @@ pub struct AttachArgs {
     /// Number of the instance, from 1.
     #[arg(value_name = "INSTANCE", value_parser = clap::value_parser!(u32).range(1..))]
     instance: u32,
-    /// Evaluate this code instead of opening a prompt. May be given several times; the command stops at the
-    /// first that fails.
+    /// Evaluate this code instead of opening a prompt; repeatable. Stops at the first error.
     #[arg(short = 'e', value_name = "CODE", allow_hyphen_values = true)]
     code: Vec<String>,
-    /// Folder of all results.
+    /// Look for runs in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }

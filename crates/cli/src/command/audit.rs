@@ -14,10 +14,10 @@ use crate::testbed::{ControllerArgs, STATUSES};
 #[derive(Debug, Args)]
 #[command(after_help = format!(
     "Examples:\n  splay audit\n  splay audit --last 1000 --json\n\n\
-     Logins, failed ones too, and every change of users, tokens, splayds and jobs; the latest last.\n\n{STATUSES}"
+     The log has all logins and every change of users, tokens, splayds and jobs, oldest first.\n\n{STATUSES}"
 ))]
 pub struct AuditArgs {
-    /// Number of entries, at most 100000.
+    /// List the last N entries, at most 100000.
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     last: u32,
     #[command(flatten)]

@@ -31,7 +31,7 @@ enum Action {
         hosts: Vec<String>,
     },
     /// Remove hosts (administrators).
-    #[command(after_help = "Examples:\n  splay blacklist remove 192.0.2.7")]
+    #[command(after_help = "Examples:\n  splay blacklist add 192.0.2.7\n  splay blacklist remove 192.0.2.7")]
     Remove {
         /// Hosts as the list shows them.
         #[arg(required = true)]

@@ -23,9 +23,10 @@ use crate::command::search;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay check chord.lua               one application
-  splay check                         every .lua file below this folder
-  splay check apps tests --json       one JSON object a line, for other programs
+  splay new ring
+  splay check ring.lua     check one application
+  splay check              check every .lua file below this folder
+  splay check . --json     print one JSON object per finding
 
 Each finding has a file, a line, a column and a name. The comment `-- splay: allow(name)` on its
 line, or alone on the line before, silences it.
@@ -41,7 +42,7 @@ pub struct CheckArgs {
     /// Lua files, or folders with .lua files in them [default: the current folder].
     #[arg(value_name = "FILES", value_parser = program())]
     files: Vec<PathBuf>,
-    /// Print one JSON object a line: file, line, column, code, level, message, hint, source.
+    /// Print one JSON object per line: file, line, column, code, level, message, hint, source.
     #[arg(long)]
     json: bool,
 }

@@ -19,19 +19,16 @@ use super::{churn_plot, churn_table};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay churn check day.churn
-      check it and summarize its events (--ordered: its rules in the order of their execution)
-  splay churn expand day.churn --seed 7 -o day.trace
-      the times of each node, for splay run --churn
-  splay churn stats day.churn
-      population, sessions, downtimes and availability as a table (--json: as JSON)
-  splay churn plot day.churn -o day.svg
-      population over time, with bars for joins and leaves
-  splay churn convert overnet.csv -n 100 --from 2h --for 1h --speed 10 -o overnet.trace
-      a hundred measured machines, an hour in six minutes
+  echo 'from 0s to 5m join 20 churn 50%' > day.churn
+  splay churn check day.churn                         validate and summarize it
+  splay churn expand day.churn --seed 7 -o day.trace  write the times of each node
+  splay churn stats day.churn                         print population, sessions and availability
+  splay churn plot day.churn -o day.svg               draw the population over time
+  printf 'node,start,end\\na,0,600\\nb,60,300\\n' > up.csv
+  splay churn convert up.csv --speed 10               convert measured uptimes, ten times as fast
 
-A churn file is a trace or a script. A trace has a line for each node, its times in seconds, in
-turn a start and a stop (`g` behind a stop: it leaves gracefully, with a little time for `job.on_stop`):
+A churn file is a trace or a script. A trace has a line for each node, its times in seconds, in turn
+a start and a stop (`g` after a stop: it leaves gracefully, with a little time for `job.on_stop`):
   0 100 120 200
   50 75.5g
 A script has a rule on each line (docs/reference/churn.md has all of them):
@@ -46,7 +43,7 @@ Exit status:
   0  done
   2  the command line is wrong
   3  the file is missing or unreadable
-  4  the file is wrong: the place is shown
+  4  the file is wrong: the message shows the line
   6  the output cannot be written";
 
 /// Check, expand, convert and draw churn files.
@@ -68,7 +65,7 @@ enum ChurnCommand {
 
 /// Check a trace or script and summarize it.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  splay churn check day.churn --ordered")]
+#[command(after_help = "Examples:\n  echo 'from 0s to 5m join 20' | splay churn check - --ordered")]
 struct CheckArgs {
     /// Trace or script (`-`: standard input).
     #[arg(value_name = "FILE")]
@@ -82,12 +79,14 @@ struct CheckArgs {
 
 /// Expand a script into a trace.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  splay churn expand day.churn --seed 7 -o day.trace")]
+#[command(
+    after_help = "Examples:\n  echo 'from 0s to 5m join 20' | splay churn expand - --seed 7 -o day.trace"
+)]
 struct ExpandArgs {
     /// Script (`-`: standard input).
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// File for the trace [default: standard output].
+    /// Write the trace to this file [default: standard output].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     #[command(flatten)]
@@ -96,9 +95,7 @@ struct ExpandArgs {
 
 /// Print population, sessions, downtimes and availability.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  splay churn stats day.churn --interval 5m\n  splay churn stats day.trace --json"
-)]
+#[command(after_help = "Examples:\n  echo 'from 0s to 5m join 20' | splay churn stats - --interval 1m")]
 struct StatsArgs {
     /// Trace or script (`-`: standard input).
     #[arg(value_name = "FILE")]
@@ -114,15 +111,17 @@ struct StatsArgs {
 
 /// Draw the population over time as SVG.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  splay churn plot day.churn -o day.svg --interval 1m")]
+#[command(
+    after_help = "Examples:\n  echo 'from 0s to 5m join 20' | splay churn plot - -o day.svg --interval 1m"
+)]
 struct PlotArgs {
     /// Trace or script (`-`: standard input).
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// File for the SVG [default: standard output].
+    /// Write the SVG to this file [default: standard output].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Title of the picture [default: the file's name].
+    /// Give the plot this title [default: the file's name].
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
     #[command(flatten)]
@@ -137,7 +136,7 @@ struct PlotArgs {
 /// seconds, `up` or `down`; or node, seconds from, seconds to. A first line can name other columns, such as
 /// `node,start,duration`.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  splay churn convert overnet.csv -n 100 --from 2h --for 1h --speed 10")]
+#[command(after_help = "Examples:\n  echo a,0,600 | splay churn convert - --from 1m --for 5m --speed 10")]
 struct ConvertArgs {
     /// Measurement (`-`: standard input).
     #[arg(value_name = "FILE")]
@@ -157,17 +156,17 @@ struct ConvertArgs {
     /// Speed relative to the measurement: 2, 5, 10 ...
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
     speed: f64,
-    /// File for the trace [default: standard output].
+    /// Write the trace to this file [default: standard output].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 struct SpanArgs {
-    /// Length of the intervals in which joins and leaves are counted [default: a round one].
+    /// Count joins and leaves in intervals of this length [default: a round one].
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     interval: Option<Duration>,
-    /// End of the statistics [default: the last event].
+    /// End the statistics at this time [default: the last event].
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     until: Option<Duration>,
 }

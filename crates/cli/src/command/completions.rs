@@ -16,10 +16,11 @@ const WITH_PROGRAM: [&str; 8] = ["run", "sim", "hunt", "check", "test", "submit"
 const EXAMPLES: &str = "\
 Examples:
   source <(splay completions bash)
-      for this shell alone; in ~/.bashrc for each
+      complete in this shell; put the line into ~/.bashrc for all shells
   mkdir -p ~/.zfunc && splay completions zsh > ~/.zfunc/_splay
       ~/.zshrc needs `fpath=(~/.zfunc $fpath)` above `autoload -U compinit && compinit`
-  mkdir -p ~/.config/fish/completions && splay completions fish > ~/.config/fish/completions/splay.fish";
+  mkdir -p ~/.config/fish/completions
+  splay completions fish > ~/.config/fish/completions/splay.fish";
 
 /// Print a completion script for a shell.
 #[derive(Debug, Args)]

@@ -11,7 +11,7 @@ use crate::testbed::{ControllerArgs, STATUSES};
 /// Delete the logs and results of ended jobs.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
-    "Examples:\n  splay delete j3f0c9a1b2d4\n  splay delete j3f0c9a1b2d4 j81b2d4a09c7\n\nThe jobs stay, with their history and \
+    "Examples:\n  splay delete j3f0c9a1b2d4\n\nThe jobs stay, with their history and \
      their program.\n\n{STATUSES}"
 ))]
 pub struct DeleteArgs {

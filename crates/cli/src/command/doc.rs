@@ -17,14 +17,14 @@ use strsim::osa_distance;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay doc                     all modules
-  splay doc events              what a module offers (`splay.events` likewise)
-  splay doc events.wait         a function
-  splay doc Tcp:receive         a method of a socket
-  splay doc job.nodes           a global
-  splay doc random_pick         a function of whatever module
-  splay doc --stubs .splay      stubs for editors with a Lua language server (`splay new` writes them)
-  splay doc --json              all of it as JSON
+  splay doc                   list all modules
+  splay doc events            list the functions of a module (also `splay.events`)
+  splay doc events.wait       explain a function
+  splay doc Tcp:receive       explain a method of a socket
+  splay doc job.nodes         explain a global
+  splay doc random_pick       find a function in any module
+  splay doc --stubs .splay    write stubs for a Lua language server, as `splay new` does
+  splay doc --json            print everything as JSON
 
 Exit status: 0 found or written, 1 nothing has this name, 2 wrong command line, 6 a file cannot be
 written.";

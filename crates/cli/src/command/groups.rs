@@ -35,26 +35,58 @@ fn commands_of(title: &str, names: &[&'static str]) -> Vec<&'static str> {
     }
 }
 
-/// The template of the help. Clap itself lists all commands in one column.
+/// The template of the help. Clap itself would list all commands in one column, so the lists below take its place.
 pub fn template() -> String {
-    let definition = Command::augment_subcommands(clap::Command::new("splay"));
+    let header = STYLES.get_header();
+    format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}\n\n\
+         {{before-help}}{header}Options:{header:#}\n{{options}}{{after-help}}"
+    )
+}
+
+/// The list for `--help`: every command with its summary.
+pub fn long_list() -> String {
+    let definition = definition();
+    let groups: Vec<String> =
+        GROUPS.iter().map(|(title, names)| with_summaries(&definition, title, names)).collect();
+    groups.join("\n\n")
+}
+
+/// The list for `-h`: summaries for the first group, and only names for the others.
+pub fn short_list() -> String {
+    let [(first_title, first_names), others @ ..] = GROUPS else { unreachable!("there are groups") };
+    let first = with_summaries(&definition(), first_title, first_names);
+    let others: Vec<String> = others.iter().map(|(title, names)| names_only(title, names)).collect();
+    format!("{first}\n\n{}", others.join("\n"))
+}
+
+fn definition() -> clap::Command {
+    Command::augment_subcommands(clap::Command::new("splay"))
+}
+
+fn with_summaries(definition: &clap::Command, title: &str, names: &[&'static str]) -> String {
     let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
     let width =
         definition.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or_default();
-    let mut text =
-        format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}\n");
-    for (title, names) in GROUPS {
-        // Writing into memory cannot fail.
-        let _ = writeln!(text, "\n{header}{title}{header:#}");
-        for name in commands_of(title, names) {
-            let about = match definition.find_subcommand(name) {
-                Some(command) => command.get_about().map(ToString::to_string).unwrap_or_default(),
-                None => "Print the help of a command".to_owned(),
-            };
-            let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {about}");
-        }
+    let mut text = format!("{header}{title}{header:#}");
+    for name in commands_of(title, names) {
+        let about = match definition.find_subcommand(name) {
+            Some(command) => command.get_about().map(ToString::to_string).unwrap_or_default(),
+            None => "Print the help of a command".to_owned(),
+        };
+        write!(text, "\n  {literal}{name:width$}{literal:#}  {about}").expect("to a string");
     }
-    text + &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}")
+    text
+}
+
+fn names_only(title: &str, names: &[&'static str]) -> String {
+    const NAMES_PER_LINE: usize = 8;
+    let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
+    let mut text = format!("{header}{title}{header:#}");
+    for line in commands_of(title, names).chunks(NAMES_PER_LINE) {
+        write!(text, "\n  {literal}{}{literal:#}", line.join(", ")).expect("to a string");
+    }
+    text
 }
 
 #[cfg(test)]
@@ -75,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_line_fits_into_a_terminal() {
-        let plain = clap::builder::StyledStr::from(template()).to_string();
+        let plain = clap::builder::StyledStr::from(long_list() + "\n" + &short_list()).to_string();
         for line in plain.lines() {
             assert!(line.len() <= 80, "{line}");
         }

@@ -32,19 +32,19 @@ const MAX_ROWS: usize = 40;
      splay jobs --user ann --json\n\n{STATUSES}"
 ))]
 pub struct JobsArgs {
-    /// Only jobs in this state (queued, running, ended ...); may be repeated.
+    /// List only jobs in this state (queued, running, ended ...); repeatable.
     #[arg(long, value_name = "STATE", value_parser = state)]
     state: Vec<JobState>,
-    /// Only jobs that are not over.
+    /// List only jobs that have not ended.
     #[arg(long)]
     active: bool,
-    /// Only jobs of this user.
+    /// List only the jobs of this user.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Only jobs whose name contains this.
+    /// List only jobs whose name contains this text.
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
-    /// Only the last N jobs.
+    /// List only the last N jobs.
     #[arg(long, value_name = "N")]
     last: Option<usize>,
     #[command(flatten)]
@@ -119,7 +119,7 @@ fn duration_of(job: &JobSummary) -> String {
 #[derive(Debug, Args)]
 #[command(after_help = format!(
     "Examples:\n  splay job j3f0c9a1b2d4\n  splay job j3f0c9a1b2d4 --instances\n  \
-     splay job j3f0c9a1b2d4 --only 1,7-9\n  splay job j3f0c9a1b2d4 --code > app.lua\n  \
+     splay job j3f0c9a1b2d4 --only 1,3-4\n  splay job j3f0c9a1b2d4 --code > app.lua\n  \
      splay job j3f0c9a1b2d4 --keys\n  \
      splay job j3f0c9a1b2d4 --counters\n  \
      splay job j3f0c9a1b2d4 --plot ring > ring.svg\n  \
@@ -132,7 +132,7 @@ pub struct JobArgs {
     /// List all instances, not only the failed and the first ones.
     #[arg(long)]
     instances: bool,
-    /// Only these instances: 3,7 or 1-5,9.
+    /// List only these instances, such as 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST")]
     only: Option<InstanceSet>,
     /// Print the program of the job.
@@ -141,11 +141,11 @@ pub struct JobArgs {
     /// Print the job's etcd store (see --etcd of `splay submit`).
     #[arg(long, conflicts_with_all = ["instances", "only", "code"])]
     keys: bool,
-    /// Print live instances, traffic and processor time in each second, and in each minute after the first hour.
+    /// Print live instances, traffic and CPU time per second, and per minute after the first hour.
     #[arg(long, conflicts_with_all = ["instances", "only", "code", "keys"])]
     counters: bool,
-    /// Print a picture of the overlay as SVG, as it is now or was at the end; with --json, its data, which `splay plot`
-    /// reads [default: the first kind that the program declares fields for].
+    /// Print the current or final overlay as SVG; with --json, its data for `splay plot` [default: the first kind
+    /// that the program declares fields for].
     #[arg(long, value_name = "KIND", num_args = 0..=1, conflicts_with_all = ["instances", "only", "code", "keys", "counters"])]
     plot: Option<Option<PictureKind>>,
     #[command(flatten)]
@@ -411,16 +411,16 @@ fn state_of(member: &Instance) -> String {
 /// End jobs.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
-    "Examples:\n  splay kill j3f0c9a1b2d4\n  splay kill j3f0c9a1b2d4 --reason 'wrong parameters'\n\n{STATUSES}"
+    "Examples:\n  splay kill j81b2d4a09c7 --reason 'wrong parameters'\n\n{STATUSES}"
 ))]
 pub struct KillArgs {
     /// Identifiers of the jobs.
     #[arg(value_name = "JOB", required = true)]
     ids: Vec<String>,
-    /// Reason, shown with the job.
+    /// Record this reason with the job.
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Time for job.on_stop hooks, at most 1h [default: the job's --grace-time].
+    /// Give job.on_stop this much time, at most 1h [default: the job's --grace-time].
     #[arg(long, value_name = "TIME", value_parser = splay_model::quantity::duration)]
     grace: Option<Duration>,
     #[command(flatten)]

@@ -20,10 +20,10 @@ Examples:
   splay libs add lxyssl.so --name lxyssl
   splay libs add lxyssl-arm.so --name lxyssl --architecture aarch64
   splay libs remove 9f86d081884c7d65
-  splay submit app.lua --native lxyssl
+  splay submit chord --native lxyssl
 
-A job that asks for a library runs on splayds there is a build for and whose administrators allow its
-digest (native_libraries in splayd.toml): native code is not confined by the sandbox.
+A job that needs a library runs only on splayds that have a build for their platform and allow its
+digest (native_libraries in splayd.toml). The sandbox does not confine native code.
 ";
 
 /// List and change the native libraries that jobs may use.
@@ -43,13 +43,13 @@ enum Action {
     Add {
         /// The shared object.
         file: PathBuf,
-        /// Name for `require` [default: the file's name without its ending].
+        /// Let `require` find it by this name [default: the file's name without its extension].
         #[arg(long)]
         name: Option<String>,
-        /// Operating system of the build.
+        /// Offer the build to this operating system.
         #[arg(long, default_value = std::env::consts::OS)]
         os: String,
-        /// Processor architecture of the build.
+        /// Offer the build to this CPU architecture.
         #[arg(long, default_value = std::env::consts::ARCH)]
         architecture: String,
     },

@@ -18,13 +18,13 @@ use crate::testbed::{address, print, times};
 const EXAMPLES: &str = "\
 Examples:
   splay login https://splay.example.org:8443 -u ann
-      asks for the password; shows the certificate's fingerprint and asks whether it is the right one
-  splay login lab.example.org:8443 -u ann --name lab --fingerprint 5f1c...e0 < password
-      from a script: nothing is asked
+      confirm the certificate's fingerprint, and enter the password
+  splay login lab.example.org:8443 -u ann --name lab --fingerprint \"$DIGEST\" --password-stdin
+      log in from a script, without questions
   splay login
-      lists your sessions
+      list your sessions
   splay login lab
-      logs in again, and makes `lab` the default controller
+      log in again, and make `lab` the default controller
 
 The fingerprint is the SHA-256 digest of the controller's authority, in hexadecimal; the controller
 prints it when it starts. Sessions are kept in controllers.json in the folder splay of
@@ -39,10 +39,10 @@ pub struct LoginArgs {
     /// Address, https://HOST:PORT, or the name of a known controller.
     #[arg(value_name = "CONTROLLER")]
     controller: Option<String>,
-    /// User [default: the user of the last session, else your user name here].
+    /// Log in as this user [default: the user of the last session, else your user name here].
     #[arg(short, long, value_name = "NAME")]
     user: Option<String>,
-    /// Name for the controller in later commands [default: its host].
+    /// Call the controller by this name in later commands [default: its host].
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Accept only the certificate with this SHA-256 digest, 64 hexadecimal digits.

@@ -21,22 +21,19 @@ use crate::testbed::{ControllerArgs, STATUSES, coloured, fetch_job};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay logs j3f0c9a1b2d4                        all lines so far
-  splay logs j3f0c9a1b2d4 -f                     and those to come, until the job is over
-  splay logs j3f0c9a1b2d4 --instance 3,7-9       of four instances
-  splay logs j3f0c9a1b2d4 --level warning        warnings, errors and what ended instances
-  splay logs j3f0c9a1b2d4 --since 5m --grep ring lines of the last five minutes with `ring` in them
-  splay logs j3f0c9a1b2d4 --tail 20
-  splay logs j3f0c9a1b2d4 -o chord.log           into a file
-  splay logs j3f0c9a1b2d4 --json | jq .text
+  splay logs j3f0c9a1b2d4                         show all lines so far
+  splay logs j3f0c9a1b2d4 -f --tail 20            show the last 20, and follow until the job ends
+  splay logs j3f0c9a1b2d4 --instance 1,3-4        show three instances
+  splay logs j3f0c9a1b2d4 --level warning         show warnings and errors
+  splay logs j3f0c9a1b2d4 --since 5m --grep ring  search the last five minutes
+  splay logs j3f0c9a1b2d4 --json -o log.jsonl     write JSON lines to a file
 
-A line begins with its instance and the seconds since the job's start (--clock: the time of day);
-times are on the controller's clock, whichever machine a line comes from.
+Each line begins with its instance and the seconds since the job's start, on the controller's clock.
 ";
 
 /// Show what the instances of a job wrote.
 #[derive(Debug, Args)]
-#[command(after_help = format!("{EXAMPLES}\n{STATUSES}"))]
+#[command(after_help = EXAMPLES, after_long_help = format!("{EXAMPLES}\n{STATUSES}"))]
 pub struct LogsArgs {
     /// Identifier of the job.
     #[arg(value_name = "JOB")]
@@ -44,25 +41,25 @@ pub struct LogsArgs {
     /// Follow the log until the job is over.
     #[arg(short, long)]
     follow: bool,
-    /// Only these instances: 3,7 or 1-5,9.
+    /// Show only these instances, such as 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST")]
     instance: Option<InstanceSet>,
-    /// Only lines of splay.log from this level on, and uncaught errors.
+    /// Show only splay.log lines from this level on, and uncaught errors.
     #[arg(long, value_name = "LEVEL")]
     level: Option<LogLevel>,
-    /// Only lines of this kind; may be repeated.
+    /// Show only lines of this kind; repeatable.
     #[arg(long, value_name = "KIND", conflicts_with = "level")]
     kind: Vec<LineKind>,
-    /// Only lines after this time: how long ago (5m), or 18:30:00, 2026-03-01 18:30 ...
+    /// Show only lines after this time: 5m (ago), 18:30:00 or 2026-03-01 18:30.
     #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     since: Option<f64>,
-    /// Only lines up to this time.
+    /// Show only lines up to this time.
     #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     until: Option<f64>,
-    /// Only lines that contain this text.
+    /// Show only lines that contain this text.
     #[arg(long, value_name = "TEXT")]
     grep: Option<String>,
-    /// Only the last N stored lines.
+    /// Show only the last N stored lines.
     #[arg(long, value_name = "N")]
     tail: Option<u64>,
     /// Print times of day instead of seconds since the start.

@@ -18,13 +18,14 @@ use super::repl;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay lua app.lua 3 50            arg[0] is \"app.lua\", arg[1] \"3\", arg[2] \"50\"
-  for n in $(seq 1 50); do splay lua app.lua $n 50 > $n.log 2>&1 & done
-                                    fifty processes, as the manual runs them
-  splay lua -e 'print(2^10)'        a line of Lua
-  splay lua -e 'x = 1' app.lua      a line of Lua, then the file
-  splay lua -i app.lua              the file, then a prompt
-  echo 'print(...)' | splay lua - a b   a program on standard input
+  splay lua -e 'print(2^10)'             run a line of Lua
+  echo 'print(arg[0], ...)' > app.lua
+  splay lua app.lua 3 50                 run a file with arg[1] \"3\" and arg[2] \"50\"
+  splay lua -e 'x = 1' app.lua           run a line, then the file
+  splay lua -i app.lua                   run the file, then open a prompt
+  echo 'print(...)' | splay lua - a b    run a program from standard input
+  for n in 1 2 3; do splay lua app.lua $n 3 > $n.log 2>&1 & done; wait
+                                         start a process for each node, as the original SPLAY did
 
 Exit status: what the program gives to os.exit, 0 at its normal end, 1 after an uncaught error, of
 a thread too; 2 wrong command line, 3 file missing or unreadable, 4 not valid Lua, 130 interrupted.";
@@ -36,7 +37,7 @@ a thread too; 2 wrong command line, 3 file missing or unreadable, 4 not valid Lu
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, disable_version_flag = true)]
 pub struct LuaArgs {
-    /// Run this line of Lua before the script. May be given several times.
+    /// Run this line of Lua before the script; repeatable.
     #[arg(short = 'e', value_name = "CODE", allow_hyphen_values = true)]
     code: Vec<String>,
     /// Open a prompt afterwards, like `splay repl`, but without `splay.base` and `job`.
@@ -45,7 +46,7 @@ pub struct LuaArgs {
     /// Print the version of Lua.
     #[arg(short = 'v')]
     version: bool,
-    /// Switch LuaJIT's compiler off.
+    /// Turn LuaJIT's compiler off.
     #[arg(long)]
     no_jit: bool,
     /// File of the program, or `-` for standard input, and its arguments.

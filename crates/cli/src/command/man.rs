@@ -12,9 +12,8 @@ use super::definition;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay man | man -l -                      read the page of `splay`
-  splay man ~/.local/share/man/man1         write the pages of `splay` and of each command
-  man splay-run                             read one of them";
+  splay man > splay.1                  write the page of `splay`, for `man -l splay.1`
+  splay man ~/.local/share/man/man1    install the pages of all commands, such as `man splay-run`";
 
 /// Print the manual page, or write all pages into a folder.
 #[derive(Debug, Args)]

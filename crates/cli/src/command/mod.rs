@@ -52,19 +52,20 @@ const STYLES: Styles = Styles::styled()
 
 const EXAMPLES: &str = "\
 Examples:
-  splay new ring                  an application to begin with, and its test
-  splay run chord.lua -n 50       fifty instances in this process, over loopback sockets
-  splay sim chord.lua -n 1000     a thousand, in virtual time and repeatably
-  splay hunt raft.lua -n 5        a thousand simulations with faults: is a check violated?
-  splay test                      every *_test.lua below this folder, in virtual time
-  splay doc events.wait           what a library function does
-  splay up -n 10                  a testbed of ten splayds on this machine
-  splay submit chord.lua -n 200   run it there; then `splay logs`, `splay job`, `splay kill`
-  splay help run                  all options, examples and exit statuses of `splay run`";
+  splay run chord -n 20     run a Chord ring over real sockets
+  splay sim chord -n 100    simulate a larger one, repeatably
+  splay hunt raft -n 5      search a thousand simulations with faults for a bug
+  splay new ring            start your own application, with a test
+  splay test                run every *_test.lua below this folder
+  splay doc events.wait     explain a library function
+  splay up --exec splay submit chord -n 20 --wait
+                            run the ring on a testbed on this machine
+  splay help run            show all options and exit statuses of a command";
 
 /// Write, run and deploy distributed applications in Lua.
 #[derive(Debug, Parser)]
 #[command(name = "splay", version = env!("SPLAY_VERSION"), styles = STYLES, after_help = EXAMPLES, help_template = groups::template())]
+#[command(before_help = groups::short_list(), before_long_help = groups::long_list())]
 #[command(arg_required_else_help = true, subcommand_required = true)]
 pub struct Cli {
     #[command(subcommand)]

@@ -14,16 +14,15 @@ use crate::command::doc::write_stubs;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay new ring                      ring.lua and ring_test.lua, in this folder
-  splay new apps/rumor -t gossip      in the folder `apps`, made if missing
-  splay run ring.lua -n 5             what to do next
-  splay test ring_test.lua
+  splay new ring                    write ring.lua and ring_test.lua into this folder
+  splay run ring.lua -n 5           run the application
+  splay test ring_test.lua          run its test
+  splay new apps/rumor -t gossip    write a gossip protocol into the folder `apps`
 
-Files that are there already are never written over; an existing .luarc.json is kept. Stubs of the
-libraries, for completion and types in editors with a Lua language server, are written into
-.splay/stubs; `splay doc --stubs .splay/stubs` renews them.
+The command overwrites no file, and keeps an existing .luarc.json. It writes stubs of the libraries
+for a Lua language server into .splay/stubs; `splay doc --stubs .splay/stubs` updates them.
 
-Exit status: 0 written, 2 wrong command line or unusable name, 6 a file is there already or
+Exit status: 0 written, 2 wrong command line or unusable name, 6 a file exists already or
 cannot be written.";
 
 /// Settings of the Lua language server. Their paths are relative, so that they hold on every machine.
@@ -46,7 +45,7 @@ pub struct NewArgs {
     /// Name of the application, with or without a folder.
     #[arg(value_name = "NAME")]
     name: PathBuf,
-    /// Template of the application.
+    /// Start from this template.
     #[arg(short, long, value_enum, default_value_t = Template::Hello, value_name = "TEMPLATE")]
     template: Template,
 }

@@ -25,10 +25,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
     "Examples:\n  splay nodes\n  splay nodes --online --label rack=3\n  splay nodes --json\n\n{STATUSES}"
 ))]
 pub struct NodesArgs {
-    /// Only splayds with an open session.
+    /// List only connected splayds.
     #[arg(long)]
     online: bool,
-    /// Only splayds with this label (KEY alone: with any value); may be repeated.
+    /// List only splayds with this label (KEY alone: any value); repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<String>,
     #[command(flatten)]
@@ -153,13 +153,13 @@ pub struct NodeArgs {
     /// Name or identifier of the splayd.
     #[arg(value_name = "SPLAYD")]
     splayd: String,
-    /// Set a label, which overrides the splayd's own; may be repeated (administrators).
+    /// Set a label, which overrides the splayd's own; repeatable (administrators).
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "revoke")]
     set_label: Vec<String>,
     /// Start no new instances on it; running ones finish, or move if churn allows it (administrators).
     #[arg(long, conflicts_with_all = ["revoke", "undrain"])]
     drain: bool,
-    /// With --drain: return when no instance is left on it.
+    /// Wait until --drain has left no instance on it.
     #[arg(long, requires = "drain")]
     wait: bool,
     /// Start new instances on it again (administrators).
@@ -168,7 +168,7 @@ pub struct NodeArgs {
     /// Revoke its key, so that it cannot connect again (administrators).
     #[arg(long)]
     revoke: bool,
-    /// Remove a machine that does not run any more from all lists; its key is revoked (administrators).
+    /// Remove a stopped machine from all lists, and revoke its key (administrators).
     #[arg(long, conflicts_with_all = ["revoke", "set_label", "drain", "undrain", "history"])]
     forget: bool,
     /// Print when the splayd connected and disconnected.
@@ -184,7 +184,7 @@ pub fn show(args: NodeArgs) -> Result<ExitCode, Failure> {
     let path = format!("/splayds/{}", path_segment(&splayd.id));
     if args.revoke {
         client.send_empty("POST", &format!("{path}/revoke"), None::<&()>)?;
-        args.target.confirm(&format!("{} ({}) is not let in any more", splayd.name, splayd.id))?;
+        args.target.confirm(&format!("{} ({}) is revoked", splayd.name, splayd.id))?;
         return Ok(ExitCode::SUCCESS);
     }
     if args.forget {

@@ -14,12 +14,12 @@ use splay_plot::PictureKind;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay run chord.lua -n 50 --plot ring
-      draw the ring when the run is over, in its results
+  splay sim chord -n 20 --plot ring
+      draw the ring at the end of a run, into its results
   splay plot chord
-      draw it again: the latest run of chord.lua in runs/
+      draw the latest run of chord in runs/ again
   splay plot runs/chord/latest graph -o chord.svg
-      the same nodes and links as a graph, in a file of your choice (-: standard output)
+      draw the same nodes and links as a graph, into this file (-: standard output)
 
 An application shows its overlay through a global table; each field is a value or a function,
 called when the instance ends, that may not wait:
@@ -29,9 +29,9 @@ called when the instance ends, that may not wait:
     size = 2 ^ 40,                          -- ring: identifiers are below it (or `bits = 160`)
     links = function() return { successor, { to = finger[2], kind = \"finger\" } } end,
     parent = function() return parent end,  -- tree: a node, nil at the root, false outside
-    label = function() return state end,    -- a few words beside the node
+    label = function() return state end,    -- a label next to the node
   }
-A node is a table with ip and port. What the instances showed is kept as view.json in the results.
+A node is a table with ip and port. The results keep these values in view.json.
 
 Exit status: 0 drawn, 2 wrong command line, 3 no such run, or its view.json is unreadable, 6 the
 instances showed nothing for this kind of picture, or it cannot be written.";
@@ -47,10 +47,10 @@ pub struct PlotArgs {
     /// Kind of picture [default: the first that the application declares fields for].
     #[arg(value_name = "KIND", value_enum)]
     kind: Option<PictureKind>,
-    /// File for the picture; `-`: standard output [default: KIND.svg in the results].
+    /// Write the picture to this file; `-`: standard output [default: KIND.svg in the results].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Folder of all results.
+    /// Look for runs in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }
@@ -95,10 +95,10 @@ fn explain_missing_view(run: &Path) -> String {
     let options: serde_json::Value = serde_json::from_slice(&options).unwrap_or_default();
     let many = options["instances"].as_u64().is_some_and(|count| count > u64::from(MAX_VIEWS_WITHOUT_PLOT));
     if many && options["plot"].as_array().is_some_and(Vec::is_empty) {
-        return format!("what more than {MAX_VIEWS_WITHOUT_PLOT} instances show is kept with --plot alone");
+        return format!("views of more than {MAX_VIEWS_WITHOUT_PLOT} instances are kept only with --plot");
     }
     if !run.join("summary.json").is_file() {
-        return "the run is not over, or has ended before its time".to_owned();
+        return "the run is not over, or was aborted".to_owned();
     }
     "the application sets no global `view`".to_owned()
 }

@@ -31,9 +31,8 @@ Examples:
       > rpc.server(job.me)
       > rpc.call(job.me, {\"string.rep\", \"ab\", 3})
       \"ababab\"
-  splay repl chord.lua              the functions of an application, and its threads going on
-  echo 'misc.size({1, 2})' | splay repl
-      code from a pipe: only what it prints and the values are shown
+  splay new ring && splay repl ring.lua    call the functions of a running application
+  echo 'misc.size({1, 2})' | splay repl    print only the output and the values
 
 Keys: Tab completes globals, fields, methods and modules; the arrows and Ctrl-R find earlier lines;
 a chunk that has not ended continues on the next line; Ctrl-C drops the line, or interrupts what

@@ -26,10 +26,10 @@ pub struct ResultsArgs {
     /// Identifier of the job.
     #[arg(value_name = "JOB")]
     id: String,
-    /// Fetch the files into this folder.
+    /// Download the files into this folder.
     #[arg(short, long, value_name = "DIR")]
     output: Option<PathBuf>,
-    /// Only files of these instances: 3,7 or 1-5,9.
+    /// Take only the files of these instances, such as 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST")]
     instance: Option<InstanceSet>,
     #[command(flatten)]

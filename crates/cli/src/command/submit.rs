@@ -14,47 +14,53 @@ use crate::testbed::submission::{self, SubmissionFlags};
 use crate::testbed::watch::{WatchOptions, watch};
 use crate::testbed::{ControllerArgs, fetch_job, job_files, outcome, print};
 
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  splay submit epidemic -n 10 --wait -- fanout=3";
+
 const EXAMPLES: &str = "\
 Examples:
-  splay submit chord.lua -n 200
-      two hundred instances on the splayds there are; comes back when they run
-  splay submit chord.lua -n 200 --wait
-      the same, with their lines as they come, until the job is over
-  splay submit chord.lua -n 50 --churn day.churn --max-time 2h --label rack=3
-      with nodes that join and leave, on machines of one rack
-  splay submit gossip.lua --config gossip.toml -n 30 -- 5 fast
-      options from a file, -n over them; the program finds \"5\" and \"fast\" in `arg`
-  splay submit app.lua --file keys.txt --file data/
-      files that the program opens; modules it requires from beside it go by themselves
-  id=$(splay submit app.lua --detach)
+  splay submit chord -n 10
+      deploy ten instances, and return when they run
+  splay submit epidemic -n 10 --wait -- fanout=3
+      print their lines until the job ends; pass \"fanout=3\" in arg[1]
+  echo 'from 0s to 2s join 10' > join.churn
+  splay submit cyclon --churn join.churn --max-time 1m
+      start and stop instances by a script
+  splay new hello && echo 'max_memory_bytes = \"8MB\"' > job.toml
+  splay submit hello.lua --config job.toml --file join.churn
+      read options from a file, and send a data file; required modules are always sent
+  id=$(splay submit hello.lua --detach)
+      keep the job's identifier for other commands
 
-Options may also stand in the program, in a comment, one `key value` on each line:
+Options can also be in a comment of the program, one `key value` per line:
   --[[
   BEGIN SPLAY RESOURCES RESERVATION
   instances 20
   max_memory_bytes 8MB
   END SPLAY RESOURCES RESERVATION
   --]]
-and in a TOML file (--config). Keys are the names below with _ for -, and those of the original
-(nb_splayds, max_mem, disk_max_size, network_nb_ports, hostmasks ...). The file wins over the comment,
-the command line over both; a key that is not known is an error. docs/reference/submission.md has all.
+Keys there and in the TOML file of --config are the options' names with _ for -, or those of the
+original SPLAY. The file overrides the comment, and the command line overrides both. An unknown key
+is an error. docs/reference/submission.md lists all keys.
 
-With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} as things happen,
+With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event,
 with --wait {\"line\": ...} and at the end {\"job\": ...}.
 ";
 
 /// Run an application on a testbed.
 #[derive(Debug, Args)]
-#[command(after_help = format!("{EXAMPLES}\n{}\n\n{}", crate::testbed::STATUSES, outcome::STATUSES))]
+#[command(after_help = SHORT_EXAMPLES)]
+#[command(after_long_help = format!("{EXAMPLES}\n{}\n\n{}", crate::testbed::STATUSES, outcome::STATUSES))]
 pub struct SubmitArgs {
     /// The application's Lua file.
     #[arg(value_name = "APP.lua", value_parser = program())]
     app: PathBuf,
-    /// TOML file with options.
-    #[arg(long, value_name = "FILE")]
+    /// Read options from this TOML file.
+    #[arg(long, value_name = "FILE", help_heading = "Run")]
     config: Option<PathBuf>,
-    /// File or folder to send with the program; may be repeated.
-    #[arg(long = "file", value_name = "PATH")]
+    /// Send this file or folder with the program; repeatable.
+    #[arg(long = "file", value_name = "PATH", help_heading = "Run")]
     files: Vec<PathBuf>,
     #[command(flatten)]
     stay: StayArgs,
@@ -70,17 +76,17 @@ pub struct SubmitArgs {
 /// How long a command follows its job.
 #[derive(Debug, Args)]
 struct StayArgs {
-    /// Follow the job until it is over and print its log lines; the exit status describes its end.
-    #[arg(long)]
+    /// Print the job's log until it ends, and exit with its status.
+    #[arg(long, help_heading = "Output")]
     wait: bool,
-    /// Do not wait for the deployment either; print only the job's identifier.
-    #[arg(long, conflicts_with = "wait")]
+    /// Print the job's identifier, and return before the deployment.
+    #[arg(long, conflicts_with = "wait", help_heading = "Output")]
     detach: bool,
-    /// On Ctrl-C kill the job; otherwise it continues.
-    #[arg(long)]
+    /// Kill the job on Ctrl-C; otherwise it continues.
+    #[arg(long, help_heading = "Run")]
     kill_on_exit: bool,
-    /// Print no progress, only the lines of the program and how the job ends.
-    #[arg(short, long)]
+    /// Hide the progress; print only the log and the job's end.
+    #[arg(short, long, help_heading = "Output")]
     quiet: bool,
 }
 

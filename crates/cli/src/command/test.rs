@@ -22,11 +22,12 @@ use crate::command::search;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay test                          every *_test.lua below this folder
-  splay test chord_test.lua           one file
-  splay test tests --filter join      of the folder `tests`, what has `join` in its name
-  splay test --seed 7                 the same random numbers each time
-  splay test --real                   over real sockets, in real time
+  splay new ring                 write an application with a test
+  splay test                     run every *_test.lua below this folder
+  splay test ring_test.lua       run one file
+  splay test . --filter greet    run the tests that have `greet` in their name
+  splay test --seed 7            use the same random numbers each time
+  splay test --real              use real sockets and real time
 
 A test file is an application that ends with test.run():
 
@@ -37,7 +38,7 @@ A test file is an application that ends with test.run():
   end)
   test.run()
 
-It finds the modules beside it by `require`; the global `job` is nil. In virtual time a sleep takes
+It can `require` the modules in its folder; the global `job` is nil. In virtual time a sleep takes
 no time, and the same seed gives the same run.
 
 Exit status: 0 all tests passed, 1 a test failed or none was found; 2 wrong command line, 3 file
@@ -55,10 +56,10 @@ pub struct TestArgs {
     /// Test files, or folders with files named *_test.lua in them [default: the current folder].
     #[arg(value_name = "FILES", value_parser = program())]
     files: Vec<PathBuf>,
-    /// Run only the tests whose full name ("group: test") contains this.
+    /// Run only the tests whose full name ("group: test") contains this text.
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
-    /// Seed of math.random and the simulated network [default: random, printed with each failure].
+    /// Seed math.random and the simulated network [default: random, printed with each failure].
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
     /// Use real sockets and real time.

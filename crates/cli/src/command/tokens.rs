@@ -33,7 +33,7 @@ enum TokenAction {
     Add {
         /// Purpose of the token.
         name: String,
-        /// Lifetime, at most a year.
+        /// Let the token expire after this time, at most a year.
         #[arg(long = "for", value_name = "TIME", default_value = "30d", value_parser = positive_duration)]
         time: Duration,
     },
@@ -99,13 +99,13 @@ enum JoinAction {
     /// Create a join token and print it.
     #[command(after_help = "Examples:\n  splay join-tokens add --uses 20 --for 1d > token")]
     Add {
-        /// Number of splayds that may enrol with it.
+        /// Let N splayds enrol with the token.
         #[arg(short = 'n', long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u32).range(1..))]
         uses: u32,
-        /// Lifetime.
+        /// Let the token expire after this time.
         #[arg(long = "for", value_name = "TIME", default_value = "7d", value_parser = positive_duration)]
         time: Duration,
-        /// Address at which splayds reach the controller [default: the one it is set up with].
+        /// Direct splayds to the controller at this URL [default: its configured one].
         #[arg(long, value_name = "URL")]
         url: Option<String>,
     },
@@ -140,7 +140,7 @@ pub fn execute_join(args: JoinTokensArgs) -> Result<ExitCode, Failure> {
             let new = NewJoinToken { uses, expires_in: time.as_secs_f64(), url };
             let created: CreatedJoinToken = client.send("POST", "/join-tokens", &new)?;
             if !args.target.json {
-                complain("keep it secret: it allows to enrol a splayd");
+                complain("keep it secret: anyone with it can enrol a splayd");
             }
             args.target.show(&created, |created| format!("{}\n", created.join))?;
         }

@@ -17,22 +17,22 @@ use splay_plot::topology as topology_picture;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay topology check planet.xml           is it valid? line and element of what is not
-  splay topology show planet.xml            vertices, links, latencies
-  splay topology show planet.xml 3 17       the path from place 3 to place 17, and back
   splay topology generate star:n=50,latency=20ms,bandwidth=10Mbps > star.xml
   splay topology generate scale-free:n=200,m=2 --seed 7 -o web.xml
+  splay topology check star.xml        validate a file
+  splay topology show web.xml          summarize its vertices, links and latencies
+  splay topology show web.xml 3 17     show the path from site 3 to site 17, and back
   splay topology plot transit-stub -n 40 -o world.svg
-  splay sim app.lua -n 50 --topology star.xml
+  splay sim epidemic -n 50 --topology star.xml
 
 Files: ModelNet XML, GraphML, GML, BRITE, tables of latencies (a square, a triangle, or lines
 `from,to,rtt_ms`; docs/reference/networks.md has their columns).
 Generated: SHAPE or SHAPE:KEY=VALUE,... with the keys n, latency, bandwidth, loss, queue (of the
-links to the places), and
+links to the sites), and
   star           one router
   dumbbell       two; bottleneck (rate), bottleneck-latency, bottleneck-queue
   transit-stub   transits, transit-size, stubs, stub-size
-  scale-free     m, the links that every router brings
+  scale-free     m, the links of each new router
   regions        regions, how many of eight around the world";
 
 /// Check, generate, show and draw network topologies.
@@ -47,7 +47,7 @@ pub struct TopologyArgs {
 enum TopologyCommand {
     /// Check whether a file is a valid topology.
     #[command(
-        after_help = "Examples:\n  splay topology check planet.xml\n  splay topology check king.csv --json"
+        after_help = "Examples:\n  splay topology generate star:n=50 > star.xml\n  splay topology check star.xml --json"
     )]
     Check {
         #[command(flatten)]
@@ -63,18 +63,18 @@ enum TopologyCommand {
     Generate {
         #[command(flatten)]
         source: Source,
-        /// File for the topology [default: standard output].
+        /// Write the topology to this file [default: standard output].
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
     },
-    /// Summarize a topology, or show the path between two places.
+    /// Summarize a topology, or show the path between two sites.
     #[command(
-        after_help = "Examples:\n  splay topology show planet.xml\n  splay topology show regions -n 16 1 9\n  splay topology show planet.xml 3 17 --json"
+        after_help = "Examples:\n  splay topology show transit-stub\n  splay topology show regions -n 16 1 9 --json"
     )]
     Show {
         #[command(flatten)]
         source: Source,
-        /// Two places, given as positions of instances.
+        /// Two sites, given as positions of instances.
         #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
         places: Vec<u32>,
         /// Print JSON.
@@ -83,15 +83,15 @@ enum TopologyCommand {
     },
     /// Draw a topology as SVG.
     #[command(
-        after_help = "Examples:\n  splay topology plot dumbbell -n 10 -o bell.svg\n  splay topology plot planet.xml 3 17 -o path.svg"
+        after_help = "Examples:\n  splay topology plot dumbbell -n 10 -o bell.svg\n  splay topology plot regions -n 20 3 17 -o path.svg"
     )]
     Plot {
         #[command(flatten)]
         source: Source,
-        /// Mark the path between these two places.
+        /// Mark the path between these two sites.
         #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
         places: Vec<u32>,
-        /// File for the picture [default: standard output].
+        /// Write the picture to this file [default: standard output].
         #[arg(short, long, value_name = "FILE.svg")]
         output: Option<PathBuf>,
     },
@@ -103,11 +103,11 @@ struct Source {
     /// A file, or the description of a generated topology.
     #[arg(value_name = "FILE|SPEC")]
     topology: String,
-    /// Number of places of a generated topology without `n=`.
+    /// Generate N sites if the topology has no `n=`.
     #[arg(short = 'n', long, value_name = "N", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     instances: u32,
-    /// Seed of a generated topology.
+    /// Seed the generated topology.
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
 }
@@ -189,7 +189,7 @@ fn as_json(value: &impl Serialize) -> String {
 }
 
 fn no_place(topology: &str, position: u32, places: usize) -> Failure {
-    Failure::Usage(format!("{topology} has places 1 to {places}, not {position}"))
+    Failure::Usage(format!("{topology} has sites 1 to {places}, not {position}"))
 }
 
 /// The vertex of a position.
@@ -264,7 +264,7 @@ impl Summary {
         let bandwidth = self.least_bandwidth_bps.map_or("not limited".to_owned(), rate_text);
         let what = if self.kind == "graph" { "of a link" } else { "between places" };
         format!(
-            "{:<16}{}\n{:<16}{}\n{:<16}{}\n{:<16}{:.3} / {:.3} / {:.3} ms {what} (least / median / greatest)\n\
+            "{:<16}{}\n{:<16}{}\n{:<16}{}\n{:<16}{:.3} / {:.3} / {:.3} ms {what} (min / median / max)\n\
              {:<16}{bandwidth} at the least\n{:<16}{} at the most\n",
             "places",
             self.places,

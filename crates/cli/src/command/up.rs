@@ -22,23 +22,20 @@ use crate::testbed::up::{Testbed, TestbedPlan, ports_of_all};
 const EXAMPLES: &str = "\
 Examples:
   splay up
-      a controller and three splayds, until Ctrl-C; in another terminal:
-  splay submit apps/chord.lua -n 50 --wait
-  splay up -n 10 --seats 50
-      ten splayds of fifty instances each
-  splay up -n 3 --exec splay submit apps/chord.lua -n 20 --wait
-      for scripts: runs a command in the testbed, ends it, exits with the command's status
-  splay up --exec 'splay nodes; splay submit apps/chord.lua -n 20 --wait'
-      in quotes it is a line for the shell
+      start a controller and three splayds until Ctrl-C, for `splay submit` in another terminal
+  splay up -n 2 --seats 50 --exec splay submit epidemic -n 20 --wait
+      run one command in a testbed, and exit with its status
+  splay up --exec 'splay nodes; splay jobs'
+      run a shell line in a testbed
   splay up --keep testbed
-      everything stays in the folder, and is there again the next time
+      keep all data in this folder for the next start
   splay up --listen 0.0.0.0:8443
-      splayds of other machines may join (see `splay join-tokens`)
+      let splayds of other machines join (see `splay join-tokens`)
 
-All are processes of their own, as on a testbed of many machines; their output is in files in the
-folder that is named. One that ends by itself is started again. While the testbed is up, its
-administrator's session is the current one of `splay`; the command of --exec finds it in the
-variables SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, and the folder in SPLAY_UP.
+The controller and each splayd are separate processes, which log to files in the testbed's folder
+and restart if they end. While the testbed runs, `splay` is logged in to it as the administrator.
+The command of --exec finds the session in SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, and
+the folder in SPLAY_UP.
 
 Exit status:
   0    ended by Ctrl-C, or by SIGTERM or SIGHUP
@@ -59,24 +56,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct UpArgs {
-    /// Number of splayds.
+    /// Start N splayds.
     #[arg(short = 'n', long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     splayds: u32,
-    /// Greatest number of instances on each splayd.
+    /// Host at most N instances on each splayd.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     seats: u32,
-    /// Address of the controller [default: a free port of 127.0.0.1; without ADDRESS: 0.0.0.0:8443].
+    /// Let the controller listen on this address [default: a free port of 127.0.0.1; without ADDRESS:
+    /// 0.0.0.0:8443].
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "0.0.0.0:8443", require_equals = false)]
     listen: Option<SocketAddr>,
     /// Keep all data in this folder.
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
-    /// First port of the first splayd's instances [default: 22000, or the next that no other
-    /// testbed or run has].
+    /// Assign ports to instances from this one on [default: 22000, or the next that no other testbed or run has].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1024..))]
     first_port: Option<u16>,
-    /// Run this command in the testbed, then stop it: a program and its arguments, or a quoted line for the
-    /// shell.
+    /// Run this command in the testbed, then stop it: a program with arguments, or a quoted shell line.
     #[arg(long, value_name = "COMMAND", num_args = 1.., allow_hyphen_values = true, trailing_var_arg = true)]
     exec: Vec<String>,
 }
@@ -234,9 +230,7 @@ fn wait_for_end(
         "you are its administrator: this is the controller `{}` of `splay login`",
         session.name
     ));
-    complain(
-        "try `splay submit apps/chord.lua -n 50 --wait` in another terminal, `splay nodes`, `splay --help`",
-    );
+    complain("try `splay submit chord -n 50 --wait` in another terminal, `splay nodes`, `splay --help`");
     // The command for this login makes its user an administrator, so it goes to a terminal only, never to a
     // log.
     if io::stderr().is_terminal() {

@@ -15,8 +15,8 @@ use crate::testbed::{ControllerArgs, STATUSES};
 /// Show how many seat-hours the jobs of each user took.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
-    "Examples:\n  splay usage\n  splay usage --days 7 --json\n\nA job of 50 instances that ran for two hours took 100 seat-hours. \
-     An exclusive job takes all seats of its machines. Users without the right to\nsee the jobs of others see their own.\n\n{STATUSES}"
+    "Examples:\n  splay usage\n  splay usage --days 7 --json\n\nA job of 50 instances that runs for two hours takes 100 seat-hours. \
+     An exclusive job takes all\nseats of its machines. The role `user` sees only its own usage.\n\n{STATUSES}"
 ))]
 pub struct UsageArgs {
     /// Count the time of the last N days.

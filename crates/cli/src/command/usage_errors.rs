@@ -85,7 +85,7 @@ fn unknown_argument(error: &clap::Error, command: &clap::Command) -> Option<Stri
     let takes_more = command.get_positionals().any(clap::Arg::is_last_set);
     if takes_more && !argument.starts_with('-') {
         return Some(format!(
-            "unexpected argument '{argument}' found; what the application is to find in `arg` comes after \
+            "unexpected argument '{argument}' found; arguments for the application come after \
              `--`: `-- {argument}`"
         ));
     }
@@ -143,7 +143,7 @@ mod tests {
             assert!(line.contains(&format!("did you mean {meant}?")) && !line.contains("'-- "), "{line}");
         }
         let line = explained(&["run", "a.lua", "fanout=1"]);
-        assert!(line.contains("comes after `--`: `-- fanout=1`"), "{line}");
+        assert!(line.contains("come after `--`: `-- fanout=1`"), "{line}");
     }
 
     #[test]

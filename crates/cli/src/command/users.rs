@@ -15,17 +15,17 @@ use crate::testbed::{ControllerArgs, STATUSES};
 const EXAMPLES: &str = "\
 Examples:
   splay users
-  splay users add ann                       asks for the password
-  splay users add bot --role read-only < password
+  splay users add bob                       add a user; asks for the password
+  echo secret-words | splay users add bot --role read-only
   splay users role ann admin
-  splay users password                      one's own
-  splay users password ann                  somebody else's (administrators)
-  splay users limit ann --seats 200         of all jobs together
-  splay users limit ann --seat-hours 5000   in 30 days
+  splay users limit ann --seats 200         limit all her jobs together
+  splay users limit ann --seat-hours 5000   limit her use in 30 days
+  splay users password ann                  change her password (administrators)
   splay users remove ann
+  splay users password                      change your own password
 
-Roles: admin does everything, on everybody's jobs; user has jobs of their own and sees the splayds;
-read-only sees all jobs, their logs and the splayds, and changes nothing.
+Roles: an admin can do everything; a user manages their own jobs and sees the splayds; read-only
+sees all jobs, their logs and the splayds, and changes nothing.
 ";
 
 /// List and change the users of a controller.
@@ -40,27 +40,27 @@ pub struct UsersArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Add a user. The password is asked for, or read from standard input.
+    /// Add a user. The command asks for the password, or reads it from standard input.
     #[command(
-        after_help = "Examples:\n  splay users add ann\n  splay users add bot --role read-only < password"
+        after_help = "Examples:\n  splay users add bob\n  echo secret-words | splay users add bot --role read-only"
     )]
     Add {
         /// Name: letters, digits, `.`, `_`, `-`.
         name: String,
-        /// Permissions of the user.
+        /// Give the user this role.
         #[arg(long, default_value = "user")]
         role: RoleArg,
     },
-    /// Remove a user. Its jobs end; they stay, and a later user of this name does not get them.
+    /// Remove a user and end their jobs. A later user of this name does not inherit the jobs.
     #[command(after_help = "Examples:\n  splay users remove ann")]
     Remove {
         /// Name.
         name: String,
     },
     /// Change a password. All sessions and tokens of the user end.
-    #[command(after_help = "Examples:\n  splay users password\n  splay users password ann")]
+    #[command(after_help = "Examples:\n  splay users password ann\n  splay users password")]
     Password {
-        /// Name [default: one's own].
+        /// Name [default: your own].
         name: Option<String>,
     },
     /// Change the permissions of a user.
@@ -71,17 +71,17 @@ enum Action {
         /// New permissions of the user.
         role: RoleArg,
     },
-    /// Limit what all jobs of a user take together. Jobs beyond a limit wait in the queue.
+    /// Limit the seats of all jobs of a user together. Jobs beyond a limit wait in the queue.
     #[command(
         after_help = "Examples:\n  splay users limit ann --seats 200\n  splay users limit ann --seat-hours 5000\n  splay users limit ann --seats 0"
     )]
     Limit {
         /// Name.
         name: String,
-        /// Seats at the same time; 0: no limit.
+        /// Limit the seats in use at the same time; 0: no limit.
         #[arg(long, value_name = "N", required_unless_present = "seat_hours")]
         seats: Option<u32>,
-        /// Seat-hours in the last 30 days, as `splay usage` counts them; 0: no limit.
+        /// Limit the seat-hours in the last 30 days, as `splay usage` counts them; 0: no limit.
         #[arg(long, value_name = "H")]
         seat_hours: Option<f64>,
     },
@@ -155,7 +155,7 @@ pub fn execute(args: UsersArgs) -> Result<ExitCode, Failure> {
             let me: User = client.get("/users/me")?;
             let own = name.as_ref().is_none_or(|name| *name == me.name);
             let name = name.unwrap_or(me.name);
-            let old_password = if own { Some(read_password("Password so far: ", false)?) } else { None };
+            let old_password = if own { Some(read_password("Current password: ", false)?) } else { None };
             let password = Some(read_password(&format!("New password of {name}: "), false)?);
             let change = ChangeUser { old_password, password, ..ChangeUser::default() };
             client.send_empty("PATCH", &format!("/users/{}", path_segment(&name)), Some(&change))?;

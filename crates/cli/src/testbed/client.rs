@@ -115,7 +115,7 @@ impl Client {
             .read_to_vec()
             .map_err(|error| self.unreachable(&error))?;
         serde_json::from_slice(&bytes).map_err(|error| {
-            let message = format!("answers what this version does not understand: {error}");
+            let message = format!("sent a response that this version cannot read: {error}");
             Failure::Controller { url: self.url.clone(), message }
         })
     }
@@ -149,7 +149,8 @@ impl Client {
         match serde_json::from_str::<ErrorBody>(&text) {
             Ok(body) => Err(Failure::Refused { code: body.error.code, message: body.error.message }),
             Err(_) => {
-                let message = format!("answers {status} instead of what a controller says: is it one?");
+                let message =
+                    format!("answers {status} instead of a controller's response: is it a controller?");
                 Err(Failure::Controller { url: self.url.clone(), message })
             }
         }

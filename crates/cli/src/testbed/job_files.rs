@@ -44,9 +44,10 @@ fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Res
         Failure::Usage(format!("--file {}: the path is not UTF-8 or leads upwards", path.display()))
     })?;
     match found.get(&name) {
-        Some(other) if *other != bytes => {
-            Err(Failure::Usage(format!("--file {}: another file goes as `{name}` already", path.display())))
-        }
+        Some(other) if *other != bytes => Err(Failure::Usage(format!(
+            "--file {}: another file is already sent as `{name}`",
+            path.display()
+        ))),
         _ => {
             found.insert(name, bytes);
             Ok(())

@@ -33,15 +33,15 @@ Exit status:
   3    a file is missing or unreadable
   4    a file is wrong: the line is named
   6    a file or output cannot be written
-  7    the controller cannot be reached, or is about to end
+  7    the controller cannot be reached, or is shutting down
   8    not logged in, or not allowed to
-  9    the controller refuses: no such job, a conflict, a value it does not take
+  9    the controller refuses: no such job, a conflict, an invalid value
   130  interrupted";
 
 /// Selects a controller and the output format.
 #[derive(Debug, Clone, Args)]
 pub struct ControllerArgs {
-    /// Controller: a name of `splay login`, or an address [default: the last one logged in to].
+    /// Use this controller: a name of `splay login`, or an address [default: the last one logged in to].
     #[arg(long, value_name = "NAME", global = true)]
     pub controller: Option<String>,
     /// Print JSON.

@@ -4,14 +4,14 @@ use splay_protocol::api::{JobState, JobSummary, thread_deaths};
 
 /// Exit statuses of `--wait`, for `--help`.
 pub const STATUSES: &str = "\
-Exit status with --wait, beside those of every command that asks a controller:
+Exit status with --wait, in addition to those above:
   0    all instances ended well, or left by churn
   1    the job ended, and an instance failed: error, exit with another status than 0, limit, or a
        thread that died of an error
-  10   the job was killed: by a user, or after its longest time
+  10   the job was killed: by a user, or after --max-time
   11   the job failed: it could not be deployed, loaded or kept
-  12   the job was refused: there are not the splayds it asks for
-  13   the job waited in the queue for longer than it wanted to
+  12   the job was refused: the testbed lacks the splayds that it needs
+  13   the job waited in the queue for longer than --queue-timeout
   130  interrupted: the job goes on, unless --kill-on-exit was given";
 
 /// The exit status for a job; `None`: it is not over.
@@ -54,7 +54,7 @@ pub fn summary_text(job: &JobSummary) -> String {
 /// Reports the new seat of an instance. The splayd stays the same if only its jobd ended.
 pub fn move_text(position: u32, from: &str, to: &str) -> String {
     if from == to {
-        format!("instance {position} begins again on {to}")
+        format!("instance {position} restarts on {to}")
     } else {
         format!("instance {position} moved from {from} to {to}")
     }

@@ -12,6 +12,20 @@ use splay_model::topology::Generator;
 use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 
+/// The keys that `-h` shows; `--help` shows all.
+const IN_SHORT_HELP: [&str; 10] = [
+    "instances",
+    "name",
+    "environment",
+    "seed",
+    "churn",
+    "topology",
+    "max_time",
+    "exclusive",
+    "labels",
+    "max_memory_bytes",
+];
+
 /// The keys of a submission that were given as options.
 #[derive(Debug, Clone, Default)]
 pub struct SubmissionFlags(Vec<(&'static str, Value)>);
@@ -42,8 +56,9 @@ impl FromArgMatches for SubmissionFlags {
 
 impl Args for SubmissionFlags {
     fn augment_args(command: Command) -> Command {
-        KEYS.iter().fold(command.next_help_heading("What the job asks for"), |command, key| {
+        KEYS.iter().fold(command, |command, key| {
             let mut arg = Arg::new(key.name).long(key.flag).help(key.help);
+            arg = arg.help_heading(key.group).hide_short_help(!IN_SHORT_HELP.contains(&key.name));
             if key.name == "instances" {
                 arg = arg.short('n');
             }
@@ -273,6 +288,6 @@ mod tests {
         assert_eq!(wrong("", &["--topology", "no.xml"]).0, 3);
         assert_eq!(wrong("", &["--topology-places", "any"]).0, 2);
         let few = wrong("", &["-n", "3", "--topology", "star:n=2"]);
-        assert_eq!(few, (2, "star:n=2 has places for 2 instances, not for 3".to_owned()));
+        assert_eq!(few, (2, "star:n=2 has sites for 2 instances, not for 3".to_owned()));
     }
 }

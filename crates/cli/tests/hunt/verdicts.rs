@@ -157,5 +157,5 @@ fn a_declaration_is_no_check_and_names_known_kinds() {
         |faults: &str| Workspace::with(&format!("require 'splay.check'.assume_no('{faults}', 'why')"));
     hunt(&declaring("crash"), &["--seeds", "2"], 5);
     let outcome = Outcome::of(declaring("rain").splay(&["hunt", "app.lua"])).ended(2);
-    assert!(outcome.err.contains("check.assume_no: no kind of faults is called `rain`"), "{outcome:?}");
+    assert!(outcome.err.contains("check.assume_no: no kind of fault is called `rain`"), "{outcome:?}");
 }

@@ -49,33 +49,42 @@ impl<T> Serialize for OptionValue<T> {
 }
 
 #[derive(Debug, Clone, PartialEq, Args, Serialize)]
-#[command(next_help_heading = "Network")]
 pub struct NetworkOptions {
-    /// Place instances in this topology: a file (ModelNet XML, GraphML, latency matrix) or a generated one,
-    /// for example `star:latency=20ms`; see `splay topology --help`.
-    #[arg(long, value_name = "FILE|SPEC", conflicts_with = "latency")]
+    /// Use this topology: a file, or a generated one such as `star:latency=20ms`.
+    ///
+    /// Files are ModelNet XML, GraphML, GML, BRITE or tables of latencies. See `splay topology --help`.
+    #[arg(long, value_name = "FILE|SPEC", conflicts_with = "latency", help_heading = "Network")]
     topology: Option<String>,
-    /// One-way latency between instances: 20ms, uniform(10ms,30ms), normal(40ms,10ms), lognormal(40ms,10ms),
-    /// exponential(50ms) or pareto(20ms,3); a whole number needs a unit [default: 20ms].
-    #[arg(long, value_name = "TIME", value_parser = latency)]
+    /// Delay each packet by this one-way latency [default: 20ms].
+    ///
+    /// Give a time with its unit, or a distribution: uniform(10ms,30ms), normal(40ms,10ms), lognormal(40ms,10ms),
+    /// exponential(50ms) or pareto(20ms,3).
+    #[arg(long, value_name = "TIME", value_parser = latency, help_heading = "Network")]
     latency: Option<OptionValue<Latency>>,
-    /// Standard deviation of each packet's latency.
+    /// Vary the latency of each packet with this standard deviation.
     #[arg(long, value_name = "TIME", value_parser = |text: &str| OptionValue::read(text, duration))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     jitter: Option<OptionValue<Duration>>,
-    /// Share of packets that are lost: 1% or 0.01. Streams retransmit them.
+    /// Drop this fraction of the packets, such as 1% or 0.01.
+    ///
+    /// TCP retransmits them.
     #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
+    #[arg(help_heading = "Network")]
     loss: Option<OptionValue<f64>>,
-    /// Share of datagrams that are duplicated.
+    /// Duplicate this fraction of the datagrams.
     #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     duplicate: Option<OptionValue<f64>>,
-    /// Upload and download rate of each instance: 10Mbps.
+    /// Limit each instance's upload and download to this rate, such as 10Mbps.
     #[arg(long, value_name = "RATE", value_parser = |text: &str| OptionValue::read(text, rate))]
+    #[arg(help_heading = "Network")]
     bandwidth: Option<OptionValue<u64>>,
-    /// Length of the queue before a link of limited bandwidth [default: 100], for TCP 1000.
+    /// Queue at most this many packets before a link of limited bandwidth [default: 100], for TCP 1000.
     #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     queue: Option<u32>,
     /// Simulate connections with this model [default: linux].
-    #[arg(long, value_name = "MODEL", value_enum)]
+    #[arg(long, value_name = "MODEL", value_enum, help_heading = "Network", hide_short_help = true)]
     tcp: Option<Tcp>,
 }
 
@@ -191,7 +200,7 @@ fn value<T: Copy>(option: &Option<OptionValue<T>>) -> Option<T> {
 pub fn check_places(name: &str, topology: &Topology, instances: u32) -> Result<(), Failure> {
     let places = topology.places();
     if places < instances as usize {
-        return Err(Failure::Usage(format!("{name} has places for {places} instances, not for {instances}")));
+        return Err(Failure::Usage(format!("{name} has sites for {places} instances, not for {instances}")));
     }
     Ok(())
 }
@@ -325,7 +334,7 @@ mod tests {
             (&["--latency", "0ms"], "must be more than 0"),
             (&["--latency", "soon"], "is not a duration"),
             (&["--loss", "200%"], "is not from 0 to 1"),
-            (&["--topology", "star:n=5"], "star:n=5 has places for 5 instances, not for 10"),
+            (&["--topology", "star:n=5"], "star:n=5 has sites for 5 instances, not for 10"),
             (&["--topology", "star", "--latency", "1ms"], "cannot be used with"),
             (&["--queue", "0"], "0 is not in 1.."),
         ];

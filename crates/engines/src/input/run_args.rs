@@ -13,18 +13,22 @@ use crate::input::instance_set::InstanceSet;
 /// Properties of each instance.
 #[derive(Debug, Clone, Args)]
 pub struct InstanceArgs {
-    /// Nodes in an instance's node list: the first ones, or random others.
+    /// Fill each node list with the first nodes, or with random ones.
     #[arg(long, value_name = "TYPE", default_value = "head")]
+    #[arg(help_heading = "Instances", hide_short_help = true)]
     pub list_type: ListKind,
-    /// Length of an instance's node list [default: all].
-    #[arg(long, value_name = "K")]
+    /// Give each instance a list of K nodes [default: all].
+    #[arg(long, value_name = "K", help_heading = "Instances")]
     pub list_size: Option<u32>,
-    /// Run in the sandbox of a testbed: restricted io and sockets, dangerous functions denied. The
-    /// results contain the files of each instance.
-    #[arg(long)]
+    /// Confine the instances as a testbed does.
+    ///
+    /// The sandbox restricts files and sockets, and removes dangerous functions. The results contain the files of
+    /// each instance.
+    #[arg(long, help_heading = "Instances")]
     pub sandbox: bool,
-    /// Limit for the Lua memory of each instance: 64MB, 1GiB ... [default: no limit; with --sandbox 20MiB].
+    /// Limit the Lua memory of each instance, such as 64MB [default: no limit; with --sandbox 20MiB].
     #[arg(long, value_name = "SIZE", value_parser = size)]
+    #[arg(help_heading = "Instances", hide_short_help = true)]
     pub memory: Option<u64>,
     /// Arguments of the application, in its global `arg`.
     #[arg(last = true, value_name = "ARGS")]
@@ -34,35 +38,42 @@ pub struct InstanceArgs {
 /// The results folder, the progress line, and the judgement at the end.
 #[derive(Debug, Clone, Args)]
 pub struct ResultsArgs {
-    /// Folder for the results of all runs.
+    /// Keep the results in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
+    #[arg(help_heading = "Output")]
     pub runs: PathBuf,
-    /// Do not show the progress line (it only appears if standard error is a terminal).
-    #[arg(long)]
+    /// Hide the progress line, which appears only if standard error is a terminal.
+    #[arg(long, help_heading = "Output", hide_short_help = true)]
     pub no_progress: bool,
-    /// Time for the check of each history of `splay.check`. It counts steps: the result is the same on every machine.
+    /// Give up the check of a `splay.check` history after this time.
+    ///
+    /// The limit counts steps, so the result is the same on every machine.
     #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "1s")]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     pub check_time: Duration,
 }
 
 /// Output of a run.
 #[derive(Debug, Clone, Default, Args)]
 pub struct OutputArgs {
-    /// Show only the lines of these instances: 3,7 or 1-5,9.
-    #[arg(long, value_name = "LIST")]
+    /// Show only the lines of these instances, such as 3,7 or 1-5,9.
+    #[arg(long, value_name = "LIST", help_heading = "Output")]
     pub only: Option<InstanceSet>,
     /// Show only errors and the summary.
-    #[arg(short, long, conflicts_with = "verbose")]
+    #[arg(short, long, conflicts_with = "verbose", help_heading = "Output")]
     pub quiet: bool,
     /// Also show when instances start and how each ends.
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = "Output")]
     pub verbose: bool,
-    /// Draw the overlay from the global `view` of the application, into the results (see `splay plot
-    /// --help`). May be given several times.
-    #[arg(long, value_name = "KIND", value_enum)]
+    /// Draw the overlay at the end; repeatable.
+    ///
+    /// The picture shows the global `view` of the application, and goes into the results. See `splay plot --help`.
+    #[arg(long, value_name = "KIND", value_enum, help_heading = "Output")]
     pub plot: Vec<PictureKind>,
-    /// Measure where the Lua programs spend their time: a table, a flame graph, and a file for pprof and speedscope.
-    #[arg(long)]
+    /// Profile the Lua code.
+    ///
+    /// The command prints a table, and writes a flame graph and a file for pprof and speedscope.
+    #[arg(long, help_heading = "Output")]
     pub profile: bool,
 }
 

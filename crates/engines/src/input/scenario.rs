@@ -17,15 +17,17 @@ use crate::input::churn::{self, ExpandedChurn};
 /// `--churn` and the options that change it.
 #[derive(Debug, Clone, Args)]
 pub struct ChurnArgs {
-    /// Start and stop instances as this trace or script says (`splay help churn`); there are as many
-    /// as it has nodes.
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// Start and stop instances by this trace or script.
+    ///
+    /// The run has one instance for each node of the trace. See `splay churn --help`.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub churn: Option<PathBuf>,
-    /// Seed of the random choices of a script [default: `seed` of the script, or --seed].
-    #[arg(long, value_name = "S", requires = "churn")]
+    /// Seed the random choices of the churn script [default: `seed` of the script, or --seed].
+    #[arg(long, value_name = "S", requires = "churn", help_heading = "Faults", hide_short_help = true)]
     pub churn_seed: Option<u64>,
-    /// How long job.on_stop may take when an instance leaves gracefully.
+    /// Give job.on_stop this much time when an instance leaves gracefully.
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "5s")]
+    #[arg(help_heading = "Faults", hide_short_help = true)]
     pub grace: Duration,
 }
 
@@ -34,8 +36,10 @@ pub struct ChurnArgs {
 pub struct ScenarioArgs {
     #[command(flatten)]
     pub churn: ChurnArgs,
-    /// Let go wrong what the rules of this script say (docs/reference/faults.md).
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// Inject the faults of this script.
+    ///
+    /// docs/reference/faults.md describes the language.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,
 }
 

@@ -21,11 +21,11 @@ const HELP: [&str; 10] = [
     ":instance N   look at instance N from now on",
     ":globals      the globals of its application",
     ":threads      its threads, what each waits for, where, and with which local variables",
-    ":exposed      what it shows to global checks (check.expose)",
+    ":exposed      the state that global checks see (check.expose)",
     ":timers       its timers",
     ":sockets      its sockets",
-    ":flight       packets on their way to or from it; `:flight all`: all packets",
-    ":go TIME      let so much virtual time pass, such as :go 1s",
+    ":flight       packets in flight to or from it; `:flight all`: all packets",
+    ":go TIME      advance virtual time by TIME, such as :go 1s",
     ":time         the virtual time",
     "Anything else is Lua, evaluated in the instance.",
 ];
@@ -79,7 +79,7 @@ pub fn open(
         paused.serve(&received);
     };
     std::thread::Builder::new().name("simulation".to_owned()).spawn(body).map_err(Failure::Worker)?;
-    let broke = || Failure::Worker(std::io::Error::other("the simulation broke down"));
+    let broke = || Failure::Worker(std::io::Error::other("the simulation crashed"));
     let (now, difference) = became_ready.recv().map_err(|_| broke())??;
     if let Some(text) = difference {
         crate::failure::complain(&header.explain(&text));

@@ -30,41 +30,41 @@ pub use repeat::repeat_run;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay sim chord.lua -n 20 --record chord.rec
-      make a recording
+  splay sim chord -n 20 --record chord.rec
+      record a run
   splay replay chord.rec
-      run it again: is everything as it was recorded?
-  splay replay chord.rec --until 12.5s
-      stop at that virtual time, and look around at a prompt
-  splay replay chord.rec --until 12.5s --instance 3 -e 'finger[1]' -e ':threads'
-      the same for scripts
+      repeat it, and compare it with the recording
+  splay replay chord.rec --until 5s
+      stop at that virtual time, and open a prompt
+  splay replay chord.rec --until 5s --instance 3 -e 'predecessor' -e ':threads'
+      evaluate code without a prompt
+  splay replay chord.rec --list --instance 3 --from 2s --to 4s
+      print the messages and lines of instance 3 in these two seconds
   splay replay chord.rec --page
-      watch it in a browser: ask its nodes, and try what else could have happened
-  splay replay chord.rec --list --instance 3 --from 10s --to 12s
-      what instance 3 sent and wrote in these two seconds
+      watch it in a browser, query its nodes, and try other faults
 
-At the prompt virtual time stands still. What is typed is Lua, evaluated in an instance, or one of
+At the prompt, virtual time stands still. Type Lua code for an instance, or one of these commands:
   :instance N   look at instance N from now on
   :globals      the globals of its application
   :threads      its threads, what each waits for, where, and with which local variables
-  :exposed      what it shows to global checks (check.expose)
+  :exposed      the state that global checks see (check.expose)
   :timers       its timers
   :sockets      its sockets
-  :flight       packets on their way to or from it; `:flight all`: all packets
-  :go TIME      let so much virtual time pass, such as :go 1s
+  :flight       packets in flight to or from it; `:flight all`: all packets
+  :go TIME      advance virtual time by TIME, such as :go 1s
   :time         the virtual time
   :help         these commands
 
 Exit status:
-  0    all is as it was recorded (with -e: and all code ran well)
+  0    the run equals its recording (with -e: and all code ran well)
   1    -e: code failed
   2    the command line is wrong
   3    the recording or the application's file is missing or unreadable
   4    the application's file is not valid Lua
-  9    something is not as it was recorded
+  9    the run differs from its recording
   130  interrupted";
 
-/// Repeat a recorded simulation and look into it.
+/// Repeat a recorded simulation and inspect it.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct ReplayArgs {
@@ -74,20 +74,20 @@ pub struct ReplayArgs {
     /// Stop at this virtual time and open a prompt.
     #[arg(long, value_name = "TIME", value_parser = positive_duration, conflicts_with = "list")]
     pub until: Option<Duration>,
-    /// Code or command to execute instead of opening a prompt. May be given several times.
+    /// Evaluate this code or command instead of opening a prompt; repeatable.
     #[arg(short = 'e', value_name = "CODE", requires = "until", allow_hyphen_values = true)]
     pub code: Vec<String>,
-    /// Show the run on a page that can ask every instance, at every moment. With a file: write the page there instead.
+    /// Serve the trace viewer, which can query any instance at any time; or write it to this file.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, num_args = 0..=1, require_equals = true)]
     #[arg(conflicts_with_all = ["until", "list", "instance"])]
     pub page: Option<Option<PathBuf>>,
     /// Print the entries of the recording without running anything.
     #[arg(long)]
     pub list: bool,
-    /// Also print when each packet arrives and what caused it, and changes of the states that instances show.
+    /// Also print the arrival and the cause of each packet, and changes of the instances' states.
     #[arg(long, requires = "list")]
     pub notes: bool,
-    /// The instance of the prompt, or the instances whose entries are printed: 3,7 or 1-5,9.
+    /// Open the prompt in this instance, or list the entries of these: 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST")]
     pub instance: Option<InstanceSet>,
     /// Print entries from this virtual time on.

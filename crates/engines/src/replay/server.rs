@@ -254,7 +254,9 @@ fn inspected(simulation: &mut splay_simulator::Simulation, instance: u32, comman
         "exposed" => Some(inspect::exposed(simulation, instance)),
         "sockets" => Some(inspect::sockets(simulation, instance)),
         "flight" => Some(inspect::flight(simulation, Some(instance))),
-        _ => Some(vec!["the page knows :threads, :timers, :exposed, :sockets and :flight".to_owned()]),
+        _ => Some(vec![
+            "the trace viewer supports :threads, :timers, :exposed, :sockets and :flight".to_owned(),
+        ]),
     };
     lines.map_or("it is down".to_owned(), |lines| lines.join("\n"))
 }

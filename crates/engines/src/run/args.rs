@@ -13,44 +13,45 @@ use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs};
 use crate::input::scenario::{ScenarioArgs, initial_instances};
 use crate::shipped::program;
 
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  splay run chord -n 20 --plot ring
+  splay run epidemic -n 20 --topology star:latency=20ms -- fanout=3";
+
 const EXAMPLES: &str = "\
 Examples:
-  splay run hello.lua
-      one instance
-  splay run chord -n 50
-      the application of that name that comes with splay, if there is no such file (`splay apps`)
-  splay run chord.lua -n 50 --for 60s
-      fifty instances on ports 20000 to 20049, stopped after a minute
-  splay run cyclon.lua -n 100 --list-type random --list-size 10
-      each instance knows ten random others (job.nodes)
-  splay run chord.lua -n 50 --only 1,7-9
-      show the lines of four instances (all are kept in the results)
-  splay run gossip.lua -n 20 -q -- 5 fast
-      show the summary alone; arg[1] is \"5\", arg[2] is \"fast\"
-  splay run chord.lua -n 50 --plot ring
-      draw the ring at the end, as ring.svg in the results
-  splay run app.lua -n 10 --sandbox --memory 8MB
-      as restricted as on a testbed
-  splay run chord.lua -n 50 --attach -- stay
-      and, in another terminal, `splay attach chord 7`
-  splay run gossip.lua -n 20 --topology star:latency=20ms,bandwidth=1mbps
-      20 ms from each instance to the router between them (or a file: see `splay topology`)
-  splay run chord.lua --churn day.churn
-      instances start and stop as the trace or script says (splay help churn)
-  splay run raft.lua -n 5 --faults trouble.txt
-      the faults of this script, such as `from 10s to 20s partition {1, 2} from rest`
+  splay run chord -n 20
+      run 20 instances of an application that comes with splay (`splay apps`)
+  splay new hello && splay run hello.lua -n 3
+      run your own program
+  splay run cyclon -n 50 --list-type random --list-size 10 --for 2s
+      give each instance ten random others in job.nodes, and stop after two seconds
+  splay run epidemic -n 20 --only 1,7-9 --plot tree -- fanout=3
+      show four instances, draw tree.svg at the end, and pass \"fanout=3\" in arg[1]
+  splay run epidemic -n 10 --sandbox --memory 8MB
+      confine the instances as a testbed does
+  splay run epidemic -n 20 --topology star:latency=20ms,bandwidth=1Mbps
+      emulate a link of 20 ms from each instance to a router
+  echo 'at 1s crash node 3 for 1s' > crash.faults
+  splay run cyclon -n 10 --faults crash.faults --for 3s
+      inject the faults of a script
+  echo 'from 0s to 2s join 10' > join.churn
+  splay run hello.lua --churn join.churn
+      start and stop instances by a script (`splay churn --help`)
+  splay run chord -n 20 --attach -- stay
+      keep the ring running, for `splay attach chord 7` in another terminal
 
 Results are kept in runs/<app>/<time>-<id>/, and runs/<app>/latest points to the last:
   options.json       all options with their defaults, and a command line that repeats the run
   churn.trace        with --churn: the times of each instance
-  topology.txt, places.csv  with --topology: the network, and which instance is where
+  topology.txt, places.csv  with --topology: the network, and the site of each instance
   instances/<n>.log  lines of each instance, with seconds since the start
-  events.jsonl       everything that happened, one JSON object a line
+  events.jsonl       all events, one JSON object per line
   summary.json, summary.txt  how each instance ended: CPU, memory, bytes, remote calls
   view.json          the views that instances exposed (see `splay plot --help`), if any
 
-With ten instances or more, the terminal shows a line that several of them write once, and how often
-it came again. Logs, and standard output in a pipe, have all.
+With ten or more instances, the terminal shows a repeated line once, with a count. The logs, and
+standard output in a pipe, have every line.
 
 Ctrl-C stops all instances and writes the summary; a second Ctrl-C does not wait for them.
 ";
@@ -60,54 +61,63 @@ Ctrl-C stops all instances and writes the summary; a second Ctrl-C does not wait
 /// Each instance gets the global `job` as utils.generate_job makes it: job.me is
 /// 127.0.0.1:(first port + position - 1), job.position is its number from 1, job.nodes its list.
 #[derive(Debug, Args)]
-#[command(after_long_help = after_help())]
+#[command(after_help = SHORT_EXAMPLES, after_long_help = after_help())]
 pub struct RunArgs {
     /// The application's Lua file.
     #[arg(value_name = "APP.lua", value_hint = ValueHint::FilePath, value_parser = program())]
     pub app: PathBuf,
-    /// Number of instances. With a script of --churn: number at its start.
+    /// Start N instances.
+    ///
+    /// With a script of --churn, N is the initial number.
     #[arg(short = 'n', long, value_name = "N", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=65535))]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=65535), help_heading = "Run")]
     pub instances: u32,
-    /// Port of the first instance; the others follow [default: 20000, or the next free ones].
+    /// Assign consecutive ports from this one on [default: 20000, or the next free ones].
     #[arg(long, value_name = "P")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     pub first_port: Option<u16>,
     #[command(flatten)]
     pub instance: InstanceArgs,
     #[command(flatten)]
     pub scenario: ScenarioArgs,
-    /// Stop everything after this time: 60, 500ms, 60s, 1m30s, 2h.
-    #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
+    /// Stop after this time, such as 500ms, 60s or 1m30s.
+    #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, help_heading = "Run")]
     pub time_limit: Option<Duration>,
-    /// Seed of math.random and random node lists [default: random, recorded in options.json].
-    #[arg(long, value_name = "S")]
+    /// Seed math.random and random node lists [default: random, recorded in options.json].
+    #[arg(long, value_name = "S", help_heading = "Run")]
     pub seed: Option<u64>,
-    /// Number of workers, which are OS threads [default: one per processor core].
+    /// Run the instances on W OS threads [default: one per CPU core].
     #[arg(long, value_name = "W", value_parser = clap::value_parser!(u32).range(1..=1024))]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     pub workers: Option<u32>,
-    /// Emulate this network between the instances: a file (ModelNet XML, GraphML, latency matrix) or
-    /// a generated topology, for example `star:latency=20ms`; see `splay topology --help`.
-    #[arg(long, value_name = "FILE|SPEC")]
+    /// Emulate this topology: a file, or one such as `star:latency=20ms`.
+    ///
+    /// Files are ModelNet XML, GraphML, GML, BRITE or tables of latencies. See `splay topology --help`.
+    #[arg(long, value_name = "FILE|SPEC", help_heading = "Network")]
     pub topology: Option<String>,
-    /// Assign positions to places of the topology in order, or shuffled by the seed.
+    /// Assign instances to the sites of the topology in this order.
     #[arg(long, value_name = "ORDER", default_value = "ordered", requires = "topology")]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     pub topology_places: PlaceKind,
-    /// LuaJIT's compiler; auto: on for few instances.
-    #[arg(long, value_name = "WHEN", default_value = "auto")]
+    /// Turn LuaJIT's compiler on or off.
+    #[arg(long, value_name = "WHEN", default_value = "auto", help_heading = "Run", hide_short_help = true)]
     pub jit: Jit,
-    /// Stop a thread that runs this long without yielding (`off`: never).
+    /// Kill a thread that computes this long without yielding (`off`: never).
     #[arg(long, value_name = "TIME", default_value = "10s")]
+    #[arg(help_heading = "Instances", hide_short_help = true)]
     pub slice: TimeLimit,
     #[command(flatten)]
     pub output: OutputArgs,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Write a trace for Perfetto (ui.perfetto.dev): lifetimes, lines and remote calls of the instances.
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// Write a trace for Perfetto.
+    ///
+    /// It shows the lifetimes, lines and remote calls of the instances in ui.perfetto.dev.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Output")]
     pub trace: Option<PathBuf>,
-    /// Allow `splay attach` to open prompts on the instances while they run.
-    #[arg(long)]
+    /// Let `splay attach` open a prompt in the running instances.
+    #[arg(long, help_heading = "Run")]
     pub attach: bool,
 }
 
@@ -124,9 +134,9 @@ fn after_help() -> String {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PlaceKind {
-    /// Position n has place n, as in a simulation.
+    /// Instance n is at site n, as in a simulation.
     Ordered,
-    /// The seed shuffles the places.
+    /// The seed shuffles the sites.
     Shuffled,
 }
 

@@ -16,35 +16,37 @@ use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs};
 use crate::input::scenario::ScenarioArgs;
 use crate::shipped::program;
 
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  splay sim chord -n 100 --seed 7
+  splay sim raft -n 5 --loss 1% --for 12s --page";
+
 const EXAMPLES: &str = "\
 Examples:
-  splay sim chord.lua -n 1000 --seed 7
-      a thousand instances; run it again: the same lines, the same recording
-  splay sim chord -n 1000
-      the application of that name that comes with splay, if there is no such file (`splay apps`)
-  splay sim chord.lua -n 10000 --for 1000s --list-size 1
-      stopped after a thousand seconds of virtual time
-  splay sim gossip.lua -n 50 --latency 40ms --record gossip.rec
-      every packet takes 40 ms; the recording is kept, for `splay replay`
+  splay sim chord -n 100 --seed 7
+      simulate an application that comes with splay; the same seed gives the same run
+  splay new hello && splay sim hello.lua -n 1000 --for 10s -q
+      simulate your own program for ten seconds of virtual time
   splay sim raft -n 5 --latency 'uniform(10ms,40ms)' --for 12s --page
-      a page to watch the run: elections, messages and states, as they happen
-  splay sim gossip.lua -n 50 --trace gossip.perfetto --pcap gossip.pcapng
-      remote calls to look at in ui.perfetto.dev, packets in Wireshark
-  splay sim gossip.lua -n 50 --latency 'normal(40ms,10ms)' --loss 1% --bandwidth 10Mbps
-      packets take different times, some are lost, and links have a capacity
-  splay sim gossip.lua -n 50 --topology regions
-      instances around the world; --topology also reads files (splay topology --help)
-  splay sim raft.lua -n 5 --verify
+      write the trace viewer, which shows elections, messages and states in a browser
+  splay sim epidemic -n 50 --latency 'normal(40ms,10ms)' --loss 1% --bandwidth 10Mbps
+      vary the latency, drop packets, and limit the links
+  splay sim epidemic -n 50 --topology regions
+      spread the instances around the world (`splay topology --help`)
+  echo 'from 3s to 6s partition {1, 2} from rest' > split.faults
+  splay sim chord -n 5 --faults split.faults
+      inject the faults of a script
+  splay sim chord -n 20 --seeds 1-10
+      run ten seeds, and print a table of their results
+  splay sim raft -n 5 --verify
       run twice, in two processes, and show the first difference
-  splay sim chord.lua -n 100 --seeds 1-20
-      twenty runs with different seeds, and a table of their results
-  splay sim raft.lua -n 5 --faults trouble.txt
-      the faults of this script, such as `from 10s to 20s partition {1, 2} from rest`
-  splay sim raft.lua -n 5 --cpu-model resume=20us
-      computing takes time: 20 µs each time a thread resumes
+  splay sim raft -n 5 --record raft.rec --trace raft.perfetto --pcap raft.pcapng
+      write files for `splay replay`, ui.perfetto.dev and Wireshark
+  splay sim raft -n 5 --cpu-model resume=20us
+      charge 20 µs each time that a thread resumes
 
-Time is virtual: it begins on 2000-01-01 and moves only when nothing is left to do at an instant,
-so sleeping costs nothing. Instances have addresses of their own (10.0.0.1, 10.0.0.2 ...). The
+Time is virtual: it begins on 2000-01-01 and advances only when all instances wait, so sleeping
+costs nothing. Instances have addresses of their own (10.0.0.1, 10.0.0.2 ...). The
 recording has all their messages and output. Its hash, printed at the end, depends only on the
 application, the options, the seed and the build.
 
@@ -52,13 +54,13 @@ Results are kept in runs/<app>/<time>-<id>/ as those of `splay run`, with virtua
   counters.csv       messages, bytes, remote calls, drops and live instances by virtual second
   simulation.json    hash and length of the recording, virtual and real time
 
-Ctrl-C ends the run within a second and writes the results as far as it came; a second Ctrl-C ends
+Ctrl-C ends the run within a second and writes the results so far; a second Ctrl-C ends
 the command at once.
 
 Exit status:
   0    all instances ended well, or were stopped by --for
   1    an instance failed: error, exit with another status than 0, or memory limit; or a thread
-       died of an uncaught error; with --seeds: so it was with one of them
+       died of an uncaught error; with --seeds: in one of the runs
   2    the command line is wrong
   3    the application's file, or a topology's, is missing or unreadable
   4    the application's file is not valid Lua, or a topology's file not a valid topology
@@ -66,7 +68,7 @@ Exit status:
   6    results, a picture or output cannot be written
   9    --verify: the two runs differ
   15   a history of splay.check was too long to check: --check-time gives it more time
-  70   a worker broke down (a bug in splay)
+  70   a worker crashed (a bug in splay)
   130  interrupted";
 
 /// An application and its simulated environment.
@@ -75,31 +77,41 @@ pub struct WorldArgs {
     /// The application's Lua file.
     #[arg(value_name = "APP.lua", value_hint = ValueHint::FilePath, value_parser = program())]
     pub app: PathBuf,
-    /// Number of instances. With a script of --churn: number at its start.
+    /// Start N instances.
+    ///
+    /// With a script of --churn, N is the initial number.
     #[arg(short = 'n', long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_INSTANCES)))]
+    #[arg(help_heading = "Run")]
     pub instances: u32,
-    /// Port of every instance.
+    /// Give every instance this port.
     #[arg(long, value_name = "P", default_value_t = 20_000)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
     pub port: u16,
-    /// Seed of all random choices.
-    #[arg(long, value_name = "S", default_value_t = 1)]
+    /// Seed all random choices.
+    #[arg(long, value_name = "S", default_value_t = 1, help_heading = "Run")]
     pub seed: u64,
     #[command(flatten)]
     pub scenario: ScenarioArgs,
     #[command(flatten)]
     pub network: NetworkOptions,
-    /// Virtual time that computing takes: `off`, or resume=TIME for each resumed thread.
+    /// Charge virtual time for computing: `off`, or resume=TIME for each resumed thread.
     #[arg(long, value_name = "MODEL", default_value = "off")]
+    #[arg(help_heading = "Instances", hide_short_help = true)]
     pub cpu_model: Option<CpuModel>,
-    /// Garbage at which a large simulation collects it, relative to its live data: more takes memory and saves time
+    /// Collect garbage when it reaches this percentage of live data
     /// [default: 500%; from 5000 instances on 40%, from 50000 on 25%].
+    ///
+    /// The option applies to more than 64 instances. A higher value takes more memory and less time.
     #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     pub garbage: Option<u32>,
 
-    /// Compile Lua to machine code. That is faster for programs that compute much, and can change the recording.
-    #[arg(long)]
+    /// Compile Lua to machine code.
+    ///
+    /// This speeds up programs that compute much, and can change the recording.
+    #[arg(long, help_heading = "Run", hide_short_help = true)]
     pub jit: bool,
     #[command(flatten)]
     pub instance: InstanceArgs,
@@ -109,40 +121,47 @@ pub struct WorldArgs {
 
 /// Run an application in virtual time, on a simulated network.
 #[derive(Debug, Clone, Args)]
-#[command(after_long_help = EXAMPLES)]
+#[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
 pub struct SimArgs {
     #[command(flatten)]
     pub world: WorldArgs,
     /// Stop after this much virtual time.
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "1h")]
+    #[arg(help_heading = "Run")]
     pub time_limit: Duration,
-    /// Count a verdict of proof.judge only after this virtual time, and as a check, as a hunt does.
+    /// Treat the verdict of proof.judge as a check that counts after this virtual time, as a hunt does.
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     pub judge_after: Option<Duration>,
-    /// Follow this order of messages and timers, which `splay explore` has found.
+    /// Follow this order of messages and timers from `splay explore`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     pub schedule: Option<PathBuf>,
-    /// Write the recording to this file.
+    /// Write the recording to this file, for `splay replay`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    #[arg(conflicts_with_all = ["verify", "seeds"])]
+    #[arg(conflicts_with_all = ["verify", "seeds"], help_heading = "Output")]
     pub record: Option<PathBuf>,
-    /// Write a trace for Perfetto (ui.perfetto.dev): lifetimes, lines and remote calls of the instances.
+    /// Write a trace for Perfetto.
+    ///
+    /// It shows the lifetimes, lines and remote calls of the instances in ui.perfetto.dev.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    #[arg(conflicts_with_all = ["verify", "seeds"])]
+    #[arg(conflicts_with_all = ["verify", "seeds"], help_heading = "Output", hide_short_help = true)]
     pub trace: Option<PathBuf>,
-    /// Write the messages of instances as a capture for Wireshark and tcpdump.
+    /// Write a packet capture for Wireshark and tcpdump.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    #[arg(conflicts_with_all = ["verify", "seeds"])]
+    #[arg(conflicts_with_all = ["verify", "seeds"], help_heading = "Output", hide_short_help = true)]
     pub pcap: Option<PathBuf>,
-    /// Write a page that shows the run, for any browser: page.html in the results, or this file.
+    /// Write the trace viewer: page.html in the results, or this file.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, num_args = 0..=1, require_equals = true)]
-    #[arg(conflicts_with_all = ["verify", "seeds"])]
+    #[arg(conflicts_with_all = ["verify", "seeds"], help_heading = "Output")]
     pub page: Option<Option<PathBuf>>,
     /// Run twice, in two processes, and compare the recordings.
-    #[arg(long, conflicts_with = "seeds")]
+    #[arg(long, conflicts_with = "seeds", help_heading = "Run")]
     pub verify: bool,
-    /// Run once for each of these seeds, as many at a time as there are processor cores: 1-20 or 3,7.
-    #[arg(long, value_name = "LIST", conflicts_with = "seed")]
+    /// Run once for each of these seeds, such as 1-20 or 3,7.
+    ///
+    /// Each CPU core executes one run at a time.
+    #[arg(long, value_name = "LIST", conflicts_with = "seed", help_heading = "Run")]
     pub seeds: Option<Seeds>,
     /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
     #[arg(long, hide = true)]

@@ -99,7 +99,7 @@ pub fn describe_difference(difference: &Difference, who: [&str; 2]) -> String {
     };
     let mut text = format!("they differ from entry {} on{place}", difference.number);
     for (entry, who) in sides {
-        let entry = entry.as_ref().map_or("nothing any more".to_owned(), format_entry);
+        let entry = entry.as_ref().map_or("no further entry".to_owned(), format_entry);
         text.push_str(&format!("\n  {who:<11} {entry}"));
     }
     if let Some(error) = &difference.unreadable {

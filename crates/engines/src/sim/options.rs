@@ -1,5 +1,6 @@
 //! Fills in the options of a simulation and creates its configuration from them.
 
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,16 +19,21 @@ use crate::failure::Failure;
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
 
+/// Whether a path is standard input or another pipe, which can be read only once.
+fn is_pipe(path: &Path) -> bool {
+    path.as_os_str() == "-" || path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
+}
+
 impl Options {
     /// Fills in the options of a simulated run.
     pub fn simulated(args: &SimArgs) -> Result<Options, Failure> {
         let world = &args.world;
         let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, grace }, faults } = &world.scenario;
         // Other processes and replays read the files again.
-        if [churn, faults].into_iter().flatten().any(|path| path.as_os_str() == "-") {
-            return Err(Failure::Usage(
-                "--churn and --faults of a simulation need files: it is repeated".into(),
-            ));
+        if let Some(path) = [churn, faults].into_iter().flatten().find(|path| is_pipe(path)) {
+            let reason =
+                "a simulation reads --churn and --faults again, so it needs a regular file, not a pipe";
+            return Err(Failure::Usage(format!("{}: {reason}", path.display())));
         }
         if args.schedule.is_some() && (faults.is_some() || !world.network.is_default()) {
             let text =

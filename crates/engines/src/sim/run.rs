@@ -135,7 +135,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some((page, file)) = page {
         let path = file.clone().unwrap_or_else(|| results.folder().join(PAGE_FILE));
         page.write(&path, &options, (simulation.fingerprint().1, simulation.now()))?;
-        complain(&format!("the page of the run is {}", path.display()));
+        complain(&format!("trace viewer: {}", path.display()));
     }
     if let (Err(source), Some(path)) = (simulation.finish(), &args.record) {
         return Err(Failure::Write { path: path.clone(), source });
@@ -216,7 +216,7 @@ fn simulate(
 fn repeat_message(options: &Options, stopped: Duration, tail: &[&Entry]) -> String {
     let mut text = String::new();
     if !tail.is_empty() {
-        text.push_str("splay: what came last:\n");
+        text.push_str("splay: last events:\n");
         tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_entry(entry))));
     }
     let mut words = options.command_line.clone();

@@ -88,7 +88,7 @@ fn words_beside(program: &Path) -> Option<Json> {
     let words = serde_json::from_slice(&text);
     // The page is right without them.
     words
-        .inspect_err(|error| complain(&format!("{}: {error}: the page does without it", path.display())))
+        .inspect_err(|error| complain(&format!("{}: {error}: the trace viewer ignores it", path.display())))
         .ok()
 }
 

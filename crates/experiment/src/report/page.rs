@@ -94,7 +94,7 @@ fn machine() -> String {
         .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
     let cores = splay_engines::pool::cores();
     let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown processor"), system.trim())
+    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown CPU"), system.trim())
 }
 
 /// Rows of a table in HTML.

@@ -125,7 +125,7 @@ impl Report<'_> {
     }
 
     fn axes(&self, plot: &Plot) -> ([ChartAxis; 2], Style) {
-        let share = "share of samples";
+        let share = "fraction of samples";
         let [x, y] = plot.columns();
         let (y_label, style) = match &plot.kind {
             PlotKind::Metric { .. } | PlotKind::Key { .. } => (None, Style::Points),

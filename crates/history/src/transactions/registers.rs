@@ -14,7 +14,7 @@ use crate::value::show;
 pub(super) struct Orders<'a> {
     pub(super) keys: Vec<Vec<Values>>,
     numbers: FxHashMap<Key<'a>, usize>,
-    /// By transaction: the registers that it used, each with the place of its values.
+    /// By transaction: the registers that it used, each with the index of its values.
     pub(super) uses: Vec<Vec<(usize, usize)>>,
 }
 

@@ -110,7 +110,7 @@ struct Front<'a> {
     ends: &'a [(u64, Option<u64>)],
     /// By node: those that have to come before, and are not placed.
     before: Vec<u32>,
-    /// Nothing has to come before these: the end of each, and its place.
+    /// Nothing has to come before these: the end of each, and its index.
     ready: BTreeSet<(u64, usize)>,
     /// By register: the values that are in use, and how many of their transactions are not placed.
     open: Vec<Option<usize>>,

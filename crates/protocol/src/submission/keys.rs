@@ -5,6 +5,8 @@ use splay_model::similarity::most_similar;
 /// A key of headers and TOML files, and an option of the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Key {
+    /// Title of its group of options in the help.
+    pub group: &'static str,
     /// Name in files.
     pub name: &'static str,
     /// Name of the option on the command line, without `--`.
@@ -19,215 +21,349 @@ pub struct Key {
     pub help: &'static str,
 }
 
-const fn one(name: &'static str, flag: &'static str, value: &'static str, help: &'static str) -> Key {
-    Key { name, flag, value, old: &[], list: false, help }
+const fn one(
+    group: &'static str,
+    name: &'static str,
+    flag: &'static str,
+    value: &'static str,
+    help: &'static str,
+) -> Key {
+    Key { group, name, flag, value, old: &[], list: false, help }
 }
 
-const fn many(name: &'static str, flag: &'static str, value: &'static str, help: &'static str) -> Key {
-    Key { name, flag, value, old: &[], list: true, help }
+const fn many(
+    group: &'static str,
+    name: &'static str,
+    flag: &'static str,
+    value: &'static str,
+    help: &'static str,
+) -> Key {
+    Key { group, name, flag, value, old: &[], list: true, help }
 }
 
 const fn old(key: Key, old: &'static [&'static str]) -> Key {
     Key { old, ..key }
 }
 
+const RUN: &str = "Run";
+const INSTANCES: &str = "Instances";
+const FAULTS: &str = "Faults";
+const NETWORK: &str = "Network";
+const PLACEMENT: &str = "Placement";
+const LIMITS: &str = "Limits";
+
 /// All keys in the order of the help.
 pub const KEYS: &[Key] = &[
     old(
         one(
+            RUN,
             "instances",
             "instances",
             "N",
-            "Number of instances [default: 1; with churn as many as it needs]",
+            "Start N instances [default: 1; with churn as many as it needs]",
         ),
         &["nb_splayds"],
     ),
-    one("name", "name", "NAME", "Name of the job [default: the file's, without .lua]"),
-    one("description", "description", "TEXT", "Purpose of the job"),
+    one(RUN, "name", "name", "NAME", "Name the job [default: the file's, without .lua]"),
+    one(RUN, "description", "description", "TEXT", "Describe the purpose of the job"),
     old(
-        many(
-            "arguments",
-            "argument",
-            "ARG",
-            "An argument of the program, in `arg`; arguments behind `--` follow",
-        ),
+        many(RUN, "arguments", "argument", "ARG", "Pass an argument in `arg`, before those after `--`"),
         &["args"],
     ),
-    old(many("environment", "env", "NAME=VALUE", "job.env.NAME"), &["env"]),
+    old(many(RUN, "environment", "env", "NAME=VALUE", "Set job.env.NAME"), &["env"]),
     one(
+        RUN,
         "seed",
         "seed",
         "S",
-        "Seed of placement, node lists, churn and math.random [default: the controller's choice]",
+        "Seed placement, node lists, churn and math.random [default: the controller's choice]",
     ),
-    old(one("churn", "churn", "FILE", "Churn trace or script"), &["scheduler_description"]),
+    one(RUN, "etcd", "etcd", "", "Give the instances a shared key store: `etcd.new()`, job.etcd"),
+    one(RUN, "max_time", "max-time", "TIME", "Kill the job after this running time [default: 10000s]"),
     one(
-        "topology",
-        "topology",
-        "FILE|SPEC",
-        "Emulated network between the instances: a file, or star:latency=20ms (see `splay topology`)",
-    ),
-    one(
-        "topology_places",
-        "topology-places",
-        "ORDER",
-        "ordered: position n is at place n; shuffled: by the seed [default: ordered]",
-    ),
-    one("etcd", "etcd", "", "A key store that the instances share: `etcd.new()`, job.etcd"),
-    one(
-        "list_type",
-        "list-type",
-        "TYPE",
-        "head: every instance gets the first nodes; random: each gets random others",
-    ),
-    one("list_size", "list-size", "K", "Greatest length of a node list [default: all]"),
-    one("max_time", "max-time", "TIME", "Greatest running time; then the job is killed [default: 10000s]"),
-    one(
+        RUN,
         "keep_broken",
         "keep-broken",
         "",
         "Keep the job when the first thread of every instance has died of an error and the others send nothing",
     ),
     one(
+        RUN,
         "grace_time",
         "grace-time",
         "TIME",
-        "Time for job.on_stop hooks when the job is killed [default: 5s]",
+        "Give job.on_stop this much time when the job is killed [default: 5s]",
     ),
     one(
+        INSTANCES,
+        "list_type",
+        "list-type",
+        "TYPE",
+        "Fill each node list with the first nodes (head), or with random ones (random)",
+    ),
+    one(
+        INSTANCES,
+        "list_size",
+        "list-size",
+        "K",
+        "Give each instance a list of at most K nodes [default: all]",
+    ),
+    many(
+        INSTANCES,
+        "native",
+        "native",
+        "LIB",
+        "Let the program require this native library (see `splay libs`)",
+    ),
+    old(
+        one(FAULTS, "churn", "churn", "FILE", "Start and stop instances by this trace or script"),
+        &["scheduler_description"],
+    ),
+    one(
+        NETWORK,
+        "topology",
+        "topology",
+        "FILE|SPEC",
+        "Emulate this topology: a file, or one such as star:latency=20ms",
+    ),
+    one(
+        NETWORK,
+        "topology_places",
+        "topology-places",
+        "ORDER",
+        "Assign instances to sites: ordered, or shuffled by the seed [default: ordered]",
+    ),
+    old(
+        one(NETWORK, "ports", "ports", "N", "Give each instance N consecutive ports [default: 1]"),
+        &["network_nb_ports"],
+    ),
+    one(
+        NETWORK,
+        "udp_drop_ratio",
+        "udp-drop-ratio",
+        "R",
+        "Drop this fraction of the outgoing datagrams, 0 to 1",
+    ),
+    one(
+        PLACEMENT,
         "scheduled_at",
         "at",
         "TIME",
-        "Time of the start: seconds since 1970, 18:30:00, +2h, 2026-03-01 18:30, or 2026-03-01T18:30:00Z",
+        "Start at this time: seconds since 1970, 18:30:00, +2h, 2026-03-01 18:30, or 2026-03-01T18:30:00Z",
     ),
     one(
+        PLACEMENT,
         "strict",
         "strict",
         "",
         "Refuse the job if it cannot start at once, or at --at, instead of queueing it",
     ),
-    one("queue_timeout", "queue-timeout", "TIME", "Greatest time in the queue [default: 1h]"),
     one(
+        PLACEMENT,
+        "queue_timeout",
+        "queue-timeout",
+        "TIME",
+        "Give up after this time in the queue [default: 1h]",
+    ),
+    one(
+        PLACEMENT,
         "factor",
         "factor",
         "F",
         "Request F times as many seats as needed; the others are spares, 1 to 10 [default: 1.25]",
     ),
+    one(PLACEMENT, "exclusive", "exclusive", "", "Keep other jobs off the job's machines, for measurements"),
     one(
-        "exclusive",
-        "exclusive",
-        "",
-        "Keep other jobs away from the job's machines while it runs: for measurements",
+        PLACEMENT,
+        "per_splayd",
+        "per-splayd",
+        "N",
+        "Put at most N instances on one splayd [default: its seats]",
     ),
-    one("per_splayd", "per-splayd", "N", "Greatest number of instances on one splayd [default: its seats]"),
-    many("designated", "splayd", "SPLAYD", "Only on these splayds (names or identifiers)"),
-    many("mandatory", "mandatory", "SPLAYD", "These splayds must take part"),
+    many(PLACEMENT, "designated", "splayd", "SPLAYD", "Use only these splayds (names or identifiers)"),
+    many(PLACEMENT, "mandatory", "mandatory", "SPLAYD", "Require these splayds to take part"),
     old(
-        one("same_nodes_as", "same-nodes-as", "JOB", "Only on the splayds of an earlier job"),
+        one(PLACEMENT, "same_nodes_as", "same-nodes-as", "JOB", "Use only the splayds of an earlier job"),
         &["splayds_as_job"],
     ),
-    many("labels", "label", "KEY=VALUE", "Only splayds with this label (KEY alone: any value)"),
+    many(
+        PLACEMENT,
+        "labels",
+        "label",
+        "KEY=VALUE",
+        "Use only splayds with this label (KEY alone: any value)",
+    ),
     old(
-        many("hosts", "host", "MASK", "Only splayds whose address or name matches: 192.0.2.*, *.example.org"),
+        many(
+            PLACEMENT,
+            "hosts",
+            "host",
+            "MASK",
+            "Use only splayds whose address or name matches: 192.0.2.*, *.example.org",
+        ),
         &["hostmasks"],
     ),
     old(
         many(
+            PLACEMENT,
             "countries",
             "country",
             "CODE",
-            "Only in these countries (ch, de ...) or continents (europe, asia ...)",
+            "Use only splayds in these countries (ch, de ...) or continents (europe, asia ...)",
         ),
         &["localization"],
     ),
-    one("latitude", "latitude", "DEGREES", "Only within --distance of a place: degrees north"),
-    one("longitude", "longitude", "DEGREES", "Degrees east of that place"),
-    one("distance", "distance", "KM", "Kilometres around that place"),
-    one("max_load", "max-load", "L", "Only splayds with a 5-minute load average of at most L"),
-    one("min_uptime", "min-uptime", "TIME", "Only machines with at least this uptime"),
-    one("min_free_memory_bytes", "min-free-memory", "SIZE", "Only machines with at least this free memory"),
-    one("splayd_version", "splayd-version", "VERSION", "Only splayds of exactly this version"),
-    many("native", "native", "LIB", "Native library that the program requires (see `splay libs`)"),
+    one(
+        PLACEMENT,
+        "latitude",
+        "latitude",
+        "DEGREES",
+        "Measure --distance from this latitude, in degrees north",
+    ),
+    one(
+        PLACEMENT,
+        "longitude",
+        "longitude",
+        "DEGREES",
+        "Measure --distance from this longitude, in degrees east",
+    ),
+    one(
+        PLACEMENT,
+        "distance",
+        "distance",
+        "KM",
+        "Use only splayds within this many kilometres of --latitude and --longitude",
+    ),
+    one(PLACEMENT, "max_load", "max-load", "L", "Use only splayds with a 5-minute load average of at most L"),
+    one(PLACEMENT, "min_uptime", "min-uptime", "TIME", "Use only machines with at least this uptime"),
+    one(
+        PLACEMENT,
+        "min_free_memory_bytes",
+        "min-free-memory",
+        "SIZE",
+        "Use only machines with at least this free memory",
+    ),
+    one(PLACEMENT, "splayd_version", "splayd-version", "VERSION", "Use only splayds of exactly this version"),
     old(
-        one("max_memory_bytes", "max-memory", "SIZE", "Lua memory of an instance [default: 20MiB]"),
+        one(
+            LIMITS,
+            "max_memory_bytes",
+            "max-memory",
+            "SIZE",
+            "Limit the Lua memory of an instance [default: 20MiB]",
+        ),
         &["max_mem"],
     ),
     old(
-        one("max_disk_bytes", "max-disk", "SIZE", "All files of an instance [default: 64MiB]"),
+        one(
+            LIMITS,
+            "max_disk_bytes",
+            "max-disk",
+            "SIZE",
+            "Limit the total size of the files of an instance [default: 64MiB]",
+        ),
         &["disk_max_size"],
     ),
-    old(one("max_files", "max-files", "N", "Files of an instance [default: 1024]"), &["disk_max_files"]),
     old(
-        one("max_file_descriptors", "max-file-descriptors", "N", "Open files of an instance [default: 1024]"),
+        one(
+            LIMITS,
+            "max_files",
+            "max-files",
+            "N",
+            "Limit the number of files of an instance [default: 1024]",
+        ),
+        &["disk_max_files"],
+    ),
+    old(
+        one(
+            LIMITS,
+            "max_file_descriptors",
+            "max-file-descriptors",
+            "N",
+            "Limit the open files of an instance [default: 1024]",
+        ),
         &["disk_max_file_descriptors"],
     ),
     old(
         one(
+            LIMITS,
             "max_send_bytes",
             "max-send",
             "SIZE",
-            "Payload that an instance may send in total [default: 128MiB]",
+            "Limit the total payload that an instance sends [default: 128MiB]",
         ),
         &["network_max_send"],
     ),
     old(
         one(
+            LIMITS,
             "max_receive_bytes",
             "max-receive",
             "SIZE",
-            "Payload that an instance may receive in total [default: 128MiB]",
+            "Limit the total payload that an instance receives [default: 128MiB]",
         ),
         &["network_max_receive"],
     ),
     one(
+        LIMITS,
         "send_bytes_per_second",
         "send-rate",
         "SIZE",
-        "Payload that an instance may send per second [default: no limit]",
+        "Limit the payload that an instance sends per second [default: no limit]",
     ),
     one(
+        LIMITS,
         "receive_bytes_per_second",
         "receive-rate",
         "SIZE",
-        "Payload that an instance may receive per second [default: no limit]",
+        "Limit the payload that an instance receives per second [default: no limit]",
     ),
     one(
+        LIMITS,
         "job_send_bytes_per_second",
         "job-send-rate",
         "SIZE",
-        "Payload that all instances on one splayd may send per second [default: no limit]",
+        "Limit the payload that all instances on one splayd send per second [default: no limit]",
     ),
     one(
+        LIMITS,
         "job_receive_bytes_per_second",
         "job-receive-rate",
         "SIZE",
-        "Payload that all instances on one splayd may receive per second [default: no limit]",
+        "Limit the payload that all instances on one splayd receive per second [default: no limit]",
     ),
     old(
         one(
+            LIMITS,
             "max_sockets",
             "max-sockets",
             "N",
-            "TCP sockets of an instance, and as many UDP sockets [default: 1024]",
+            "Limit an instance to N TCP sockets and N UDP sockets [default: 1024]",
         ),
         &["network_max_sockets"],
     ),
-    old(one("ports", "ports", "N", "Consecutive ports of an instance [default: 1]"), &["network_nb_ports"]),
-    one("slice_milliseconds", "slice-milliseconds", "MS", "Longest slice of a thread [default: 10000]"),
     one(
+        LIMITS,
+        "slice_milliseconds",
+        "slice-milliseconds",
+        "MS",
+        "Kill a thread that computes this long without yielding [default: 10000]",
+    ),
+    one(
+        LIMITS,
         "cpu_permille",
         "cpu-permille",
         "P",
-        "Share of a processor core for an instance, in thousandths [default: no limit]",
+        "Limit an instance to P thousandths of a CPU core [default: no limit]",
     ),
-    one("udp_drop_ratio", "udp-drop-ratio", "R", "Share of outgoing datagrams that are dropped, 0 to 1"),
     one(
+        LIMITS,
         "traffic_threads",
         "traffic-threads",
         "N",
-        "Threads of splay.traffic for an instance [default: none, it may not use it]",
+        "Allow an instance N threads of splay.traffic [default: none, it may not use it]",
     ),
-    one("max_log_bytes", "max-log", "SIZE", "Log lines of an instance [default: 100MiB]"),
+    one(LIMITS, "max_log_bytes", "max-log", "SIZE", "Limit the log of an instance [default: 100MiB]"),
 ];
 
 /// Keys of the original SPLAY that have no effect, and the reason.
@@ -236,7 +372,7 @@ pub(super) const OBSOLETE: &[(&str, &str)] = &[
     ("endianness", "programs are sent as source"),
     ("die_free", "churn decides whether a seat is kept"),
     ("keep_files", "what an instance leaves in results/ is kept"),
-    ("multifile", "modules beside the program are sent with it"),
+    ("multifile", "modules next to the program are sent with it"),
     ("network_send_speed", "splayds declare no speed; use max_load or send_bytes_per_second"),
     ("network_receive_speed", "splayds declare no speed; use max_load or receive_bytes_per_second"),
     ("scheduler", "churn decides it"),

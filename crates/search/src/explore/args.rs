@@ -13,18 +13,18 @@ use crate::hunt::monitor::Judgement;
 
 const EXAMPLES: &str = "\
 Examples:
-  splay explore lock.lua -n 3
-      every order of messages and timers, deeper and deeper, for a minute
-  splay explore lock.lua -n 3 --depth 12 --budget 1h
-      until every order of the first 12 decisions is covered
-  splay explore queue.lua -n 2 --for 3s -- clients=1
-      three seconds of virtual time with one client: small programs are covered completely
+  splay new paxos -t consensus
+      write a small program
+  splay explore paxos.lua -n 3 --depth 4 --failures
+      try every order of the first four decisions, and count errors as violations
+  splay explore paxos.lua -n 3 --budget 1h --failures
+      go as deep as an hour allows
 
-A decision is due when messages are under way: which one arrives next, or does time pass first, until the
-next timer of a program? All answers are tried for the first decisions of a run. Later ones follow the
-order of sending. Orders that no instance can tell apart are tried once, and so are states that are equal
-in all that programs expose (check.expose). Messages are neither lost nor duplicated, and no instance
-crashes: see `splay hunt` for that.
+While messages are in flight, a run must decide: which message arrives next, or does the next timer
+fire first? The exploration tries every choice for the first decisions of a run. Later messages
+arrive in the order of sending. It tries equivalent orders once, and also states in which the
+programs expose equal values (check.expose). It loses and duplicates no message, and crashes no
+instance: `splay hunt` does that.
 
 Results in runs/<app>/<time>-<id>/:
   explore.json       what was covered, and the violation
@@ -39,7 +39,7 @@ Exit status:
   4    the application's file is not valid Lua
   5    nothing was checked
   6    results or output cannot be written
-  70   a process broke down (a bug in splay)
+  70   a process crashed (a bug in splay)
   130  interrupted before anything was found";
 
 /// Try every order of messages and timers in a small simulation.
@@ -48,24 +48,27 @@ Exit status:
 pub struct ExploreArgs {
     #[command(flatten)]
     pub world: WorldArgs,
-    /// Virtual time of each run.
+    /// Simulate this much virtual time in each run.
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "10s")]
+    #[arg(help_heading = "Run")]
     pub time_limit: Duration,
-    /// Greatest number of decisions that are tried in every way.
+    /// Try every order of at most N decisions.
     #[arg(long, value_name = "N", default_value_t = MAX_DEPTH as u16)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=MAX_DEPTH as i64))]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=MAX_DEPTH as i64), help_heading = "Search")]
     pub depth: u16,
-    /// Real time after which the exploration ends.
+    /// Stop after this much real time.
     #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "1m")]
+    #[arg(help_heading = "Search")]
     pub budget: Duration,
-    /// Count an instance that fails, or a thread that dies of an error, as a violation.
-    #[arg(long)]
+    /// Count a failed instance or an uncaught error as a violation.
+    #[arg(long, help_heading = "Search")]
     pub failures: bool,
-    /// Processes that run simulations [default: one for each core].
+    /// Run N simulations in parallel [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(help_heading = "Search")]
     pub jobs: Option<u16>,
     /// Print the result as JSON.
-    #[arg(long)]
+    #[arg(long, help_heading = "Output")]
     pub json: bool,
 }
 

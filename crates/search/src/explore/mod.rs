@@ -125,7 +125,7 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
             _ => {
                 return Err(Failure::System {
                     action: "explore",
-                    source: io::Error::other("its process broke down"),
+                    source: io::Error::other("its process crashed"),
                 });
             }
         }
@@ -181,7 +181,7 @@ impl Violation {
         let RunOutcome { found: Some(found), detail, .. } = outcome else {
             return Err(Failure::System {
                 action: "explore",
-                source: io::Error::other("a violation did not show again"),
+                source: io::Error::other("a violation could not be reproduced"),
             });
         };
         let detail = detail.unwrap_or_default();
@@ -239,7 +239,7 @@ fn report(
         (false, depth) => format!("every order of the first {depth} decisions is covered; {runs} runs"),
     });
     if states > 0 && violation.is_none() {
-        complain(&format!("{states} states; those in which programs expose the same were tried once"));
+        complain(&format!("{states} states; states with equal exposed values were explored once"));
     }
     let Some(Violation { found, decisions, messages, picture, command_line }) = violation else {
         let reason = match end {

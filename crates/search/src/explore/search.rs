@@ -65,7 +65,7 @@ impl Exploration {
                 Some(copy) if !wait(copy) => {
                     return Err(Failure::System {
                         action: "explore",
-                        source: io::Error::other("a process broke down"),
+                        source: io::Error::other("a process crashed"),
                     });
                 }
                 Some(_) => {}

@@ -13,40 +13,45 @@ use super::limits::{MostNodes, SparedNodes};
 /// Runs of a hunt without `--seeds` and `--budget`.
 pub const DEFAULT_RUNS: u64 = 1000;
 
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  splay hunt raft -n 5";
+
 const EXAMPLES: &str = "\
 Examples:
-  splay hunt raft.lua -n 5
-      a thousand runs of a minute, each with another seed and other faults
-  splay hunt raft.lua -n 5 --seeds 20000 --for 300s --sandbox -- files=raft
-      longer runs; restarted instances find the files that they wrote
-  splay hunt store.lua -n 4 --kinds loss,duplicate,delay
-      only these kinds of faults
-  splay hunt store.lua -n 4 --spare crash:1 --at-most disk:1
-      instance 1 never crashes, and one disk at most fails in a run
-  splay hunt store.lua -n 4 --faults trouble.txt
-      the faults of this script, at other times and with packets in other orders
-  splay hunt raft.lua -n 5 --budget 10m --corpus found
-      as many runs as ten minutes allow, for a nightly test; each begins with what earlier ones found
-  splay hunt ring.lua -n 8 --failures
-      a failed instance counts as a violation too
+  splay hunt raft -n 5
+      try a thousand runs of a minute, each with another seed and other faults
+  splay hunt raft -n 3 --seeds 5 --sandbox -- files=raft
+      try five runs, in which restarted instances find their files
+  splay hunt chord -n 5 --seeds 5 --kinds loss,duplicate,delay
+      inject only these kinds of faults
+  splay hunt chord -n 5 --seeds 5 --spare crash:1 --at-most pause:1
+      never crash instance 1, and pause at most one instance in a run
+  echo 'at 5s crash node 2 for 3s' > crash.faults
+  splay hunt chord -n 5 --seeds 5 --faults crash.faults
+      inject the faults of a script, and vary the order of packets
+  splay hunt raft -n 5 --budget 10m --corpus found --failures
+      hunt for ten minutes, starting from the runs of earlier hunts; count errors as violations
 
-The runs are those of `splay sim`. The application only needs checks (splay doc splay.check) or a verdict
-(splay doc proof.judge), which counts after the last fault. Runs that
-reach new states are varied further. Faults begin at random times, and at moments that earlier runs have shown,
-such as between a message and a write. Unless --latency, --jitter or --topology is given, most runs have random
-latencies, so that messages overtake each other. The first violation ends the search. Then instances, faults, lost
-messages and time are removed as long as the same check is violated. The same command finds the same
-violation on any number of cores.
+Each run is a simulation, as in `splay sim`. The application needs checks (splay doc splay.check) or
+a verdict (splay doc proof.judge), which counts after the last fault. The hunt mutates runs that
+reach new states. Faults begin at random times, or at injection points that earlier runs have shown,
+such as between a message and a write. Without --latency, --jitter and --topology, most runs have
+random latencies, so that messages overtake each other.
+
+The first violation ends the search. The hunt then shrinks that run: it removes instances, faults,
+lost messages and time while the same check is violated. The result is the same on any number of
+cores.
 
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
-  found.html         the page of that run, to watch in a browser
+  found.html         the trace viewer of that run
   found.svg          the last messages before the violation, as a space-time diagram
-  hunt.json          figures of the search, and the violation
+  hunt.json          statistics of the search, and the violation
   coverage.html      what the runs reached, and in which run first
 
 Kinds of faults:
-  partition drop loss delay duplicate reorder pause crash restart reset clock    unless --kinds says otherwise
+  partition drop loss delay duplicate reorder pause crash restart reset clock    (the default)
   wipe        an instance restarts with an empty disk (with --sandbox)
   corrupt     a byte of a datagram changes
   disk        reading and writing files fails (with --sandbox)
@@ -60,48 +65,57 @@ Exit status:
   4    one of them is wrong
   5    no violation, but nothing was checked, or no operation of a history ever succeeded
   6    results or output cannot be written
-  70   a worker broke down (a bug in splay)
+  70   a worker crashed (a bug in splay)
   130  interrupted before anything was found";
 
 /// Search many simulated runs of an application for a violated check.
 #[derive(Debug, Clone, Args)]
-#[command(after_long_help = EXAMPLES)]
+#[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
 pub struct HuntArgs {
     #[command(flatten)]
     pub world: WorldArgs,
-    /// Virtual time of each run. Faults act in its first three fifths; a run waits longer for a verdict.
+    /// Simulate this much virtual time in each run.
+    ///
+    /// Faults act in the first three fifths. A run continues beyond this time until its verdict.
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "60s")]
+    #[arg(help_heading = "Run")]
     pub time_limit: Duration,
     /// Stop after this many runs [default: 1000; with --budget no limit].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = "Search")]
     pub seeds: Option<u64>,
-    /// Begin no run after this real time, such as 10m.
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    /// Start no run after this much real time, such as 10m.
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = "Search")]
     pub budget: Option<Duration>,
-    /// Faults to inject [default: see below; with --faults only the order of packets changes].
-    #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',')]
+    /// Inject only these kinds of faults, such as crash,partition.
+    ///
+    /// [default: see below; with --faults only the order of packets changes]
+    #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',', help_heading = "Faults")]
     pub kinds: Vec<FaultKind>,
-    /// Never strike these instances, such as 1-3, or not with this kind of faults: crash:1. May be given several
-    /// times.
-    #[arg(long, value_name = "[KIND:]LIST")]
+    /// Exclude instances from all faults (1-3) or one kind (crash:1); repeatable.
+    #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
+    #[arg(hide_short_help = true)]
     pub spare: Vec<SparedNodes>,
-    /// Strike at most this many instances with a kind of faults in one run: disk:1. May be given several times.
-    #[arg(long, value_name = "KIND:N")]
+    /// Limit a kind of fault to N instances in a run (disk:1); repeatable.
+    #[arg(long, value_name = "KIND:N", help_heading = "Faults")]
+    #[arg(hide_short_help = true)]
     pub at_most: Vec<MostNodes>,
-    /// Keep runs that reach something new in this folder, and begin with those that are there.
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    /// Keep runs that reach new states in this folder, and start from them.
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, help_heading = "Search")]
     pub corpus: Option<PathBuf>,
-    /// Count an instance that fails, or a thread that dies of an error, as a violation.
-    #[arg(long)]
+    /// Count a failed instance or an uncaught error as a violation.
+    #[arg(long, help_heading = "Search")]
     pub failures: bool,
-    /// Processes that run simulations [default: one for each core].
+    /// Run N simulations in parallel [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(help_heading = "Search")]
+    #[arg(hide_short_help = true)]
     pub jobs: Option<u16>,
-    /// Has no effect: every run begins at its start.
-    #[arg(long)]
+    /// Do nothing; for compatibility. A hunt simulates every run from its start.
+    #[arg(long, help_heading = "Search", hide_short_help = true)]
     pub from_start: bool,
     /// Print the result as JSON.
-    #[arg(long)]
+    #[arg(long, help_heading = "Output")]
     pub json: bool,
     /// Read requests for runs from standard input: this process is a runner of a hunt.
     #[arg(long = "worker", hide = true)]

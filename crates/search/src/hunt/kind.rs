@@ -38,7 +38,7 @@ pub enum FaultKind {
 impl FaultKind {
     /// The kind that `--kinds` calls so.
     pub fn named(name: &str) -> Result<FaultKind, String> {
-        FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of faults is called `{name}`"))
+        FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of fault is called `{name}`"))
     }
 }
 

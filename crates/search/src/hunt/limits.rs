@@ -70,7 +70,7 @@ impl FromStr for MostNodes {
 
     fn from_str(text: &str) -> Result<MostNodes, String> {
         let (kind, nodes) = text.split_once(':').ok_or("must be a kind and a number, such as disk:1")?;
-        let nodes = nodes.trim().parse().map_err(|_| format!("`{nodes}` is no number of nodes"))?;
+        let nodes = nodes.trim().parse().map_err(|_| format!("`{nodes}` is not a number of nodes"))?;
         Ok(MostNodes { kind: fault_kind(kind)?, nodes })
     }
 }

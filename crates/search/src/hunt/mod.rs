@@ -235,7 +235,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
         ..ScenarioSource::default()
     })?;
     if loaded.churn.is_some() {
-        let message = format!("{}: who comes and goes is said by the file of --churn", path.display());
+        let message = format!("{}: the file of --churn decides which nodes join and leave", path.display());
         return Err(Failure::Usage(message));
     }
     let instances = Options::simulated(&args.simulation())?.instances;

@@ -232,13 +232,13 @@ impl<'a> HuntReport<'a> {
         complain(&format!("violated: {name}: {message}"));
         after.moments.iter().for_each(|moment| complain(moment));
         if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
-            complain(&format!("last aimed fault of run {}: {moment}", violation.run));
+            complain(&format!("last targeted fault of run {}: {moment}", violation.run));
         }
         if !violation.messages.is_empty() {
             complain(&format!("messages before it:\n{}", violation.messages.join("\n")));
         }
         complain(&format!(
-            "run {} made smaller in {} runs: {} to {} instances, {} to {} fault events, {} s to {} s",
+            "shrank run {} in {} attempts: {} to {} instances, {} to {} fault events, {} s to {} s",
             violation.run,
             violation.runs_to_shrink,
             before.instances,
@@ -254,12 +254,12 @@ impl<'a> HuntReport<'a> {
         }
         if !violation.confirmed && !violation.unconfirmed {
             complain(
-                "it did not show again: something outside of the simulation plays a part (splay sim --verify)",
+                "it could not be reproduced: the run depends on something outside the simulation (splay sim --verify)",
             );
         }
         complain(&format!("to see it again: {}", shell_line(&violation.command_line)));
         if !violation.faults.is_empty() {
-            complain(&format!("what goes wrong, {}:", self.results.folder().join(SCRIPT).display()));
+            complain(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
         }
     }
 }

@@ -273,7 +273,7 @@ impl SearchStats {
         self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
         if let Some(history) = outcome.undecided.first() {
             if self.undecided == 0 {
-                note(&format!("in the first run to end so, {history}"));
+                note(&format!("in the first such run, {history}"));
             }
             self.undecided += 1;
         }

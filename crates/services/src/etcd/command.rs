@@ -19,13 +19,13 @@ use crate::{Failure, STATUS_BROKEN, complain};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay etcd
-      on 127.0.0.1:2379, kept in the folder default.etcd; in another terminal:
+  splay etcd --listen 127.0.0.1:2379
+      serve a store in the folder default.etcd; then, in another terminal:
   curl http://127.0.0.1:2379/v2/keys/message -XPUT -d value=hello
   splay etcd --memory --listen 127.0.0.1:4001 --peer 127.0.0.1:7001
-      keeps nothing; on the ports at which lua-etcd looks for it
-  splay etcd --name a --data-dir /var/lib/a --listen 0.0.0.0:2379 --advertise http://10.0.0.1:2379
-      for other machines
+      serve from memory, on the ports that lua-etcd expects
+  splay etcd --name a --listen 0.0.0.0:2379 --advertise http://10.0.0.1:2379
+      serve other machines
 
 It answers as etcd 3.4 does with --enable-v2: a cluster of one member. Without --memory all
 acknowledged changes are on the disk. When it is ready, it prints the addresses it listens on.
@@ -44,28 +44,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct EtcdArgs {
-    /// Address for clients; may be repeated. Port 0 selects a free port.
+    /// Listen for clients on this address; repeatable. Port 0 selects a free port.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:2379")]
     listen: Vec<SocketAddr>,
-    /// Address for requests of etcd 0.4 clients about the cluster [without it: the address for clients].
+    /// Answer etcd 0.4 clients' cluster requests on this address [without it: the address for clients].
     #[arg(long, value_name = "ADDRESS")]
     peer: Option<SocketAddr>,
-    /// URL that the server announces to clients; may be repeated [default: those of --listen].
+    /// Announce this URL to clients; repeatable [default: those of --listen].
     #[arg(long, value_name = "URL")]
     advertise: Vec<String>,
-    /// Name of the member.
+    /// Give the member this name.
     #[arg(long, value_name = "NAME", default_value = "default")]
     name: String,
-    /// Folder of the data [default: NAME.etcd].
+    /// Keep the data in this folder [default: NAME.etcd].
     #[arg(long, value_name = "DIR", conflicts_with = "memory")]
     data_dir: Option<PathBuf>,
     /// Store nothing on disk: each start begins with an empty store.
     #[arg(long)]
     memory: bool,
-    /// Number of changes after which a snapshot replaces the log.
+    /// Replace the log by a snapshot after N changes.
     #[arg(long, value_name = "N", default_value_t = SNAPSHOT_EVERY, value_parser = clap::value_parser!(u64).range(1..))]
     snapshot_count: u64,
-    /// Threads that serve requests [default: one a core].
+    /// Serve requests on N threads [default: one per core].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: Option<u16>,
 }

@@ -19,20 +19,21 @@ use crate::{Failure, STATUS_BROKEN, complain};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay nbd disk.lua size=1G                a disk at nbd://localhost:10809
-  splay nbd -U /tmp/sock disk.lua           at a Unix socket
-  splay nbd disk.lua --run 'nbdinfo \"$uri\"'  at a Unix socket of its own, until the command ends
-  splay nbd -U - disk.lua --run 'qemu-img convert -f raw \"$uri\" -O qcow2 disk.qcow2'
-  splay nbd --dump-plugin disk.lua          what the script defines
+  echo 'function open() return {} end function get_size() return 2^20 end
+    function pread(_, count) return (\"x\"):rep(count) end' > disk.lua
+  splay nbd -p 10809 -i 127.0.0.1 disk.lua     serve the disk at nbd://localhost:10809
+  splay nbd -U disk.sock disk.lua              serve it on a Unix socket
+  splay nbd disk.lua --run 'nbdinfo \"$uri\"'    serve it until a command ends
+  splay nbd --dump-plugin disk.lua             list the callbacks that the script defines
 
-The script is one of nbdkit's Lua plugins, unchanged: it defines open, get_size, pread and what else
-it can do. `#!/usr/bin/env -S splay nbd` as its first line makes it a command of its own.
+The script is one of nbdkit's Lua plugins, unchanged: it defines open, get_size, pread and optional
+callbacks. `#!/usr/bin/env -S splay nbd` as its first line makes it a command of its own.
 
 The shell that runs --run's command has the variables uri, nbd (in qemu's older form), unixsocket,
 port and exportname; `splay nbd` ends with it, and with its exit status.
 
-Exit status: 0 stopped by Ctrl-C or SIGTERM, that of --run's command; 1 the script raised an error or
-lacks a callback, 2 wrong command line, 3 a file is missing or unreadable, 4 not valid Lua, 5 the
+Exit status: 0 stopped by Ctrl-C or SIGTERM, that of --run's command; 1 the script raised an error
+or lacks a callback, 2 wrong command line, 3 a file is missing or unreadable, 4 not valid Lua, 5 the
 address is taken or cannot be used.";
 
 /// Serve a network block device written in Lua.
@@ -57,10 +58,10 @@ pub struct NbdArgs {
     /// Run this command in a shell once clients can connect, and end when it ends.
     #[arg(long, value_name = "COMMAND")]
     run: Option<String>,
-    /// Callbacks that run concurrently for a connection. The script must support that.
+    /// Run up to N callbacks of a connection concurrently. The script must support that.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     parallel: Option<u16>,
-    /// Name of the export in $uri (the server accepts every name).
+    /// Use this export name in $uri (the server accepts every name).
     #[arg(
         short = 'e',
         long = "exportname",
@@ -74,7 +75,7 @@ pub struct NbdArgs {
     tls: TlsMode,
     #[command(flatten)]
     certificates: ServerCertificates,
-    /// Write the process's number to this file once clients can connect.
+    /// Write the process ID to this file once clients can connect.
     #[arg(short = 'P', long = "pidfile", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pidfile: Option<PathBuf>,
     /// Print what the script defines, and exit.
@@ -83,8 +84,8 @@ pub struct NbdArgs {
     /// Log every callback on standard error.
     #[arg(short, long)]
     verbose: bool,
-    /// Accepted for compatibility with nbdkit: the server always runs in the foreground.
-    #[arg(short, long)]
+    /// Do nothing; for compatibility with nbdkit. The server always runs in the foreground.
+    #[arg(short, long, hide_short_help = true)]
     foreground: bool,
     /// Accepted for compatibility with nbdkit: only the newstyle handshake exists.
     #[arg(short, long, hide = true)]

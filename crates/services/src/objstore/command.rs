@@ -19,35 +19,32 @@ use crate::{Failure, STATUS_BROKEN, complain};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay objstore serve --port 7480 --dir objects
-                          a store that survives crashes, in the folder `objects`
-  splay objstore serve --port 7480 --class counter.lua
-                          one in memory, with a class that clients call `counter`
-  splay objstore exec --port 7480 votes counter.lua add 3
-                          a script run on the object `votes`: its function `add`, with the input `3`
-  splay objstore exec --port 7480 votes counter add 3
-                          the same with the installed class
+  echo 'function set(input) cls.map_set_val(\"last\", input) end cls.register(set)' > last.lua
+  splay objstore serve --port 7480 --dir objects --class last.lua
+      serve a durable store with the class `last`; then, in another terminal:
+  splay objstore exec --port 7480 events last set 3
+      call the handler `set` of that class on the object `events`, with the input `3`
+  echo 4 | splay objstore exec --port 7480 events last.lua set -
+      send the script with the call, and read the input from a pipe
   splay objstore serve --port 7480 --host 0.0.0.0
-                          for other machines, with the secret in the new file `objstore.secret`
-  splay objstore exec --host 10.0.0.1 --port 7480 --secret-file objstore.secret votes counter add 3
-                          from another machine, which has a copy of that file
+      serve other machines, which need the secret in the new file `objstore.secret`
+  splay objstore exec --host 10.0.0.1 --port 7480 --secret-file objstore.secret a last.lua set 3
+      call it from another machine, which has a copy of that file
   splay objstore serve --port 7480 --host 0.0.0.0 --tls require --tls-certificates keys
-                          encrypted; clients need `--tls require` too
-  tail -c 100 data | splay objstore exec --port 7480 log append.lua append -
-                          with the input from a pipe";
+      encrypt all connections; clients need `--tls require` too";
 
 const SERVE: &str = "\
 Prints `objstore: serving on ADDRESS:PORT` when it is ready. Ends with Ctrl-C or SIGTERM.
 
-Programs reach it by `objstore.connect({ ip = ..., port = ... }, { secret = ... })` of `splay.objstore`.
+Programs connect with `objstore.connect({ ip = ..., port = ... }, { secret = ... })`.
 
 A store for other machines has a secret. Both sides prove that they know it, without sending it.
 Only `--tls require` encrypts the connection. Clients that have to show a
 certificate (`--tls-verify-peer`) need no secret unless `--secret-file` names one.
 
 Exit status: 2 wrong command line, 3 the file of a class or a certificate is missing or wrong, 4 the
-file of a class is not valid Lua, 5 the port is taken, 6 the folder cannot be used or is damaged, 130
-interrupted.";
+file of a class is not valid Lua, 5 the port is taken, 6 the folder cannot be used or is damaged,
+130 interrupted.";
 
 const EXEC: &str = "\
 The output goes to standard output as it is, what the handler logged to standard error, a line
@@ -96,14 +93,14 @@ enum Flush {
 
 #[derive(Debug, Args)]
 struct ServeArgs {
-    /// Port of the store.
+    /// Listen on this port.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// Address of the store; 0.0.0.0: all addresses of this machine.
+    /// Listen on this address; 0.0.0.0: all addresses of this machine.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     host: IpAddr,
-    /// File with the secret that clients need, created with a random one if it is missing [default:
-    /// objstore.secret, and none where only this machine reaches the store].
+    /// Require the secret in this file, which is created if missing [default: objstore.secret, and none where only
+    /// this machine reaches the store].
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
     /// Serve other machines without a secret: anyone who reaches the port can run handlers.
@@ -114,16 +111,16 @@ struct ServeArgs {
     tls: Tls,
     #[command(flatten)]
     certificates: ServerCertificates,
-    /// Folder of the objects, created if missing [without it: memory only].
+    /// Keep the objects in this folder, which is created if missing [without it: memory only].
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     dir: Option<PathBuf>,
-    /// When changes are written to the disk. A killed process loses none in any case.
+    /// Sync changes to the disk at these times. A killed process never loses any.
     #[arg(long, value_enum, default_value_t = Flush::Commit, value_name = "WHEN", requires = "dir")]
     flush: Flush,
-    /// Install a class, named after its file without `.lua`. May be given several times.
+    /// Install a class, named after its file without `.lua`; repeatable.
     #[arg(long, value_name = "FILE.lua", value_hint = ValueHint::FilePath)]
     class: Vec<PathBuf>,
-    /// Limit for all objects together, in bytes.
+    /// Limit the total size of all objects.
     #[arg(long, value_name = "BYTES")]
     max_bytes: Option<u64>,
     /// Show log messages of handlers up to this level.
@@ -136,21 +133,21 @@ struct ServeArgs {
 
 #[derive(Debug, Args)]
 struct ExecArgs {
-    /// Address of the store.
+    /// Connect to this address.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     host: String,
-    /// Port of the store.
+    /// Connect to this port.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// File with the store's secret, if it has one.
+    /// Authenticate with the secret in this file.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
-    /// Whether the store uses TLS.
+    /// Encrypt the connection: never, or always.
     #[arg(long, value_enum, default_value_t = Tls::Off, value_name = "MODE")]
     tls: Tls,
     #[command(flatten)]
     certificates: ClientCertificates,
-    /// Seconds to wait for the response.
+    /// Wait this many seconds for the response.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u32,
     /// Name of the object.

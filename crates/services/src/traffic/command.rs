@@ -15,22 +15,23 @@ use crate::{Failure, LIST_GLOBALS, complain};
 
 const EXAMPLES: &str = "\
 Examples:
-  splay traffic tcp_rr                        a server; it ends with its client
-  splay traffic tcp_rr -c -H 10.0.0.2         its client: ten seconds of requests and responses
-  splay traffic tcp_stream -c -H 10.0.0.2 -F 8 -T 2 -l 5    eight connections, two threads
-  splay traffic udp_stream --script drops.lua  with hooks in Lua, on either side
-  splay traffic tcp_rr -c -H 10.0.0.2 -p 50,99 -A    percentiles; samples.csv
+  splay traffic tcp_rr                        start a server, which ends with its client
+  splay traffic tcp_rr -c -H 10.0.0.2         exchange requests and responses for ten seconds
+  splay traffic tcp_rr -c -H 10.0.0.2 -p 50,99 -A
+                                              print percentiles, and write samples.csv
+  splay traffic tcp_stream -c -H 10.0.0.2 -F 8 -T 2 -l 5
+                                              stream over eight connections on two threads
 
 Both sides need the same workload, sizes and (for UDP) number of threads.
 Output: options, then results, as lines `key=value`.
 
 Exit status: 0 measured; 1 a hook or the script failed, or a connection broke; 2 the options are
-wrong; 3 the script is missing or unreadable; 5 a port is taken, or a socket cannot be had; 6
-samples or output cannot be written; 7 the other side is not there; 130 interrupted.";
+wrong; 3 the script is missing or unreadable; 5 a port is taken, or a socket cannot be opened; 6
+samples or output cannot be written; 7 the peer is unreachable; 130 interrupted.";
 
 /// Measure the network between two machines.
 ///
-/// One side is the server, the other (`-c`) the client. The figures have the names of neper and rushit.
+/// One side is the server, the other (`-c`) the client. The metrics have the names of neper and rushit.
 /// `--script` adds hooks in Lua; the guide has a page on them.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, subcommand_required = true, arg_required_else_help = true)]
@@ -79,11 +80,11 @@ enum Choice {
         common: Common,
         #[command(flatten)]
         udp: Udp,
-        /// Bytes per datagram.
-        #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 16_384)]
+        /// Send datagrams of this size.
+        #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 16_384, help_heading = "Traffic")]
         buffer_size: usize,
         /// Use edge-triggered epoll.
-        #[arg(short = 'E', long)]
+        #[arg(short = 'E', long, help_heading = "Sockets", hide_short_help = true)]
         edge_trigger: bool,
     },
     /// Exchange request and response datagrams.
@@ -98,7 +99,7 @@ enum Choice {
     },
 }
 
-const STREAM_EXAMPLES: &str = "Examples:\n  splay traffic tcp_stream\n  splay traffic tcp_stream -c -H 10.0.0.2 -F 4 -l 5\n  splay traffic tcp_stream -c -H 10.0.0.2 -m 100Mb       no faster than that\n  splay traffic tcp_stream -r -w                         both directions, on both sides";
+const STREAM_EXAMPLES: &str = "Examples:\n  splay traffic tcp_stream\n  splay traffic tcp_stream -c -H 10.0.0.2 -F 4 -l 5\n  splay traffic tcp_stream -c -H 10.0.0.2 -m 100Mb       limit the rate\n  splay traffic tcp_stream -r -w                         both directions, on both sides";
 const RR_EXAMPLES: &str =
     "Examples:\n  splay traffic tcp_rr\n  splay traffic tcp_rr -c -H 10.0.0.2 -Q 100 -R 1000 -p 50,99,99.9";
 const CRR_EXAMPLES: &str = "Examples:\n  splay traffic tcp_crr\n  splay traffic tcp_crr -c -H 10.0.0.2 -F 10";
@@ -109,134 +110,136 @@ const UDP_RR_EXAMPLES: &str =
 
 #[derive(Debug, Args)]
 struct Common {
-    /// Lua script with hooks, and with code that runs before and after the test.
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// Run this Lua script, with its hooks, around the test.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Run")]
     script: Option<PathBuf>,
-    /// Act as client.
-    #[arg(short = 'c', long)]
+    /// Act as the client.
+    #[arg(short = 'c', long, help_heading = "Run")]
     client: bool,
-    /// Name or address of the server; on a server, the address to listen on.
-    #[arg(short = 'H', long)]
+    /// Connect to this server; as a server, listen on this address.
+    #[arg(short = 'H', long, help_heading = "Sockets")]
     host: Option<String>,
-    /// Local address of a client.
-    #[arg(short = 'L', long, value_name = "HOST")]
+    /// Bind the client to this local address.
+    #[arg(short = 'L', long, value_name = "HOST", help_heading = "Sockets", hide_short_help = true)]
     local_host: Option<String>,
-    /// TCP port of the control connection.
-    #[arg(short = 'C', long, value_name = "PORT", default_value_t = 12_866)]
+    /// Use this TCP port for the control connection.
+    #[arg(short = 'C', long, value_name = "PORT", default_value_t = 12_866, help_heading = "Sockets")]
     control_port: u16,
-    /// Port of the data connections.
-    #[arg(short = 'P', long, value_name = "PORT", default_value_t = 12_867)]
+    /// Use this port for the data.
+    #[arg(short = 'P', long, value_name = "PORT", default_value_t = 12_867, help_heading = "Sockets")]
     port: u16,
-    /// Connections (or senders of datagrams) over all threads.
-    #[arg(short = 'F', long, value_name = "N", default_value_t = 1)]
+    /// Open N connections, or senders of datagrams, over all threads.
+    #[arg(short = 'F', long, value_name = "N", default_value_t = 1, help_heading = "Traffic")]
     num_flows: usize,
-    /// Threads.
-    #[arg(short = 'T', long, value_name = "N", default_value_t = 1)]
+    /// Use N threads.
+    #[arg(short = 'T', long, value_name = "N", default_value_t = 1, help_heading = "Run")]
     num_threads: usize,
-    /// Number of clients that the server waits for.
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    /// Wait for N clients.
+    #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Run", hide_short_help = true)]
     num_clients: usize,
-    /// Duration of the test in seconds.
-    #[arg(short = 'l', long, value_name = "SECONDS", default_value_t = 10)]
+    /// Measure for this many seconds.
+    #[arg(short = 'l', long, value_name = "SECONDS", default_value_t = 10, help_heading = "Run")]
     test_length: u32,
-    /// Seconds between two samples of a flow.
-    #[arg(short = 'I', long, value_name = "SECONDS", default_value_t = 1.0)]
+    /// Sample each flow at this interval.
+    #[arg(short = 'I', long, value_name = "SECONDS", default_value_t = 1.0, help_heading = "Output")]
     interval: f64,
     /// Write all samples to this file.
     #[arg(short = 'A', long, value_name = "FILE", num_args = 0..=1, require_equals = true)]
-    #[arg(default_missing_value = "samples.csv")]
+    #[arg(default_missing_value = "samples.csv", help_heading = "Output")]
     all_samples: Option<PathBuf>,
     /// Use IPv4 only.
-    #[arg(short = '4', long, conflicts_with = "ipv6")]
+    #[arg(short = '4', long, conflicts_with = "ipv6", help_heading = "Sockets", hide_short_help = true)]
     ipv4: bool,
     /// Use IPv6 only.
-    #[arg(short = '6', long)]
+    #[arg(short = '6', long, help_heading = "Sockets", hide_short_help = true)]
     ipv6: bool,
-    /// Events per call of epoll_wait.
-    #[arg(long, value_name = "N", default_value_t = 1000)]
+    /// Take at most N events per call of epoll_wait.
+    #[arg(long, value_name = "N", default_value_t = 1000, help_heading = "Sockets", hide_short_help = true)]
     maxevents: usize,
-    /// A number that both sides must have in common.
-    #[arg(long, value_name = "N", default_value_t = 42)]
+    /// Accept only a peer with the same number.
+    #[arg(long, value_name = "N", default_value_t = 42, help_heading = "Run", hide_short_help = true)]
     magic: u32,
-    /// Accepted for old command lines: sockets never block.
-    #[arg(long)]
+    /// Do nothing; for compatibility with neper. Sockets never block.
+    #[arg(long, help_heading = "Sockets", hide_short_help = true)]
     nonblocking: bool,
     /// Check and print the options, then exit.
-    #[arg(short = 'n', long)]
+    #[arg(short = 'n', long, help_heading = "Run")]
     dry_run: bool,
     /// Log each step on standard error.
-    #[arg(short = 'v', short_alias = 'V', long, alias = "logtostderr")]
+    #[arg(short = 'v', short_alias = 'V', long, alias = "logtostderr", help_heading = "Output")]
     verbose: bool,
     /// Kill the process after this many seconds (0: never).
     #[arg(short = 's', long, value_name = "SECONDS", default_value_t = 0)]
+    #[arg(help_heading = "Run", hide_short_help = true)]
     suicide_length: u32,
     /// Print all results as one JSON object.
-    #[arg(long)]
+    #[arg(long, help_heading = "Output")]
     json: bool,
 }
 
 #[derive(Debug, Args)]
 struct Tcp {
-    /// Smallest retransmission timeout in milliseconds, if the system supports setting it (0: the system's
-    /// default).
-    #[arg(long, value_name = "MS", default_value_t = 0)]
+    /// Set the minimum retransmission timeout in milliseconds, if the system supports it (0: its default).
+    #[arg(long, value_name = "MS", default_value_t = 0, help_heading = "Sockets", hide_short_help = true)]
     min_rto: u32,
-    /// Length of the queue of connections that wait to be accepted.
-    #[arg(long, value_name = "N", default_value_t = 128)]
+    /// Queue at most N connections before they are accepted.
+    #[arg(long, value_name = "N", default_value_t = 128, help_heading = "Sockets", hide_short_help = true)]
     listen_backlog: u32,
-    /// Greatest rate of a socket per second: 10Mb, 1GiB; units b B kb Kib kB KiB Mb ... GiB.
-    #[arg(short = 'm', long, value_name = "RATE", value_parser = parse_rate)]
+    /// Limit each socket to this rate per second, such as 10Mb or 1GiB.
+    ///
+    /// The units are b B kb Kib kB KiB Mb ... GiB.
+    #[arg(short = 'm', long, value_name = "RATE", value_parser = parse_rate, help_heading = "Traffic")]
     max_pacing_rate: Option<u64>,
-    /// Pin each thread to a processor.
-    #[arg(short = 'U', long)]
+    /// Pin each thread to a CPU.
+    #[arg(short = 'U', long, help_heading = "Run", hide_short_help = true)]
     pin_cpu: bool,
     /// Set SO_DEBUG.
-    #[arg(short = 'd', long)]
+    #[arg(short = 'd', long, help_heading = "Sockets", hide_short_help = true)]
     debug: bool,
 }
 
 #[derive(Debug, Args)]
 struct OneWay {
-    /// Bytes per read or write.
-    #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 16_384)]
+    /// Read and write this many bytes at a time.
+    #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 16_384, help_heading = "Traffic")]
     buffer_size: usize,
     /// Read from connections; a server always does.
-    #[arg(short = 'r', long)]
+    #[arg(short = 'r', long, help_heading = "Traffic")]
     enable_read: bool,
     /// Write to connections; a client always does.
-    #[arg(short = 'w', long)]
+    #[arg(short = 'w', long, help_heading = "Traffic")]
     enable_write: bool,
     /// Use edge-triggered epoll.
-    #[arg(short = 'E', long)]
+    #[arg(short = 'E', long, help_heading = "Sockets", hide_short_help = true)]
     edge_trigger: bool,
-    /// Accepted for old command lines: listening sockets have SO_REUSEADDR.
-    #[arg(short = 'R', long)]
+    /// Do nothing; for compatibility with neper. Listening sockets have SO_REUSEADDR.
+    #[arg(short = 'R', long, help_heading = "Sockets", hide_short_help = true)]
     reuseaddr: bool,
-    /// Nanoseconds between two writes.
-    #[arg(short = 'D', long, value_name = "NS", default_value_t = 0)]
+    /// Pause this many nanoseconds between two writes.
+    #[arg(short = 'D', long, value_name = "NS", default_value_t = 0, help_heading = "Traffic")]
     delay: u64,
 }
 
 #[derive(Debug, Args)]
 struct Exchange {
-    /// Bytes per request.
-    #[arg(short = 'Q', long, value_name = "BYTES", default_value_t = 1)]
+    /// Send requests of this size.
+    #[arg(short = 'Q', long, value_name = "BYTES", default_value_t = 1, help_heading = "Traffic")]
     request_size: usize,
-    /// Bytes per response.
-    #[arg(short = 'R', long, value_name = "BYTES", default_value_t = 1)]
+    /// Send responses of this size.
+    #[arg(short = 'R', long, value_name = "BYTES", default_value_t = 1, help_heading = "Traffic")]
     response_size: usize,
-    /// Bytes per read or write.
-    #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 65_536)]
+    /// Read and write this many bytes at a time.
+    #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 65_536, help_heading = "Traffic")]
     buffer_size: usize,
-    /// Percentiles of latencies to print, such as 50,99,99.9.
-    #[arg(short = 'p', long, value_name = "LIST", value_delimiter = ',')]
+    /// Print these percentiles of the latency, such as 50,99,99.9.
+    #[arg(short = 'p', long, value_name = "LIST", value_delimiter = ',', help_heading = "Output")]
     percentiles: Vec<f64>,
 }
 
 #[derive(Debug, Args)]
 struct Udp {
-    /// Let all threads of a server share one port [without it: thread i has the port's i-th successor].
-    #[arg(long)]
+    /// Let all threads of a server share one port [without it: thread i uses the port plus i].
+    #[arg(long, help_heading = "Sockets")]
     reuseport: bool,
 }
 

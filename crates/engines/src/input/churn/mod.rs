@@ -15,25 +15,25 @@ use crate::failure::{Failure, complain};
 /// Settings for the expansion of a script. A trace needs none.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct SettingsArgs {
-    /// Seed of the script's random choices [default: `seed` of the script, or 1].
+    /// Seed the script's random choices [default: `seed` of the script, or 1].
     #[arg(long, value_name = "S")]
     pub seed: Option<u64>,
-    /// Where churn of two rules overlaps, apply only the one that began last (otherwise both).
+    /// Apply only the later rule where the churn of two rules overlaps.
     #[arg(long)]
     pub latest_wins: bool,
-    /// Correct rules that make no sense, with a warning: churn at an instant, a stop in a period.
+    /// Correct invalid rules with a warning: churn at an instant, a stop in a period.
     #[arg(long)]
     pub repair: bool,
     /// Skip leaves when no node is up, with a warning.
     #[arg(long)]
     pub ignore_empty: bool,
-    /// Shortest time that a node stays down: 30, 30s, 5m.
+    /// Keep a node down for at least this time, such as 30s or 5m.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub min_offline: Option<Duration>,
     /// Add new nodes if no node has been down for --min-offline.
     #[arg(long)]
     pub allow_creation: bool,
-    /// Shortest time that a node stays up.
+    /// Keep a node up for at least this time.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub min_online: Option<Duration>,
 }
@@ -92,7 +92,7 @@ pub fn interpret(
     let mut script = Script::parse(text)?;
     if script.churn.is_empty() {
         let rule = &script.faults[0];
-        return Err(rule.span.error("the script has faults alone: nobody comes or goes"));
+        return Err(rule.span.error("the script has only faults: no node joins or leaves"));
     }
     let rules = script.churn.len();
     if let Some(nodes) = initial {

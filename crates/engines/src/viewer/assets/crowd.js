@@ -60,7 +60,7 @@ export class Densities {
     this.element = document.createElement('canvas');
     this.element.className = 'diagram';
     this.element.setAttribute('role', 'img');
-    this.element.setAttribute('aria-label', 'The share of nodes with each status over time, for all nodes and for groups of them');
+    this.element.setAttribute('aria-label', 'The fraction of nodes with each status over time, for all nodes and for groups of them');
     this.element.addEventListener('pointerdown', e => this.press(e));
     this.count();
   }

@@ -161,7 +161,7 @@ class Page {
     const kind = words && !chosen.node && !chosen.message ? 'search' : chosen.message ? 'message' : chosen.node ? 'node' : 'story';
     if (kind === 'story' && this.kind === 'story') return;
     const found = this.hits && kind !== 'search' && kind !== 'story';
-    const back = kind === 'story' ? [] : [el('button', { class: 'moment', onclick: () => found ? this.choose({}) : this.escape() }, found ? `‹ “${words}”, ${this.hits.length} found` : '‹ The story')];
+    const back = kind === 'story' ? [] : [el('button', { class: 'moment', onclick: () => found ? this.choose({}) : this.escape() }, found ? `‹ “${words}”, ${this.hits.length} found` : '‹ Event summary')];
     panel.replaceChildren(...back, ...(kind === 'search' ? searchPanel(this, run, words) : kind === 'message' ? messagePanel(this, chosen.run, chosen.message)
       : kind === 'node' ? nodePanel(this, chosen.run, chosen.node) : storyPanel(this)).flat(9).filter(Boolean));
     if (kind === this.kind) { panel.querySelectorAll('details').forEach((d, i) => { d.open ||= open[i]; }); panel.scrollTop = scroll; }

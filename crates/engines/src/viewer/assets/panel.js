@@ -28,7 +28,7 @@ export function storyPanel(page) {
   if (runs.length < 2) return [branchList(page), veil, el('h2', {}, 'What happens'), ...early(runs[0]), list(0, (t, i) => i >= hidden(runs[0])), repeat];
   function early(run) { // before a violation, a long routine is not the story
     const n = hidden(run);
-    return n ? [el('details', {}, el('summary', {}, `${n} earlier moments`), list(0, (t, i) => i < n))] : [];
+    return n ? [el('details', {}, el('summary', {}, `${n} earlier events`), list(0, (t, i) => i < n))] : [];
   }
   return [branchList(page), el('h2', {}, 'What happens'), list(0, t => t < fork), runs.map((run, k) => [el('h3', { class: 'way' }, run.title), list(k, t => t >= fork)]), repeat];
 }
@@ -52,7 +52,7 @@ export function nodePanel(page, run, n) {
       return el('tr', { class: fresh && 'fresh' }, el('th', {}, field), el('td', {}, String(state[field]) || '–'),
         el('td', {}, moment(page, since, since ? 'since ' + (since / 1e6).toFixed(2) : 'from the start')));
     })) : el('p', { class: 'dim' }, 'It is down, and hears nothing.'),
-    el('h3', {}, 'Calls under way'),
+    el('h3', {}, 'Calls in flight'),
     open.length ? el('ul', { class: 'lines' }, open.map(([m]) => message(page, run, m, 'for ' + span(t - m.sent)))) : el('p', { class: 'dim' }, 'None.'),
     busy.length > 0 && [el('h3', {}, 'On their way to it'), el('ul', { class: 'lines' }, busy.map(m => message(page, run, m, 'arrives in ' + span(m.arrives - t))))],
     lines.length > 0 && [el('h3', {}, 'Log'), el('ul', { class: 'lines log' }, lines.map(e => el('li', {}, moment(page, e.at * 1e6), ' ', e.line ?? e.error)))],

@@ -221,7 +221,7 @@ local function request(c, kind, flags, offset, length, payload)
   return reply, why
 end
 
--- Carries out a request in parts of at most `most` bytes. `data` is the payload of a write.
+-- Executes a request in parts of at most `most` bytes. `data` is the payload of a write.
 local function request_parts(c, kind, flags, offset, count, most, data)
   local done = 0
   repeat

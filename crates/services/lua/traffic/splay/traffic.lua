@@ -137,16 +137,16 @@ end
 ---
 --- ```lua
 --- events.thread(function() traffic.serve { patience = 5 } end)
---- local figures = traffic.run { host = "127.0.0.1", length = 1, percentiles = { 50 } }
---- figures.throughput > 1  --> true
---- figures.latency_p50 <= figures.latency_max  --> true
+--- local metrics = traffic.run { host = "127.0.0.1", length = 1, percentiles = { 50 } }
+--- metrics.throughput > 1  --> true
+--- metrics.latency_p50 <= metrics.latency_max  --> true
 --- ```
 ---
 --- Errors: `nil` and the reason. It is "Operation not permitted" if the job lacks the permission,
 --- and "restricted" at the limits of the job.
 ---@async
 ---@param settings splay.traffic.settings
----@return splay.traffic.figures? figures
+---@return splay.traffic.figures? metrics
 ---@return string? reason
 function M.run(settings) return carry_out(settings, true) end
 
@@ -157,7 +157,7 @@ function M.run(settings) return carry_out(settings, true) end
 --- Errors: like `run`.
 ---@async
 ---@param settings splay.traffic.settings?
----@return splay.traffic.figures? figures
+---@return splay.traffic.figures? metrics
 ---@return string? reason
 function M.serve(settings) return carry_out(settings or {}, false) end
 
@@ -239,15 +239,15 @@ end
 --- Runs a test with another node on which `start` was called. This node is the client.
 ---
 --- ```lua not run: another node is needed
---- local figures = traffic.test(job.nodes[2], { workload = "tcp_stream", length = 5 })
---- figures.server.throughput_Mbps  --> such as 94.1
+--- local metrics = traffic.test(job.nodes[2], { workload = "tcp_stream", length = 5 })
+--- metrics.server.throughput_Mbps  --> such as 94.1
 --- ```
 ---
 --- Errors: like `run`, and those of the remote call. Raises an error before `start`.
 ---@async
 ---@param node splay.Node
 ---@param settings splay.traffic.settings
----@return { client: splay.traffic.figures, server: splay.traffic.figures? }? figures results of
+---@return { client: splay.traffic.figures, server: splay.traffic.figures? }? metrics results of
 --- both sides
 ---@return string? reason
 function M.test(node, settings)

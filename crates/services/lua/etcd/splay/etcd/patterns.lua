@@ -34,9 +34,9 @@ local function left(deadline)
 end
 
 ---@class splay.etcd.LineOptions
----@field ttl integer? lifetime of a place in seconds without a renewal, default 5
----@field value any? value of the place, which other clients can read
----@field lost fun()? called when the holder loses its place
+---@field ttl integer? lifetime of an entry in seconds without a renewal, default 5
+---@field value any? value of the entry, which other clients can read
+---@field lost fun()? called when the holder loses its entry
 
 --- A queue of clients, on which locks and elections are built. The first client in it holds the
 --- lock or leads. Each client waits only for the one before it, so that a change does not wake them
@@ -48,8 +48,8 @@ end
 --- local line = patterns.line(cli, "/line", { value = "me" })
 --- ```
 ---@class splay.etcd.Line
----@field key string? key of the client's place, nil without a place
----@field index integer? index at which the client took its place; it grows from holder to holder
+---@field key string? key of the client's entry, nil without an entry
+---@field index integer? index at which the client took its entry; it grows from holder to holder
 local Line = {}
 Line.__index = Line
 
@@ -104,11 +104,11 @@ end
 --- `line:held()   --> true`
 --- `line:leave()  --> true`
 ---
---- Errors: `nil, "timeout"`; `nil, "lost"` if the server has lost the place; or `nil` and the
---- reason why the server does not answer. After an error the client has no place.
+--- Errors: `nil, "timeout"`; `nil, "lost"` if the server has lost the entry; or `nil` and the
+--- reason why the server does not answer. After an error the client has no entry.
 ---@async
 ---@param timeout number? seconds
----@return integer? index index of the place, which grows from holder to holder; nil after an error
+---@return integer? index index of the entry, which grows from holder to holder; nil after an error
 ---@return string? reason
 function Line:enter(timeout)
   local deadline = timeout and core.now() + timeout
@@ -151,17 +151,17 @@ function Line:enter(timeout)
 end
 
 --- Tells whether this client is the first in the queue. The function asks no server, but compares
---- the local clock with the lifetime of the place.
+--- the local clock with the lifetime of the entry.
 ---
 --- `line:held()  --> false`
 ---@return boolean
 function Line:held() return self.first == true and core.now() < self.valid_until end
 
---- Gives up the place.
+--- Gives up the entry.
 ---
 --- `line:leave()  --> false`
 ---@async
----@return boolean left false if there was no place, or if the server did not answer
+---@return boolean left false if there was no entry, or if the server did not answer
 function Line:leave()
   local key = self.key
   if not key then return false end

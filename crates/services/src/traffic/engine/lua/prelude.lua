@@ -1,4 +1,4 @@
--- Globals of scripts and hooks beside the standard library: `S`, in the manner of ljsyscall, and
+-- Globals of scripts and hooks besides the standard library: `S`, in the manner of ljsyscall, and
 -- its fields under their C names. `native` has the calls, which work on the hook's socket alone.
 local native, constants, G = ...
 
