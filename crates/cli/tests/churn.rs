@@ -54,7 +54,7 @@ fn examples_of_the_reference() {
     }
     assert!(compared >= 6, "{compared}");
     let svg = workspace.read("paper.svg");
-    assert!(svg.starts_with("<svg ") && svg.contains("nodes there"), "{svg}");
+    assert!(svg.starts_with("<svg ") && svg.contains("live nodes"), "{svg}");
 }
 
 #[test]
