@@ -277,8 +277,8 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<Option
             let wrong = |error: &dyn std::fmt::Display| format!("topology `{}`: {error}", order.path);
             let text =
                 std::fs::read_to_string(setup.files.join(&order.path)).map_err(|error| wrong(&error))?;
-            let topology =
-                splay_import::topology::parse(&text, &mut Vec::new()).map_err(|error| wrong(&error))?;
+            // Controllers of releases 0.1.0 and 0.2.0 send the user's file, in any format.
+            let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
             let shuffled = (order.shuffled == 1).then_some(seed);
             let places = placement(nodes.nodes.len(), topology.places(), shuffled);
             Some(EmulatedNetwork::new(Arc::new(topology), &nodes.nodes, limits.ports, places, seed))

@@ -61,8 +61,8 @@ pub async fn submit(
         }
         (submit, files)
     };
-    if let Some(text) = &submit.submission.topology {
-        files.push((TOPOLOGY_FILE.to_owned(), text.clone().into_bytes()));
+    if let Some(text) = parsed_topology(&submit.submission).map_err(ApiError::bad)? {
+        files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
     }
     let spec = build_spec(&app, &caller, submit, &files).await?;
     let digests = spec.files.iter().map(|file| file.sha256.clone());
@@ -272,6 +272,18 @@ async fn build_spec(
     })
 }
 
+/// The topology of a job as the controller understands it, in a form that splayds of all releases read alike.
+fn parsed_topology(submission: &Submission) -> Result<Option<String>, String> {
+    let Some(text) = &submission.topology else { return Ok(None) };
+    let topology =
+        splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
+    let (places, instances) = (topology.places(), submission.instances);
+    if places < instances as usize && submission.churn.is_none() {
+        return Err(format!("submission.topology: has sites for {places} instances, not for {instances}"));
+    }
+    Ok(Some(topology.to_text()))
+}
+
 fn check_submission(submission: &Submission) -> Result<(), String> {
     let s = submission;
     let within = |name: &str, value: f64, least: f64, most: f64| {
@@ -288,17 +300,6 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
     within("grace_time", s.grace_time, 0.0, 3600.0)?;
     within("limits.ports", s.limits.ports.into(), 1.0, 1000.0)?;
     within("limits.udp_drop_per_million", s.limits.udp_drop_per_million.into(), 0.0, 1e6)?;
-    if let Some(text) = &s.topology {
-        let topology = splay_import::topology::parse(text, &mut Vec::new())
-            .map_err(|error| format!("submission.topology: {error}"))?;
-        if topology.places() < s.instances as usize && s.churn.is_none() {
-            return Err(format!(
-                "submission.topology: has sites for {} instances, not for {}",
-                topology.places(),
-                s.instances
-            ));
-        }
-    }
     if let Some(at) = s.scheduled_at {
         within("scheduled_at", at, 0.0, 1e11)?;
         if at < now_us() as f64 / 1e6 - MAX_PAST_SECONDS {
@@ -350,11 +351,18 @@ mod tests {
     }
 
     #[test]
+    fn splayds_get_one_way_milliseconds() {
+        let topology = Some("from;to;rtt (us)\na;b;9000\nb;a;30000\n".to_owned());
+        let submission = Submission { topology, ..Submission::default() };
+        assert_eq!(parsed_topology(&submission).unwrap().as_deref(), Some("0,4.5\n15,0\n"));
+    }
+
+    #[test]
     fn figures_out_of_bounds_name_their_field() {
         let wrong = |change: fn(&mut Submission)| {
             let mut submission = Submission::default();
             change(&mut submission);
-            check_submission(&submission).unwrap_err()
+            check_submission(&submission).and_then(|()| parsed_topology(&submission)).unwrap_err()
         };
         assert_eq!(wrong(|s| s.instances = 0), "submission.instances: 0 is not from 1 to 100000");
         assert_eq!(wrong(|s| s.factor = f64::NAN), "submission.factor: NaN is not from 1 to 10");

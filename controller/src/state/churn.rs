@@ -352,11 +352,11 @@ const LAST_REPORTS_TIME: Micros = 3_000_000;
 
 /// Parses and expands the churn of a submission.
 pub fn expand_schedule(churn: &str, seed: u64) -> Result<ChurnSchedule, String> {
-    use splay_model::churn::{ChurnTrace, ExpandOptions, expand};
+    use splay_model::churn::{ExpandOptions, expand};
     use splay_model::script::{Script, SourceError};
     let wrong = |error: SourceError| format!("churn {error}");
-    if ChurnTrace::is_trace(churn) {
-        return Ok(ChurnTrace::parse(churn).map_err(wrong)?.schedule());
+    if splay_import::churn::trace::is_trace(churn) {
+        return Ok(splay_import::churn::trace::parse(churn).map_err(wrong)?.schedule());
     }
     let script = Script::parse(churn).map_err(wrong)?;
     if let Some(rule) = script.faults.first() {

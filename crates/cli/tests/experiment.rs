@@ -391,6 +391,7 @@ only = { size = 4 }
     assert!(rows.contains(&vec!["app", "size", "reference", "measured"]), "{near:#?}");
     assert!(rows.contains(&vec!["dear", "4", "5900", "6000"]), "{near:#?}");
     assert!(near.err.contains("plot 1: 4 values are within 5 % of the reference"), "{near:#?}");
+    assert!(near.err.contains("paper.csv: `total` by `size` and `app`; 5 values"), "{near:#?}");
     let panels = workspace.read("runs/experiments/cost/plot-2.csv");
     assert!(panels.starts_with("panel,line,key,cost,margin\ncheap,,1,1,"), "{panels}");
     assert!(workspace.read("runs/experiments/cost/report.html").contains("<h1>Costs</h1>"));
@@ -402,7 +403,7 @@ only = { size = 4 }
     workspace.write("paper.csv", "size,apps,total\n1,cheap,many\n");
     let wrong = experiment(&workspace, &["show", "cost.toml"]).ended(4);
     assert!(
-        wrong.err.contains("cost.toml:9: `reference`: paper.csv:2: `many` is not a number"),
+        wrong.err.contains("cost.toml:9: `reference`: paper.csv:2: column `total`: `many` is not a number"),
         "{wrong:#?}"
     );
 

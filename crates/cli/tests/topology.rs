@@ -67,14 +67,37 @@ fn a_list_of_latencies_is_explained_once() {
     std::fs::write(folder.join("pings.csv"), "time,src,dst,rtt_ms\n1772389800,a,b,22\n1772389801,b,a,26\n")
         .unwrap();
     std::fs::write(folder.join("nothing.lua"), "print 'here'").unwrap();
-    let note = "splay: pings.csv: rtt_ms in ms, halved; 2 measurements\n";
+    let note = "splay: pings.csv: from `src` to `dst`, `rtt_ms` in ms, round trips halved; 2 measurements\n";
     splay(folder, &["topology", "show", "pings.csv", "1", "2"])
         .success()
         .stderr(note)
         .stdout(contains("1 to 2: latency 11ms").and(contains("2 to 1: latency 13ms")));
     let hunt = ["hunt", "nothing.lua", "-n", "2", "--seeds", "5", "--topology", "pings.csv"];
     let output = splay(folder, &hunt).get_output().stderr.clone();
-    assert_eq!(String::from_utf8(output).unwrap().matches("rtt_ms in ms").count(), 1);
+    assert_eq!(String::from_utf8(output).unwrap().matches("`rtt_ms` in ms").count(), 1);
+}
+
+#[test]
+fn the_command_in_an_error_settles_a_table() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    std::fs::write(folder.join("pings.csv"), "src,dst,rtt_v4,rtt_v6\noslo,rome,22,30\n").unwrap();
+    std::fs::write(folder.join("up.csv"), "0 1 join\n5 2 join\n9 1 leave\n12 2 leave\n").unwrap();
+    let square = "one-way latency (ms),\"oslo\",\"rome\"\n\"oslo\",0,15\n\"rome\",15,0\n";
+    for (words, expected) in
+        [(["topology", "check", "pings.csv"], square), (["churn", "convert", "up.csv"], "0 9\n5 12\n")]
+    {
+        let error = String::from_utf8(splay(folder, &words).code(4).get_output().stderr.clone()).unwrap();
+        let (_, last_command) = error.lines().next().unwrap().rsplit_once("  or  splay ").unwrap();
+        let words: Vec<&str> = last_command.split(' ').collect();
+        splay(folder, &words).success().stdout(expected).stderr(contains(format!("splay: {}: ", words[2])));
+    }
+    let explicit =
+        ["topology", "convert", "pings.csv", "--value", "3", "--unit", "s", "--one-way", "-o", "net.csv"];
+    splay(folder, &explicit).success();
+    splay(folder, &["topology", "show", "net.csv", "2", "1"])
+        .success()
+        .stdout(contains("2 to 1: latency 22s"));
 }
 
 /// The second of two instances prints the virtual time at which it received a message from the first.
@@ -116,9 +139,10 @@ fn simulations_run_on_topologies() {
     let lost = ["--loss", "100%", "--for", "5s"];
     let output = sim(&lost).success().get_output().stdout.clone();
     assert!(output.is_empty(), "{output:?}");
-    splay(folder, &["sim", "ping.lua", "-n", "3", "--topology", "two.csv"])
-        .code(2)
-        .stderr("splay: two.csv has sites for 2 instances, not for 3\n");
+    splay(folder, &["sim", "ping.lua", "-n", "3", "--topology", "two.csv"]).code(2).stderr(
+        "splay: two.csv: a square of 2 sites, values taken as ms, one way\n\
+         splay: two.csv has sites for 2 instances, not for 3\n",
+    );
     splay(folder, &["sim", "ping.lua", "--latency", "pareto(1ms,1)"])
         .code(2)
         .stderr(contains("is not a shape"));

@@ -1,14 +1,13 @@
 //! The reference of a plot: values of others from a CSV file, or a formula. They are drawn beside the measured values, and
 //! compared with them.
 
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use splay_chart::{Chart, Line, Point, Source, Style};
 use splay_engines::failure::{Failure, complain};
-use splay_import::named_columns::{NamedColumns, WrongLine};
+use splay_import::reference::ReferenceRow;
 use splay_import::text::decode;
 
 use crate::file::Experiment;
@@ -19,18 +18,6 @@ const FORMULA: &str = include_str!("formula.lua");
 
 /// Points at which a formula is drawn.
 const STEPS: u32 = 60;
-
-/// A value of others.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Value {
-    /// Its line in the file.
-    pub line: u32,
-    /// The text of x, which can name a place.
-    pub x: String,
-    pub y: f64,
-    /// Levels of factors to which it belongs.
-    pub levels: BTreeMap<String, String>,
-}
 
 /// A value of others and the measured one of the same place.
 #[derive(Debug, Clone, PartialEq)]
@@ -44,13 +31,13 @@ pub struct Compared {
     pub is_near: bool,
 }
 
-/// Reads the values of a CSV file. `names`: the columns of x and y.
-pub fn read_values(
+/// Reads the values of a CSV file, and says how it was understood. `names`: the columns of x and y.
+fn read_values(
     experiment: &Experiment,
     plot: &Plot,
     file: &str,
     names: [&str; 2],
-) -> Result<Vec<Value>, Failure> {
+) -> Result<(Vec<ReferenceRow>, String), Failure> {
     let path = experiment.path.with_file_name(file);
     let wrong = |message: String| Failure::Options {
         path: experiment.path.clone(),
@@ -58,38 +45,11 @@ pub fn read_values(
         message: format!("`reference`: {message}"),
     };
     let shown = path.display();
-    let at_line = |(line, message): WrongLine| wrong(format!("{shown}:{line}: {message}"));
     let text = std::fs::read(&path).map_err(|error| error.to_string()).and_then(decode);
     let text = text.map_err(|error| wrong(format!("{shown}: {error}")))?;
-    let table = NamedColumns::parse(&text).map_err(at_line)?;
-    let column = |name: &str| {
-        let missing = || wrong(format!("{shown} has no column `{name}`, but {}", table.names.join(", ")));
-        table.column(name).ok_or_else(missing)
-    };
-    let (x, y) = (column(names[0])?, column(names[1])?);
-    let (places, numbers) = (table.cells(x).map_err(at_line)?, table.cells(y).map_err(at_line)?);
-    let mut factors = Vec::new();
-    for (at, name) in table.names.iter().enumerate().filter(|(at, _)| ![x, y].contains(at)) {
-        if let Some(factor) = experiment.factor(name).or_else(|| experiment.factor(&name.to_lowercase())) {
-            factors.push((&factor.name, table.cells(at).map_err(at_line)?));
-        }
-    }
-    let mut values = Vec::new();
-    // Without a value, the others do not tell it.
-    for (row, cell) in numbers.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
-        let line = table.rows[row].0;
-        let number = cell.parse().ok().filter(|value: &f64| value.is_finite());
-        values.push(Value {
-            line,
-            x: places[row].clone(),
-            y: number.ok_or_else(|| at_line((line, format!("`{cell}` is not a number"))))?,
-            levels: factors.iter().map(|(name, cells)| ((*name).clone(), cells[row].clone())).collect(),
-        });
-    }
-    if values.is_empty() {
-        return Err(wrong(format!("{shown} has no value in the column `{}`", names[1])));
-    }
-    Ok(values)
+    let factor = |name: &str| experiment.factor(name).or_else(|| experiment.factor(&name.to_lowercase()));
+    let read = splay_import::reference::read(&text, names, |name| Some(factor(name)?.name.clone()));
+    read.map_err(|error| wrong(format!("{shown}:{error}")))
 }
 
 /// Computes a formula at these places. Returns nothing where it has no value.
@@ -149,15 +109,16 @@ pub fn add_reference(
     let mut compared = Vec::new();
     match &reference.source {
         ReferenceSource::File(file) => {
-            let values = read_values(experiment, plot, file, [&chart.x.name, &chart.y.name])?;
+            let (values, note) = read_values(experiment, plot, file, [&chart.x.name, &chart.y.name])?;
+            complain(&format!("{file}: {note}"));
             // Rows for other levels than those of the plot are for other plots.
-            let is_shown = |value: &&Value| {
+            let is_shown = |value: &&ReferenceRow| {
                 plot.only.iter().all(|(name, level)| {
                     value.levels.get(name).is_none_or(|of| of.is_empty() || is_same_level(of, level))
                 })
             };
-            let values: Vec<&Value> = values.iter().filter(is_shown).collect();
-            for Value { line, x, .. } in &values {
+            let values: Vec<&ReferenceRow> = values.iter().filter(is_shown).collect();
+            for ReferenceRow { line, x, .. } in &values {
                 if place_of(x, &chart.places).is_none() {
                     complain(&format!("{file}:{line}: left out: the plot has no place `{x}` on its axis"));
                 }
@@ -176,13 +137,13 @@ fn add_values(
     chart: &mut Chart,
     plot: &Plot,
     reference: &Reference,
-    values: &[&Value],
+    values: &[&ReferenceRow],
     compares: bool,
     compared: &mut Vec<Compared>,
 ) {
     let (places, style) = (chart.places.clone(), chart.style);
     for panel in &mut chart.panels {
-        let level_of = |value: &Value, factor: &Option<String>| {
+        let level_of = |value: &ReferenceRow, factor: &Option<String>| {
             factor
                 .as_ref()
                 .and_then(|factor| value.levels.get(factor))

@@ -1,7 +1,10 @@
 //! Readers of the tables and graphs that other programs write. They return the types of `splay-model`. Pure.
 
 pub mod churn;
-pub mod named_columns;
+pub mod latency;
+pub mod reference;
+mod table;
 pub mod text;
 pub mod topology;
-mod words;
+
+pub use table::TableError;

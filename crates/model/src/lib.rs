@@ -16,7 +16,6 @@ pub mod script;
 pub mod seed;
 pub mod similarity;
 pub mod statistics;
-pub mod table;
 pub mod token_bucket;
 pub mod topology;
 pub mod view;

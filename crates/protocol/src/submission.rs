@@ -65,7 +65,7 @@ pub struct Submission {
     pub environment: BTreeMap<String, String>,
     /// Text of a churn trace or script.
     pub churn: Option<String>,
-    /// Text of a topology for the emulated network, in any format of [`splay_model::topology::Topology::parse`].
+    /// Text of a topology for the emulated network, in any format that `splay topology` reads.
     pub topology: Option<String>,
     /// Assignment of instances to the places of the topology.
     pub topology_places: PlaceOrder,

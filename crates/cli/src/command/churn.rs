@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, complain};
 use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, read, warn};
 use splay_engines::report::options::shell_line;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
@@ -15,6 +15,7 @@ use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptio
 use splay_model::quantity::{duration, positive_duration};
 use splay_model::script::seconds_text;
 
+use super::table_options::UptimeArgs;
 use super::{churn_plot, churn_table};
 
 const EXAMPLES: &str = "\
@@ -60,7 +61,7 @@ enum ChurnCommand {
     Expand(ExpandArgs),
     Stats(StatsArgs),
     Plot(PlotArgs),
-    Convert(ConvertArgs),
+    Convert(Box<ConvertArgs>),
 }
 
 /// Check a trace or script and summarize it.
@@ -132,9 +133,8 @@ struct PlotArgs {
 
 /// Convert a measurement of real machines into a trace.
 ///
-/// A measurement has one observation a line, with fields separated by blanks, commas or semicolons: node,
-/// seconds, `up` or `down`; or node, seconds from, seconds to. A first line can name other columns, such as
-/// `node,start,duration`.
+/// Each row has a node, a time, and `up` or `down`; or a node, a start and an end. A header can name other
+/// columns. If the table has no reading or several, name its columns with the options.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  echo a,0,600 | splay churn convert - --from 1m --for 5m --speed 10")]
 struct ConvertArgs {
@@ -159,6 +159,8 @@ struct ConvertArgs {
     /// Write the trace to this file [default: standard output].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    table: UptimeArgs,
 }
 
 #[derive(Debug, Args)]
@@ -291,8 +293,9 @@ fn plot(args: &PlotArgs) -> Result<(), Failure> {
 
 fn convert(args: &ConvertArgs) -> Result<(), Failure> {
     let text = read(&args.file)?;
-    let measurement = AvailabilityMeasurement::parse(&text)
-        .map_err(|error| Failure::Source { path: args.file.clone(), error })?;
+    let measurement =
+        AvailabilityMeasurement::parse(&text, &args.file.to_string_lossy(), &args.table.clone().into())
+            .map_err(|error| Failure::Source { path: args.file.clone(), error })?;
     let selection = TraceSelection {
         nodes: args.nodes,
         seed: args.seed,
@@ -303,6 +306,9 @@ fn convert(args: &ConvertArgs) -> Result<(), Failure> {
     let trace = measurement.trace(&selection).map_err(|error| match error {
         TraceSelectionError::Speed(_) => Failure::Usage(format!("--speed: {error}")),
         _ => Failure::Usage(format!("{}: {error}", args.file.display())),
-    })?;
-    write_output(args.output.as_deref(), &trace.to_string())
+    });
+    let written = trace.and_then(|trace| write_output(args.output.as_deref(), &trace.to_string()));
+    // After a long trace the note stays on the screen. It also explains an empty window.
+    complain(&format!("{}: {}", args.file.display(), measurement.note()));
+    written
 }

@@ -26,6 +26,7 @@ mod results;
 mod search;
 mod services;
 mod submit;
+mod table_options;
 mod test;
 mod tokens;
 mod topology;

@@ -1,4 +1,4 @@
-//! `splay topology`: checks, generates, shows and draws network topologies.
+//! `splay topology`: checks, converts, generates, shows and draws network topologies.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -9,11 +9,14 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_engines::failure::Failure;
-use splay_engines::input::network_options::load_topology;
+use splay_engines::input::network_options::{load_topology, read_topology_file};
+use splay_import::latency::named_csv;
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
 use splay_model::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
 use splay_plot::topology as topology_picture;
+
+use super::table_options::LatencyArgs;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,7 +38,7 @@ links to the sites), and
   scale-free     m, the links of each new router
   regions        regions, how many of eight around the world";
 
-/// Check, generate, show and draw network topologies.
+/// Check, convert, generate, show and draw network topologies.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, subcommand_required = true, arg_required_else_help = true)]
 pub struct TopologyArgs {
@@ -55,6 +58,22 @@ enum TopologyCommand {
         /// Print JSON.
         #[arg(long)]
         json: bool,
+    },
+    /// Convert a table into a square of one-way milliseconds, or a graph into ModelNet XML.
+    ///
+    /// If a table has no reading or several, name its columns with the options.
+    #[command(
+        after_help = "Examples:\n  printf 'a,b,x\\noslo,rome,36000\\n' > pings.csv\n  splay topology convert pings.csv --from a --to b --value x --unit us --round-trip -o net.csv"
+    )]
+    Convert {
+        /// A table or a graph.
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// File for the topology [default: standard output].
+        #[arg(short, long, value_name = "FILE")]
+        output: Option<PathBuf>,
+        #[command(flatten)]
+        table: LatencyArgs,
     },
     /// Generate a topology and write it as ModelNet XML.
     #[command(
@@ -135,6 +154,13 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
             let summary = Summary::of(&source.load()?);
             let text = format!("{}: valid, {}\n", source.topology, summary.in_one_line());
             print(&if json { as_json(&summary) } else { text })?;
+        }
+        TopologyCommand::Convert { file, output, table } => {
+            let text = match read_topology_file(&file, &table.into())?.topology {
+                Topology::Graph(graph) => graph.to_modelnet(),
+                Topology::Matrix(matrix) => named_csv(&matrix),
+            };
+            write(output, &text)?;
         }
         TopologyCommand::Generate { source, output } => {
             if !Generator::is_named(&source.topology) {

@@ -156,7 +156,7 @@ pub fn collect_options(
         let seed = submission.seed.unwrap_or_else(rand::random);
         let loaded = load_topology(&topology, submission.instances, seed)?;
         check_places(&topology, &loaded.topology, if churn { 0 } else { submission.instances })?;
-        submission.topology = Some(loaded.text);
+        submission.topology = Some(loaded.topology.to_text());
     }
     Ok(JobRequest { submission, native })
 }
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn a_topology_goes_as_text() {
         let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("net.csv"), "0,5\n5,0\n").unwrap();
+        std::fs::write(folder.path().join("net.csv"), "from,to,rtt\na,b,10\n").unwrap();
         std::fs::write(folder.path().join("bad.csv"), "0,5\n5,x\n").unwrap();
         let app = folder.path().join("app.lua");
         let header = |file: &str| {

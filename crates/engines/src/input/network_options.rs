@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
+use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
 use splay_model::topology::{Generator, Topology};
@@ -254,7 +255,11 @@ fn read_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopolog
         let graph = made.map_err(|error| Failure::Usage(error.to_string()))?;
         return Ok(LoadedTopology { text: graph.to_modelnet(), topology: Topology::Graph(graph) });
     }
-    let path = Path::new(topology);
+    read_topology_file(Path::new(topology), &LatencyOptions::default())
+}
+
+/// Reads a topology's file, and prints its warnings and how a table was understood.
+pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<LoadedTopology, Failure> {
     let text = std::fs::read(path).map_err(|source| Failure::Topology { path: path.into(), source })?;
     let wrong = |problem: String, line: Option<u32>| {
         let line = line.map_or(String::new(), |line| format!(":{line}"));
@@ -262,15 +267,13 @@ fn read_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopolog
     };
     let text = decode(text).map_err(|problem| wrong(problem, None))?;
     let mut warnings = Vec::new();
-    let parsed = splay_import::topology::parse(&text, &mut warnings);
+    let parsed = splay_import::topology::read(&text, &path.to_string_lossy(), options, &mut warnings);
     for warning in warnings {
         tell_once(format!("warning: {}: {warning}", path.display()));
     }
     match parsed {
-        Ok(topology) => {
-            if let Topology::Matrix(matrix) = &topology
-                && let Some(note) = matrix.note()
-            {
+        Ok((topology, note)) => {
+            if let Some(note) = note {
                 tell_once(format!("{}: {note}", path.display()));
             }
             Ok(LoadedTopology { topology, text })

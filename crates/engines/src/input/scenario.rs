@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_model::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
+use splay_model::churn::{ChurnSchedule, ExpandOptions};
 use splay_model::faults::Fault;
 use splay_model::quantity::duration;
 use splay_model::scenario::FaultPlan;
@@ -84,8 +84,11 @@ impl Scenario {
     fn add(&mut self, path: &Path, source: &ScenarioSource<'_>) -> Result<(), Failure> {
         let text = churn::read(path)?;
         let wrong = |error| Failure::Source { path: path.to_owned(), error };
-        let script =
-            if ChurnTrace::is_trace(&text) { None } else { Some(Script::parse(&text).map_err(wrong)?) };
+        let script = if splay_import::churn::trace::is_trace(&text) {
+            None
+        } else {
+            Some(Script::parse(&text).map_err(wrong)?)
+        };
         let has_churn = script.as_ref().is_none_or(|script| !script.churn.is_empty());
         if has_churn || Some(path) == source.churn {
             let script_seed = script.as_ref().and_then(|script| script.seed);

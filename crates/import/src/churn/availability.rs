@@ -3,9 +3,9 @@
 //!
 //! `observation.rs` parses the text. This file makes a trace of the observations.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::UptimeOptions;
 use super::observation::{self, Observed};
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::script::{LeaveMode, MAX_TIME, SourceError};
@@ -16,9 +16,10 @@ use splay_model::seed::SplitMix64;
 pub struct AvailabilityMeasurement {
     /// Periods of each node in ascending order, with gaps between them; `None`: up when the measurement
     /// ended.
-    nodes: Vec<(String, Vec<Period>)>,
+    nodes: Vec<Vec<Period>>,
     first: Duration,
     last: Duration,
+    note: String,
 }
 
 type Period = (Duration, Option<Duration>);
@@ -47,7 +48,7 @@ impl Default for TraceSelection {
 /// An error that prevents a trace from being made.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TraceSelectionError {
-    /// The window begins behind the measurement's end.
+    /// The window begins after the measurement's end.
     #[error("the window begins at {from} s, and the measurement is {length} s long")]
     Window {
         /// Beginning of the window in seconds.
@@ -72,35 +73,30 @@ pub enum TraceSelectionError {
 }
 
 impl AvailabilityMeasurement {
-    /// Parses a measurement.
-    pub fn parse(text: &str) -> Result<AvailabilityMeasurement, SourceError> {
+    /// Parses a measurement. Errors have commands for `file`.
+    pub fn parse(
+        text: &str,
+        file: &str,
+        options: &UptimeOptions,
+    ) -> Result<AvailabilityMeasurement, SourceError> {
         let text = &*crate::text::composed(text);
-        let mut seen: BTreeMap<&str, Vec<Observed>> = BTreeMap::new();
-        let mut order: Vec<&str> = Vec::new();
-        let (mut first, mut last) = (Duration::MAX, Duration::ZERO);
-        for (name, observed) in observation::parse(text)? {
-            let (begin, end) = observed.times();
-            first = first.min(begin);
-            last = last.max(end);
-            let entry = seen.entry(name).or_insert_with(|| {
-                order.push(name);
-                Vec::new()
-            });
-            entry.push(observed);
-        }
-        if order.is_empty() {
-            return Err(SourceError::at(1, text.lines().next().unwrap_or(""), 0, 0, "nothing was measured"));
-        }
+        let (observations, note) = observation::read(text, file, options)?;
+        let wrong = |message| SourceError::at(1, text.lines().next().unwrap_or(""), 0, 0, message);
+        let times = || observations.iter().flatten().map(|observed| observed.times());
+        let first = times().map(|(from, _)| from).min().ok_or_else(|| wrong("nothing was measured"))?;
+        let last = times().map(|(_, to)| to).fold(first, Duration::max);
         if last - first > MAX_TIME {
-            let line = text.lines().next().unwrap_or("");
-            let message = "the measurement is longer than a trace may be, 1000000000 seconds: are all times of one kind?";
-            return Err(SourceError::at(1, line, 0, 0, message));
+            return Err(wrong(
+                "the measurement is longer than a trace may be, 1000000000 seconds: are all times of one kind?",
+            ));
         }
-        let nodes = order
-            .into_iter()
-            .map(|name| (name.to_owned(), periods(seen.remove(name).unwrap_or_default(), last)))
-            .collect();
-        Ok(AvailabilityMeasurement { nodes, first, last })
+        let nodes = observations.into_iter().map(|seen| periods(seen, last)).collect();
+        Ok(AvailabilityMeasurement { nodes, first, last, note })
+    }
+
+    /// How the table was understood, in one line.
+    pub fn note(&self) -> &str {
+        &self.note
     }
 
     /// Number of nodes.
@@ -132,7 +128,7 @@ impl AvailabilityMeasurement {
         let mut lines: Vec<Vec<NodeSession>> = self
             .nodes
             .iter()
-            .map(|(_, periods)| cut(periods, from, to, to == self.last, scaled))
+            .map(|periods| cut(periods, from, to, to == self.last, scaled))
             .filter(|sessions| !sessions.is_empty())
             .collect();
         if let Some(wanted) = selection.nodes {
@@ -141,8 +137,8 @@ impl AvailabilityMeasurement {
                 return Err(TraceSelectionError::Nodes { wanted, found });
             }
             let mut numbers = SplitMix64::new(selection.seed);
-            for place in 0..wanted {
-                lines.swap(place as usize, (place + numbers.below(found - place)) as usize);
+            for index in 0..wanted {
+                lines.swap(index as usize, (index + numbers.below(found - index)) as usize);
             }
             lines.truncate(wanted as usize);
         }
@@ -218,6 +214,7 @@ fn cut(
 
 #[cfg(test)]
 mod tests {
+    use super::super::measurement_tests::parse;
     use super::*;
 
     const S: fn(u64) -> Duration = Duration::from_secs;
@@ -227,19 +224,19 @@ mod tests {
         b;1300;2500\nb 2400 2800\n# c is polled once\nc, 3000, up\nd 1200 off\n";
 
     fn trace(selection: &TraceSelection) -> String {
-        AvailabilityMeasurement::parse(MEASURED).unwrap().trace(selection).unwrap().to_string()
+        parse(MEASURED).unwrap().trace(selection).unwrap().to_string()
     }
 
     #[test]
     fn observations_become_a_trace() {
-        let measured = AvailabilityMeasurement::parse(MEASURED).unwrap();
+        let measured = parse(MEASURED).unwrap();
         assert_eq!((measured.nodes(), measured.length()), (4, S(2000)));
         // c is up only at the last moment, d never.
         assert_eq!(trace(&TraceSelection::default()), "0 600 1200\n300 1800\n");
     }
 
     fn whole(text: &str) -> String {
-        let measured = AvailabilityMeasurement::parse(text).unwrap();
+        let measured = parse(text).unwrap();
         measured.trace(&TraceSelection::default()).unwrap().to_string()
     }
 
@@ -268,14 +265,14 @@ mod tests {
             TraceSelection { from: S(500), length: Some(S(1000)), speed: 10.0, ..TraceSelection::default() };
         assert_eq!(trace(&window), "0 10 70\n0\n");
         let beyond = TraceSelection { from: S(5000), ..TraceSelection::default() };
-        let error = AvailabilityMeasurement::parse(MEASURED).unwrap().trace(&beyond).unwrap_err();
+        let error = parse(MEASURED).unwrap().trace(&beyond).unwrap_err();
         assert_eq!(error.to_string(), "the window begins at 5000 s, and the measurement is 2000 s long");
     }
 
     #[test]
     fn nodes_are_chosen_by_seed() {
         let text: String = (0..100).map(|n| format!("n{n} {n} {}\n", n + 1000)).collect();
-        let measured = AvailabilityMeasurement::parse(&text).unwrap();
+        let measured = parse(&text).unwrap();
         let of = |seed| {
             measured.trace(&TraceSelection { nodes: Some(10), seed, ..TraceSelection::default() }).unwrap()
         };
@@ -290,7 +287,7 @@ mod tests {
 
     #[test]
     fn high_speed_loses_what_is_too_short() {
-        let measured = AvailabilityMeasurement::parse("a 0 100\na 100.5 200\nb 10 10.2\nb 50 90\n").unwrap();
+        let measured = parse("a 0 100\na 100.5 200\nb 10 10.2\nb 50 90\n").unwrap();
         let fast = measured.trace(&TraceSelection { speed: 2000.0, ..TraceSelection::default() }).unwrap();
         assert_eq!(fast.to_string(), "0\n0.025 0.045\n");
     }
@@ -298,13 +295,13 @@ mod tests {
     #[test]
     fn errors_name_their_place() {
         for (text, line, column, part) in [
-            ("a 0 up\nb 5", 2, 1, "three fields"),
-            ("a 0 up\nb 5 gone", 2, 5, "neither `up`, `down` nor a time"),
+            ("a 0 up\nb 5", 2, 1, "has 2 fields where the first row has 3"),
+            ("a 0 up\nb 5 gone", 2, 5, "`gone` is neither `up` nor `down`"),
             ("a 0 up\nb x up", 2, 3, "not a time in seconds"),
             ("a 10 5", 1, 6, "before it has begun"),
-            ("# nothing", 1, 1, "nothing was measured"),
+            ("# nothing", 1, 1, "has no rows"),
         ] {
-            let error = AvailabilityMeasurement::parse(text).unwrap_err();
+            let error = parse(text).unwrap_err();
             assert_eq!((error.line, error.column), (line, column), "{text}: {error}");
             assert!(error.message.contains(part), "{error}");
         }

@@ -1,100 +1,15 @@
-//! Columns of a measurement of availability: which one names nodes, and what the others say about them. Headings and cells
-//! of the whole table decide. If two readings are possible, the error asks. `observation` makes observations of it. Pure.
+//! Lists the readings of a table of uptimes: the columns of nodes, times and states. `observation` reads the cells.
 
 use std::collections::HashSet;
 
-use crate::words::split_words;
-use splay_model::quantity::unit_seconds;
-use splay_model::table::{is_missing, number};
+use super::UptimeOptions;
+use super::states::{self, is_state};
+use crate::table::cell::{is_text, is_value, number};
+use crate::table::header::Word;
+use crate::table::time::{is_date, time};
+use crate::table::{Column, Row, Table, TableError, candidates, keep_finest, narrow};
 
-/// The fields of a measurement, row by row.
-#[derive(Debug, Default)]
-pub(super) struct Table<'a> {
-    /// Number of each line and its text.
-    pub lines: Vec<(u32, &'a str)>,
-    /// First byte and length of each field in its line.
-    pub fields: Vec<(u32, u32)>,
-    pub width: usize,
-}
-
-impl<'a> Table<'a> {
-    pub fn cell(&self, row: usize, column: usize) -> &'a str {
-        let (from, length) = self.fields[row * self.width + column];
-        &self.lines[row].1[from as usize..(from + length) as usize]
-    }
-
-    fn column(&self, column: usize) -> impl Iterator<Item = &'a str> + '_ {
-        (0..self.lines.len()).map(move |row| self.cell(row, column))
-    }
-
-    /// Whether all cells with a value are like this, and some are there.
-    fn all(&self, column: usize, like: impl Fn(&str) -> bool) -> bool {
-        let mut filled = self.column(column).filter(|cell| !is_missing(cell)).peekable();
-        filled.peek().is_some() && filled.all(like)
-    }
-
-    fn different(&self, column: usize) -> usize {
-        self.column(column).collect::<HashSet<&str>>().len()
-    }
-}
-
-/// What the columns say.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) enum Statement {
-    /// A state since a time. The column may also have the ends of periods, unless a heading names states.
-    State { at: usize, state: usize, named: bool, inverted: bool },
-    /// The times at which a node came and went. `state` tells whether it was up between them. If the headings name these
-    /// events, each line may also be an outage, in which the node went before it came.
-    Period { up: usize, down: usize, state: Option<usize>, may_be_outage: bool },
-    /// A time up, or down, that is known by its length. `since`: the time is its beginning.
-    Length { at: usize, since: bool, length: usize, outage: bool },
-    /// A column of states for each node.
-    Wide { at: usize },
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Columns {
-    pub node: usize,
-    pub statement: Statement,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
-    Node,
-    /// It numbers the rows, and names nodes if nothing else does.
-    Index,
-    Time,
-    /// The time at which a node came.
-    Up,
-    /// The time at which it went.
-    Down,
-    Length,
-    State,
-    /// A state if no other column has states.
-    Reason,
-    Unknown,
-}
-
-const REASON: &str = "reason cause";
-const BACK: &str = "repair repaired recovery recovered restored";
-const START: &str = "start starts started begin begins began beginning from since login boot booted join joined connect connected born \
-    birth first arrival arrived anfang beginn von";
-const END: &str = "end ends ended to until till stop stops stopped finish finished logout leave left disconnect disconnected last \
-    departure departed death died shutdown ende bis";
-const LENGTH: &str = "duration length uptime downtime session lifetime elapsed dauer";
-const TIME: &str =
-    "time timestamp date datetime day at when ts epoch clock zeit datum zeitpunkt zeitstempel seen";
-const UP: &str = "up available online alive reachable ready healthy active running present availability";
-const DOWN: &str =
-    "down downtime unavailable offline dead unreachable unhealthy failed failure outage crash crashed";
-const STATE: &str = "state status event action type zustand";
-const NODE: &str = "node nodes host hosts hostname machine peer server instance pod client device computer vm container ip address \
-    addr nodename user rechner knoten";
-const REMARKS: &str =
-    "remark remarks note notes comment comments description bemerkung bemerkungen kommentar notiz";
-const INDEX: &str = "id index idx row nr no seq number name";
-
-/// Columns of the tables of the Failure Trace Archive, whose files may lack a heading.
+/// Columns of the tables of the Failure Trace Archive, whose files may lack a header.
 pub(super) const FAILURE_TRACE: [&str; 9] = [
     "event_id",
     "component_id",
@@ -107,265 +22,358 @@ pub(super) const FAILURE_TRACE: [&str; 9] = [
     "event_end_reason",
 ];
 
-fn words(heading: &str) -> Vec<String> {
-    let lists = [REASON, BACK, START, END, LENGTH, TIME, UP, DOWN, STATE, NODE, INDEX];
-    let is_known = |word: &str| {
-        lists.iter().any(|list| is_in(word, list)) || word.len() > 1 && unit_seconds(word).is_some()
-    };
-    split_words(heading, &is_known)
+/// A wider table has a column for each node. The other roles of its columns would take long to try.
+const MAX_COLUMNS: usize = 100;
+
+type Col<'a> = &'a Column<'a>;
+
+/// The statement of a row.
+#[derive(Debug, Clone)]
+pub(super) enum Form<'a> {
+    /// A node has a state from a time on.
+    Event { node: Col<'a>, time: Col<'a>, state: Col<'a> },
+    /// A node is up in a period, or has the state in `state`. In an outage it is down, and up before and after.
+    Period { node: Col<'a>, bounds: Bounds<'a>, state: Option<Col<'a>>, is_outage: bool },
+    /// The states of all nodes at a time.
+    Wide { time: Col<'a>, nodes: Vec<Col<'a>> },
 }
 
-/// Whether a heading is that of a column with free text.
-pub(super) fn has_remarks(heading: &str) -> bool {
-    is_in(&heading.to_lowercase(), REMARKS)
+/// The two columns that describe a period.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Bounds<'a> {
+    StartEnd(Col<'a>, Col<'a>),
+    StartDuration(Col<'a>, Col<'a>),
+    EndDuration(Col<'a>, Col<'a>),
 }
 
-fn is_in(word: &str, list: &str) -> bool {
-    list.split_whitespace().any(|known| known == word)
+/// The role that its header gives a column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Node,
+    Time,
+    /// The time at which a node came up.
+    Came,
+    /// The time at which it went down.
+    Went,
+    Duration,
+    State,
+    /// The header leaves the role open.
+    Open,
+    Unused,
 }
 
-/// The role of a column by its heading, and whether the heading speaks of nodes that are up or down.
-fn role(heading: &str) -> (Role, bool) {
-    let words = words(heading);
-    let has = |list: &str| words.iter().any(|word| is_in(word, list));
-    let is_time = has(TIME) || words.iter().any(|word| word.len() > 1 && unit_seconds(word).is_some());
-    let (up, down) = (has(UP), has(DOWN));
-    let role = match () {
-        () if has(REASON) => Role::Reason,
-        () if has("id") && !has(NODE) => Role::Index,
-        () if has(BACK) => return (Role::Up, true),
-        // The beginning of an outage is the time at which the node went.
-        () if has(START) => {
-            if down {
-                Role::Down
-            } else {
-                Role::Up
-            }
-        }
-        () if has(END) => {
-            if down {
-                Role::Up
-            } else {
-                Role::Down
-            }
-        }
-        () if has(LENGTH) => Role::Length,
-        () if is_time && down => Role::Down,
-        () if is_time && up => Role::Up,
-        () if is_time => Role::Time,
-        () if up || down || has(STATE) => Role::State,
-        () if has(NODE) => Role::Node,
-        () if has(INDEX) => Role::Index,
-        () => Role::Unknown,
-    };
-    (role, up || down)
-}
-
-/// The unit in a heading, in seconds.
-pub(super) fn unit_of(heading: &str) -> Option<f64> {
-    // `time_min` has minutes, and `m` is no word of a heading.
-    words(heading)
-        .iter()
-        .filter(|word| word.len() > 1 || *word == "s" || *word == "h")
-        .find_map(|word| unit_seconds(word))
-}
-
-/// Whether a heading speaks of dates, not of seconds.
-pub(super) fn names_dates(heading: &str) -> bool {
-    words(heading).iter().any(|word| ["date", "datetime", "day", "datum"].contains(&word.as_str()))
-}
-
-/// Parses a word for a state.
-pub(super) fn state(text: &str) -> Option<bool> {
-    const WORDS_UP: &str = "up on online true yes alive available reachable ready running active healthy started start starting join \
-        joined joining connect connected boot booted born login present open ok nodeready added add arrive arrived enter entered live wahr vrai ein";
-    const WORDS_DOWN: &str = "down off offline false no dead unavailable unreachable notready stopped stop stopping inactive unhealthy \
-        leave left leaving disconnect disconnected crash crashed fail failed failure shutdown terminated killed exited exit \
-        logout died absent lost closed nodenotready depart departed removed remove end ended falsch faux aus";
-    let word: String = text.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase();
-    if is_in(&word, WORDS_UP) { Some(true) } else { is_in(&word, WORDS_DOWN).then_some(false) }
-}
-
-/// Parses a state that may be 1 or 0.
-pub(super) fn state_or_bit(text: &str) -> Option<bool> {
-    match number(text) {
-        Some(1.0) => Some(true),
-        Some(0.0) => Some(false),
-        _ => state(text),
-    }
-}
-
-fn is_time(cell: &str) -> bool {
-    cell.starts_with(|c: char| c.is_ascii_digit() || c == '.')
-}
-
-/// Finds the columns without a heading.
-pub(super) fn without_heading(table: &Table<'_>) -> Option<Columns> {
-    if table.width == FAILURE_TRACE.len() {
-        return with_heading(&FAILURE_TRACE, table).ok();
-    }
-    if table.width != 3 {
-        return None;
-    }
-    // Seconds since 1970 are no name of a node.
-    let is_late = |column| table.all(column, |cell| number(cell).is_some_and(|number| number >= 1e8));
-    let (first, second) = (table.all(0, is_time), table.all(1, is_time));
-    let time_first = first && !second || is_late(0) && !is_late(1);
-    let [node, at] =
-        if time_first && table.all(2, |cell| state_or_bit(cell).is_some()) { [1, 0] } else { [0, 1] };
-    Some(Columns { node, statement: Statement::State { at, state: 2, named: false, inverted: false } })
-}
-
-/// Finds the columns by their names.
-pub(super) fn with_heading(headings: &[&str], table: &Table<'_>) -> Result<Columns, String> {
-    let is_state = |column: usize| table.all(column, |cell| state_or_bit(cell).is_some());
-    let mut roles: Vec<(Role, bool)> = headings.iter().map(|heading| role(heading)).collect();
-    // Columns `up` and `down` may have times instead of states.
-    for (column, (role, names_state)) in roles.iter_mut().enumerate() {
-        if *role == Role::State && *names_state && !is_state(column) && table.all(column, is_time) {
-            *role = if words(headings[column]).iter().any(|word| is_in(word, DOWN)) {
-                Role::Down
-            } else {
-                Role::Up
-            };
+impl Role {
+    /// Among three columns each has a role, even `round` or `port`.
+    fn of(column: &Column<'_>, width: usize) -> Role {
+        let has = |word| column.has(&[word]);
+        let is_time = column.has(&[Word::Time, Word::Timestamp, Word::Date]) || column.header.unit.is_some();
+        let is_up_or_down = column.has(&[Word::Up, Word::Down]);
+        let is_plain_state =
+            !is_time && (has(Word::State) || is_up_or_down && column.header.words.len() == 1);
+        let is_count = column.has(&[Word::Other, Word::Loss]);
+        // Columns `up` and `down` can have times instead of states.
+        let has_times = || !is_count && column.most(is_value) && !column.values().all(is_state);
+        match () {
+            () if has(Word::Remark) || has(Word::Reason) => Role::Unused,
+            () if has(Word::Id) && !has(Word::Node) => Role::Open,
+            () if is_plain_state && column.values().all(is_state) && column.most(is_state) => Role::State,
+            () if has(Word::Repair) && has(Word::To) => Role::Duration,
+            () if has(Word::Repair) => Role::Came,
+            // The start of an outage is the time at which the node went down.
+            () if has(Word::Start) && has(Word::Down) || has(Word::End) && !has(Word::Down) => Role::Went,
+            () if has(Word::Start) || has(Word::End) => Role::Came,
+            () if has(Word::Duration) => Role::Duration,
+            () if has(Word::Down) && (is_time || has_times()) => Role::Went,
+            () if has(Word::Up) && (is_time || has_times()) => Role::Came,
+            () if is_time => Role::Time,
+            () if is_up_or_down || has(Word::State) => Role::State,
+            () if is_count && width > 3 => Role::Unused,
+            () if has(Word::Node) => Role::Node,
+            () => Role::Open,
         }
     }
-    let with =
-        |wanted: Role| (0..roles.len()).filter(|&column| roles[column].0 == wanted).collect::<Vec<usize>>();
-    let first = |wanted: Role| with(wanted).first().copied();
-    let (time, up, down, length) =
-        (first(Role::Time), first(Role::Up), first(Role::Down), first(Role::Length));
-    let is_empty = |column: usize| table.column(column).all(is_missing);
-    let others = || {
-        (0..headings.len())
-            .filter(|&column| Some(column) != time && !is_empty(column) && !has_remarks(headings[column]))
-    };
-    let alike = |role| others().all(|column| roles[column].0 == role && is_state(column));
-    if let Some(at) = time
-        && (alike(Role::Node) || alike(Role::Unknown))
+}
+
+/// The columns of a table with their roles.
+struct Roles<'a> {
+    columns: Vec<Col<'a>>,
+    roles: Vec<Role>,
+    options: &'a UptimeOptions,
+}
+
+/// The readings that fit the columns and the options.
+pub(super) fn forms<'a>(
+    table: &Table<'_>,
+    columns: &'a [Column<'a>],
+    options: &'a UptimeOptions,
+) -> Result<Vec<Form<'a>>, TableError> {
+    let chosen = [
+        (Role::Node, &options.node),
+        (Role::Time, &options.time),
+        (Role::Came, &options.start),
+        (Role::Went, &options.end),
+        (Role::Duration, &options.duration),
+        (Role::State, &options.state),
+    ];
+    if let [first, second, third] = columns
+        && !table.has_header
+        && !options.wide
+        && chosen.iter().all(|(_, name)| name.is_none())
     {
-        return Ok(Columns { node: at, statement: Statement::Wide { at } });
+        return Ok(without_header([first, second, third], options));
     }
-    // The states come first, then the reasons for them.
-    let states = || with(Role::State).into_iter().chain(with(Role::Reason));
-    let state = states().find(|&column| is_state(column)).or_else(|| first(Role::State));
-    // Of several columns with names, that which tells most nodes apart.
-    let finest =
-        |columns: Vec<usize>| columns.into_iter().rev().max_by_key(|&column| table.different(column));
-    let has_name = |column: &usize| words(headings[*column]).iter().any(|word| word == "name");
-    let names = || with(Role::Index).into_iter().filter(has_name).collect::<Vec<usize>>();
-    let node = finest(with(Role::Node)).or_else(|| finest(names())).or_else(|| first(Role::Index));
-    // One column of three may have any name.
-    let spare = |used: [Option<usize>; 2]| {
-        let mut left = (0..headings.len()).filter(|column| !used.contains(&Some(*column)));
-        left.next().filter(|_| headings.len() == 3 && left.next().is_none())
+    // A chosen time or pair of bounds decides the form, so headers name no further times.
+    let bounds = [&options.start, &options.end, &options.duration].into_iter().flatten().count();
+    let has_all_times = bounds > 1 || options.time.is_some();
+    let is_replaced = |role: Role| {
+        let is_time = [Role::Time, Role::Came, Role::Went, Role::Duration].contains(&role);
+        is_time && has_all_times || chosen.iter().any(|(own, name)| *own == role && name.is_some())
     };
-    let question = |missing: &str| {
-        let found: Vec<String> = headings.iter().map(|name| format!("`{name}`")).collect();
-        let advice = "Call the columns `node,time,state`, `node,start,end` or `node,start,duration`";
-        format!("which column has {missing}? {advice} (found: {})", found.join(", "))
-    };
-    let (statement, used) = match (up.or(time), down) {
-        (Some(up), Some(down)) => {
-            // Other texts, such as reasons, are no states. A single wrong cell among states is an error.
-            let has_states = |column: &usize| table.column(*column).any(|cell| state_or_bit(cell).is_some());
-            let state = state.filter(has_states);
-            let may_be_outage = roles[up].1 || roles[down].1;
-            (Statement::Period { up, down, state, may_be_outage }, [Some(up), Some(down)])
+    let by_header = columns.iter().map(|column| Role::of(column, columns.len()));
+    let mut roles: Vec<Role> =
+        by_header.map(|role| if is_replaced(role) { Role::Unused } else { role }).collect();
+    for (role, name) in chosen {
+        if let Some(name) = name {
+            roles[table.column(columns, name)?.index] = role;
         }
-        (start, end) if length.is_some() && state.is_none() => {
-            let length = length.unwrap_or_default();
-            let at = start.or(end).ok_or_else(|| question("the times"))?;
-            let outage =
-                words(headings[length]).iter().chain(&words(headings[at])).any(|word| is_in(word, DOWN));
-            // An outage begins when the node goes.
-            let since = (at == start.unwrap_or(usize::MAX)) != (outage && Some(at) != time);
-            (Statement::Length { at, since, length, outage }, [Some(at), Some(length)])
-        }
-        (start, end) => {
-            let at = start.or(end).or_else(|| spare([node, state])).ok_or_else(|| question("the times"))?;
-            let unnamed = || spare([node, Some(at)]).filter(|&column| roles[column].0 != Role::Node);
-            let state = state.or_else(unnamed).ok_or_else(|| question("the states"))?;
-            let inverted = words(headings[state]).iter().any(|word| is_in(word, DOWN));
-            (Statement::State { at, state, named: true, inverted }, [Some(at), Some(state)])
-        }
-    };
-    let node = node.or_else(|| spare(used)).ok_or_else(|| question("the names of nodes"))?;
-    Ok(Columns { node, statement })
+    }
+    let roles = Roles { columns: columns.iter().collect(), roles, options };
+    let wide = roles.wide();
+    // Three columns with states leave none for nodes.
+    if options.wide || columns.len() > MAX_COLUMNS || !wide.is_empty() && columns.len() > 3 {
+        return Ok(wide);
+    }
+    let periods = roles.periods();
+    let events = if periods.is_empty() && !options.outages { roles.events() } else { Vec::new() };
+    Ok([wide, periods, events].concat())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Finds the columns of a table whose cells have blanks between them.
-    fn columns(text: &'static str) -> Result<Columns, String> {
-        let lines: Vec<&str> = text.lines().collect();
-        let headings: Vec<&str> = lines[0].split(' ').collect();
-        let mut table = Table { width: headings.len(), ..Table::default() };
-        for (number, line) in (2..).zip(&lines[1..]) {
-            table.lines.push((number, line));
-            let cells =
-                line.split(' ').map(|cell| (cell.as_ptr() as usize - line.as_ptr() as usize, cell.len()));
-            table.fields.extend(cells.map(|(from, length)| (from as u32, length as u32)));
-        }
-        with_heading(&headings, &table)
+impl<'a> Roles<'a> {
+    fn is(&self, column: &Column<'_>, role: Role) -> bool {
+        self.roles[column.index] == role
     }
 
-    #[test]
-    fn headings_name_columns() {
-        let state = |at, state| Statement::State { at, state, named: true, inverted: false };
-        let period = |up, down| Statement::Period { up, down, state: None, may_be_outage: false };
-        let outage = |up, down| Statement::Period { up, down, state: None, may_be_outage: true };
-        for (text, node, statement) in [
-            ("id node time state\n1 n1 0 up\n2 n1 9 down", 1, state(2, 3)),
-            ("timestamp host reachable\n1600000000 5 1", 1, state(0, 2)),
-            ("time instance up\n5 a 1", 1, state(0, 2)),
-            ("LAST_SEEN NODE REASON\n5 a NodeReady", 1, state(0, 2)),
-            ("id host start end\n17 a 0 600", 1, period(2, 3)),
-            ("name from to\na 0 600", 0, period(1, 2)),
-            ("end begin id\n600 0 7", 2, period(1, 0)),
-            ("first_seen last_seen peer\n0 600 a", 2, period(0, 1)),
-            ("node up down\na 100 600", 0, outage(1, 2)),
-            ("host outage_start outage_end\na 100 600", 0, outage(2, 1)),
-            ("node failure_time repair_time\na 100 600", 0, outage(2, 1)),
-            (
-                "node start duration\na 100 600",
-                0,
-                Statement::Length { at: 1, since: true, length: 2, outage: false },
-            ),
-            (
-                "logout uptime user\n100 60 a",
-                2,
-                Statement::Length { at: 0, since: false, length: 1, outage: false },
-            ),
-            (
-                "host time downtime\na 100 60",
-                0,
-                Statement::Length { at: 1, since: true, length: 2, outage: true },
-            ),
-            ("time a b\n0 1 0\n9 0 1", 0, Statement::Wide { at: 0 }),
-            (
-                "node time offline\na 0 1",
-                0,
-                Statement::State { at: 1, state: 2, named: true, inverted: true },
-            ),
-        ] {
-            assert_eq!(columns(text), Ok(Columns { node, statement }), "{text}");
-        }
-        assert!(columns("a b c d\n1 2 3 4").unwrap_err().contains("(found: `a`, `b`, `c`, `d`)"));
+    fn with(&self, role: Role) -> Vec<Col<'a>> {
+        candidates(&self.columns, &[&|column| self.is(column, role)])
     }
 
-    #[test]
-    fn words_for_states() {
-        for (word, expected) in [
-            ("Up", Some(true)),
-            ("NotReady", Some(false)),
-            ("join", Some(true)),
-            ("FALSCH", Some(false)),
-            ("5", None),
-        ] {
-            assert_eq!(state(word), expected, "{word}");
-        }
+    /// The columns that can have the time of a row.
+    fn times(&self) -> Vec<Col<'a>> {
+        let is_time = |column: &Column<'_>| self.is(column, Role::Time);
+        let is_latency =
+            |column: &Column<'_>| column.header.is_latency() || column.header.has_word("response");
+        candidates(
+            &self.columns,
+            &[
+                &|column| is_time(column) && (column.most(is_date) || column.has_times_since_1970()),
+                &|column| is_time(column) && (!is_latency(column) || self.options.time.is_some()),
+                &|column| self.is(column, Role::Came) || self.is(column, Role::Went),
+                &|column| self.is(column, Role::Open) && column.most(is_date),
+                &|column| self.is(column, Role::Open) && !column.has(&[Word::Id]) && column.most(is_value),
+                &|column| self.is(column, Role::Duration),
+            ],
+        )
     }
+
+    /// The columns whose header names states, and that have some.
+    fn states(&self) -> Vec<Col<'a>> {
+        let is_named = |column: &Column<'_>| self.is(column, Role::State);
+        let has_states = |column: &Column<'_>| {
+            let is_known = |cell: &str| states::is_up(cell, column, self.options).is_some();
+            is_named(column) && column.most(is_known)
+        };
+        candidates(
+            &self.columns,
+            &[
+                &|column| is_named(column) && self.options.state.is_some(),
+                &|column| {
+                    has_states(column)
+                        && !column.has(&[Word::Other, Word::Loss])
+                        && !column.header.has_unknown
+                },
+                &has_states,
+            ],
+        )
+    }
+
+    /// The columns that can name nodes, next to those in `used`. A node has several events, so no counter names it.
+    fn nodes(&self, used: &[Col<'a>], has_events: bool) -> Vec<Col<'a>> {
+        let is_open = |column: &Column<'_>| {
+            let is_unused = used.iter().all(|other| other.index != column.index);
+            let may_count = !has_events && !column.name.is_empty();
+            let has_names = column.values().next().is_some() && !has_words(column);
+            self.is(column, Role::Open) && is_unused && has_names && (may_count || !column.numbers_the_rows())
+        };
+        let mut named = self.with(Role::Node);
+        keep_finest(&mut named, |column| vec![column]);
+        candidates(
+            &self.columns,
+            &[
+                &|column| named.iter().any(|other| other.index == column.index),
+                &|column| is_open(column) && column.has(&[Word::Name]),
+                &|column| is_open(column) && column.has(&[Word::Id]) && !column.numbers_the_rows(),
+                &is_open,
+            ],
+        )
+    }
+
+    fn events(&self) -> Vec<Form<'a>> {
+        let named = self.states();
+        // `true` and `1` need a header that says what is true.
+        let is_neutral =
+            |column: &Column<'_>| column.name.is_empty() || column.has(&[Word::Value, Word::RoundTrip]);
+        let states = candidates(
+            &self.columns,
+            &[
+                &|column| named.iter().any(|other| other.index == column.index),
+                &|column| !self.is(column, Role::Node) && has_words(column) && !column.has(&[Word::Remark]),
+                &|column| self.is(column, Role::Open) && is_neutral(column) && column.values().all(is_state),
+                &|column| self.is(column, Role::State),
+            ],
+        );
+        let mut forms = Vec::new();
+        for (time, &state) in
+            self.times().into_iter().flat_map(|time| states.iter().map(move |state| (time, state)))
+        {
+            let nodes = self.nodes(&[time, state], true).into_iter().filter(|_| time.index != state.index);
+            forms.extend(nodes.map(|node| Form::Event { node, time, state }));
+        }
+        forms
+    }
+
+    fn periods(&self) -> Vec<Form<'a>> {
+        let mut forms = Vec::new();
+        for (bounds, is_outage) in self.bounds() {
+            let is_outage = is_outage || self.options.outages;
+            let mut states: Vec<Option<Col<'a>>> = self.states().into_iter().map(Some).collect();
+            if states.is_empty() || is_outage {
+                states = vec![None];
+            }
+            for node in self.nodes(&[], false) {
+                forms.extend(states.iter().map(|&state| Form::Period { node, bounds, state, is_outage }));
+            }
+        }
+        forms
+    }
+
+    /// The columns that can describe periods, and whether their headers speak of outages.
+    fn bounds(&self) -> Vec<(Bounds<'a>, bool)> {
+        let is_chosen = self.options.start.is_some() || self.options.end.is_some();
+        let mut starts = self.with(Role::Came);
+        let names_start = !starts.is_empty();
+        if !names_start {
+            starts = self.times();
+            starts.retain(|column| self.is(column, Role::Time));
+        }
+        let (ends, mut found) = (self.with(Role::Went), Vec::new());
+        for (&came, &went) in starts.iter().flat_map(|came| ends.iter().map(move |went| (came, went))) {
+            found.push((Bounds::StartEnd(came, went), false));
+            if !is_chosen
+                && [came, went].iter().any(|column| column.has(&[Word::Up, Word::Down, Word::Repair]))
+            {
+                found.push((Bounds::StartEnd(went, came), true));
+            }
+        }
+        narrow(
+            &mut found,
+            |(bounds, _)| matches!(bounds, Bounds::StartEnd(start, end) if is_before(start, end)),
+        );
+        // Next to a time and a state, a duration is that of a probe or a counter of uptime.
+        let is_poll = !names_start && !self.states().is_empty() && self.options.duration.is_none();
+        if !found.is_empty() || is_poll {
+            return found;
+        }
+        for duration in self.with(Role::Duration) {
+            for &time in starts.iter().chain(&ends) {
+                let is_end =
+                    if is_chosen { self.options.end.is_some() } else { time.has(&[Word::End, Word::Repair]) };
+                let bounds = if is_end {
+                    Bounds::EndDuration(time, duration)
+                } else {
+                    Bounds::StartDuration(time, duration)
+                };
+                let is_outage = [time, duration].iter().any(|column| column.has(&[Word::Down, Word::Repair]));
+                found.push((bounds, is_outage && !is_chosen));
+            }
+        }
+        found
+    }
+
+    /// A table with a time, and states under the names of nodes.
+    fn wide(&self) -> Vec<Form<'a>> {
+        let is_node = |column: &Column<'_>| {
+            let is_name = column.header.has_unknown
+                || column.name.contains(char::is_numeric)
+                || self.is(column, Role::Node)
+                || self.is(column, Role::Open);
+            self.options.wide || is_name && !column.name.is_empty() && column.most(is_state)
+        };
+        let mut forms = Vec::new();
+        for time in self.times().into_iter().filter(|time| self.is(time, Role::Time) || self.options.wide) {
+            let mut nodes = self.columns.clone();
+            nodes.retain(|node| {
+                node.index != time.index && !node.has(&[Word::Remark]) && node.values().next().is_some()
+            });
+            if self.options.node.is_none() && !nodes.is_empty() && nodes.iter().all(|node| is_node(node)) {
+                forms.push(Form::Wide { time, nodes });
+            }
+        }
+        forms
+    }
+}
+
+/// Whether a column has states that need no header.
+fn has_words(column: &Column<'_>) -> bool {
+    column.most(|cell| states::word(cell).is_some())
+}
+
+/// Whether most periods end after their start.
+fn is_before(start: &Column<'_>, end: &Column<'_>) -> bool {
+    let is_ordered =
+        |row: &Row<'_>| Some(time(start.cell(row), None).ok()? < time(end.cell(row), None).ok()?);
+    let (ordered, others): (Vec<bool>, Vec<bool>) =
+        start.rows.iter().filter_map(is_ordered).partition(|is| *is);
+    ordered.len() > others.len()
+}
+
+/// Three columns without names are a node, a time, and a state or an end. Their cells can show another order.
+fn without_header<'a>(columns: [Col<'a>; 3], options: &UptimeOptions) -> Vec<Form<'a>> {
+    let [first, second, state] = match columns {
+        [state, first, second] | [first, state, second] if has_words(state) && !has_words(columns[2]) => {
+            [first, second, state]
+        }
+        _ => columns,
+    };
+    if !state.values().any(is_text) && !has_bits(second, state) && options.up.is_empty() {
+        let bounds = Bounds::StartEnd(second, state);
+        return vec![Form::Period { node: first, bounds, state: None, is_outage: options.outages }];
+    }
+    let is_surely_time = |column: &Column<'_>| column.most(is_date) || column.has_times_since_1970();
+    let all_begin_up = |nodes: &Column<'_>| {
+        let mut known = HashSet::new();
+        let mut first_rows = nodes.rows.iter().filter(|row| known.insert(nodes.cell(row)));
+        first_rows.all(|row| states::is_up(state.cell(row), state, options) == Some(true))
+    };
+    let [node_first, time_first] =
+        [[first, second], [second, first]].map(|[node, time]| Form::Event { node, time, state });
+    if first.most(is_value) && !second.most(is_value) || is_surely_time(first) && !is_surely_time(second) {
+        vec![time_first]
+    } else if first.is_sorted_by(f64::le)
+        && all_begin_up(second)
+        && !all_begin_up(first)
+        && !is_surely_time(second)
+    {
+        vec![node_first, time_first]
+    } else {
+        vec![node_first]
+    }
+}
+
+/// Whether 0 and 1 in a column are states: they could not all be ends of periods.
+pub(super) fn has_bits(times: &Column<'_>, states: &Column<'_>) -> bool {
+    let is_end = |row: &Row<'_>| {
+        number(times.cell(row)).zip(number(states.cell(row))).is_some_and(|(from, to)| from < to)
+    };
+    let may_be_ends = states.name.is_empty() && states.rows.iter().all(is_end);
+    states.values().next().is_some() && states.values().all(is_state) && !may_be_ends
 }

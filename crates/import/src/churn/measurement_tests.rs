@@ -1,10 +1,30 @@
 //! Measurements of availability as programs write them, and random ones.
 
-use super::availability::{AvailabilityMeasurement, TraceSelection};
+use std::time::Duration;
+
+use proptest::prelude::*;
+use splay_model::script::SourceError;
 use splay_model::seed::SplitMix64;
 
+use super::UptimeOptions;
+use super::availability::{AvailabilityMeasurement, TraceSelection};
+use super::observation::{self, Observed};
+
+const S: fn(u64) -> Duration = Duration::from_secs;
+
+pub(super) fn parse(text: &str) -> Result<AvailabilityMeasurement, SourceError> {
+    AvailabilityMeasurement::parse(text, "t.csv", &UptimeOptions::default())
+}
+
+/// The observations of the only node.
+fn observed(text: &str) -> Vec<Observed> {
+    let read = observation::read(text, "t.csv", &UptimeOptions::default());
+    let [node] = read.unwrap_or_else(|error| panic!("{error}: {text}")).0.try_into().unwrap();
+    node
+}
+
 fn trace(text: &str) -> Vec<String> {
-    let measured = AvailabilityMeasurement::parse(text).unwrap_or_else(|error| panic!("{error}: {text}"));
+    let measured = parse(text).unwrap_or_else(|error| panic!("{error}: {text}"));
     let trace = measured.trace(&TraceSelection::default()).unwrap();
     trace.to_string().lines().map(str::to_owned).collect()
 }
@@ -28,11 +48,18 @@ fn programs_write_measurements_in_their_ways() {
         "node,outage_start,downtime\na,60,30\nb,0,30\nb,100,1\n",
         "node,time,down\na,0,0\na,60,1\na,90,0\nb,0,1\nb,30,0\nb,100,1\n",
         "Time,node1,node2,\n0,1.0e+00,0.0e+00,\n30,1,1,\n60,0,1,\n90,1,1,\n100,1,0,\n",
+        "Time,n1,n2\n0,1,0\n30,1,1\n60,0,1\n90,1,1\n100,1,0\n",
         "Time,node1,node2\n0,1,0\n30,1,1\n60,0,1\n90,1,1\n100,1,0\n",
         "node;time;state\na;46082,7708333333;up\na;46082,7715277778;down\na;46082,771875;up\n\
          b;46082,7711805556;up\nb;46082,7719907407;down\n",
         "#,node,time,state\n1,a,0,up\n2,a,60,down\n3,a,90,up\n4,b,30,up\n5,b,100,down\n",
-        "node,start,duration\na,0.75,0.0006944444\na,0.7510416667,0.0001157407\nb,0.7503472222,0.0008101852\n",
+        "0,add,a\n30,add,b\n60,remove,a\n90,add,a\n100,remove,b\n",
+        "peer,time,online\na,0,t\na,60,f\na,90,t\nb,30,t\nb,100,f\n",
+        "time,host,error\n0,a,false\n60,a,true\n90,a,false\n30,b,false\n100,b,true\n",
+        "id,monitor_id,status,time\n1,7,1,0\n2,8,1,30\n3,7,0,60\n4,7,1,90\n5,8,0,100\n",
+        "date,time,host,status\n2026-03-01,8:00:00,a,up\n2026-03-01,8:01:00,a,down\n2026-03-01,8:01:30,a,up\n\
+         2026-03-01,8:00:30,b,up\n2026-03-01,8:01:40,b,down\n",
+        "node,start,downtime\na,60,30\nb,0,30\nb,100,1\n",
         "node,start,duration\na,0.75,0.0006944444\na,0.7510416667,0.0001157407\nb,0.7503472222,0.0008101852\n",
         "event_id\tcomponent_id\tnode_id\tplatform_id\tnode_name\tevent_type\tevent_start_time\tevent_stop_time\tevent_end_reason\n\
          0\t0\t7\t1\tn7\t1\t5000\t5060\t8000\n1\t0\t7\t1\tn7\t0\t5060\t5090\t22\n2\t0\t7\t1\tn7\t1\t5090\t5100\t8000\n\
@@ -129,5 +156,177 @@ fn random_tables_mean_the_same() {
         expected.sort_by_key(|(first, _)| *first);
         let expected: Vec<String> = expected.into_iter().map(|(_, line)| line).collect();
         assert_eq!(trace(&text), expected, "seed {seed}\n{text}");
+    }
+}
+
+#[test]
+fn forms_of_an_observation() {
+    let expected = vec![Observed::Up(S(5)), Observed::Down(S(65))];
+    for text in [
+        "a 5 on\na 65 off",
+        "/* polled\nhourly */ a 5,up\na 65,down // reboot",
+        "round,port,connected\n5,80,1\n65,80,0",
+        "time,a,Remarks\n5,1,new disk\n65,0,down",
+        "\u{feff}a,5,1\na,65,0",
+        "\"a\",\"5\",\"Online\"\n\"a\",\"65\",\"Offline\"",
+        "time;state;host\n5;true;a\n65;false;a",
+        ",timestamp (ms),node,up\n0,5000,a,True\n1,65000,a,False",
+        "a 1970-01-01 00:00:05 up\na 1970-01-01 00:01:05 down",
+        "a,1970-01-01T00:00:05+00:00,up\na,1970-01-01T01:01:05+01:00,down",
+    ] {
+        assert_eq!(observed(text), expected, "{text}");
+    }
+    assert_eq!(observed("a,5,\n"), [Observed::Up(S(5))]);
+    assert_eq!(observed("a 0 1\n"), [Observed::During(S(0), S(1))]);
+}
+
+#[test]
+fn two_readings_are_a_question() {
+    for (text, line, part) in [
+        ("node,time,state\na,46082.77083,up\n", 2, "add `--unit days` or `--unit s`"),
+        ("node,start,duration\na,1600000000000,500\n", 2, "`--duration-unit s` or `--duration-unit ms`"),
+        ("a,b,c,d\n1,2,3,4\n", 1, "(`a`, `b`, `c`, `d`) is not `node,time,state`"),
+        ("1,2,3,4,5\n1,2,3,4,5\n", 1, "readings fit the columns `1`, `2`, `3`, `4`, `5`. Choose one"),
+        ("node,status,start,end\na,up,0,5\na,x,5,9\n", 3, "`x` is neither `up` nor `down`"),
+        ("node;start;end\na;5.000;6.000\n", 2, "write `5000`, or `5.0000` with a fourth decimal"),
+        ("time,node1,node2\n0,1,1\n5,about 1,0\n", 3, "`about 1` is neither `up` nor `down`"),
+        ("node\tstart\tend\na\t0\t5,000\na\t7,000\t9,000\na\t10,000\t11\n", 2, "may have thousands"),
+        ("{\"status\": \"success\"}\n", 1, "save the measurement as CSV"),
+        ("node,start,end\na,50,20\n", 2, "before it has begun"),
+        ("node,time,state\na,5,maybe\n", 2, "`maybe` is neither `up` nor `down`"),
+        ("node,start,end\na,0,20\nTotal,0,20\n", 3, "this row has sums"),
+        ("node,start,end\na,0,\na,50,70\n", 2, "the end is missing"),
+        ("node,time,state\n,0,up\n", 2, "the name of the node is missing"),
+        ("node,start,end\na,0,\"1,200\"\n", 2, "may have thousands or decimals"),
+        ("node,start,duration\na,0,\"1,200\"\n", 2, "may have thousands or decimals"),
+        ("node;start;end\na;0,5;1.200\n", 2, "`0,5`: has a comma where `1.200` has a point"),
+        (
+            "0 1 JOIN\n5 2 JOIN\n9 1 LEAVE\n",
+            1,
+            "--node 1 --time 2 --state 3  or  splay churn convert t.csv --node 2 --time 1",
+        ),
+        ("time,host,flapping\n0,a,true\n5,a,false\n", 1, "Name the columns"),
+        ("node,start,end,state\na,5,9,DOWN\n", 2, "add `--outages`"),
+        ("node,start,duration\na,0,99999999999999999:00\n", 2, "is negative or too long"),
+        ("node,start,duration\na,0,-1:00:00\n", 2, "is negative or too long"),
+    ] {
+        let error = parse(text).unwrap_err();
+        assert!(error.line == line && error.message.contains(part), "{text}: {error}");
+    }
+}
+
+#[test]
+fn cells_without_a_value_are_named() {
+    for (text, line, message) in [
+        ("node,time,state\na,5,\n", 2, "column `state`: the state is missing"),
+        ("a,5,up\n#DIV/0!,7,up\n", 2, "`#DIV/0!`: is an error of a spreadsheet, not a value"),
+    ] {
+        let error = parse(text).unwrap_err();
+        assert_eq!((error.line, error.message.as_str()), (line, message));
+    }
+    assert_eq!(observed("a,5,up\n,,\n").len(), 1);
+}
+
+#[test]
+fn unknown_times_are_named() {
+    let error = parse("a,01/02/2024,up").unwrap_err();
+    assert_eq!((error.line, error.column), (1, 3));
+    assert!(error.message.starts_with("column 2: `01/02/2024` is not a time"), "{error}");
+}
+
+#[test]
+fn headers_name_columns() {
+    for (text, note) in [
+        (
+            "id node time state\n1 n1 0 up\n2 n1 9 down",
+            "node `node`, time `time` in s, state `state`; 2 rows of 1 node",
+        ),
+        ("timestamp host reachable\n1600000000 5 1", "node `host`, time `timestamp` in s, state `reachable`"),
+        ("time instance up\n5 a 1", "node `instance`, time `time` in s, state `up`"),
+        ("LAST_SEEN NODE REASON\n5 a NodeReady", "node `NODE`, time `LAST_SEEN` in s, state `REASON`"),
+        ("id host start end\n17 a 0 600", "node `host`, up from `start` in s to `end`"),
+        ("name from to\na 0 600", "node `name`, up from `from` in s to `to`"),
+        ("end begin id\n600 0 7", "node `id`, up from `begin` in s to `end`"),
+        ("first_seen last_seen peer\n0 600 a", "node `peer`, up from `first_seen` in s to `last_seen`"),
+        ("node up down\na 100 600", "node `node`, up from `up` in s to `down`"),
+        ("node up down\na 600 100", "node `node`, down from `down` in s to `up`"),
+        (
+            "host outage_start outage_end\na 100 600",
+            "node `host`, down from `outage_start` in s to `outage_end`",
+        ),
+        (
+            "node failure_time repair_time\na 100 600",
+            "node `node`, down from `failure_time` in s to `repair_time`",
+        ),
+        (
+            "node start duration_min\na 100 600",
+            "node `node`, up from `start` in s for `duration_min` in minutes",
+        ),
+        ("logout uptime user\n100 60 a", "node `user`, up until `logout` in s for `uptime`"),
+        ("host time downtime\na 100 60", "node `host`, down from `time` in s for `downtime`"),
+        ("time a b\n0 1 0\n9 0 1", "time `time` in s, a column of states for each node"),
+        ("node time offline\na 0 1", "node `node`, time `time` in s, state `offline`, where true is down"),
+    ] {
+        let measured = parse(text).unwrap_or_else(|error| panic!("{error}: {text}"));
+        assert!(measured.note().starts_with(note), "{text}: {}", measured.note());
+    }
+}
+
+#[test]
+fn options_read_any_table() {
+    let name = |name: &str| Some(name.to_owned());
+    let none = UptimeOptions::default;
+    let (up, down) = (vec!["green".to_owned()], vec!["red".to_owned()]);
+    for (text, options) in [
+        (
+            "host,x,y,z\nh,a,0,green\nh,a,1,red\nh,a,3,green\nh,a,4,green\n",
+            UptimeOptions {
+                node: name("x"),
+                time: name("3"),
+                state: name("z"),
+                unit: Some(60.0),
+                up,
+                down,
+                ..none()
+            },
+        ),
+        (
+            "node,start,end,p,q\na,1,2,0,60\na,3,4,180,240\n",
+            UptimeOptions { start: name("p"), end: name("q"), ..none() },
+        ),
+        (
+            "node,p,q\na,60,1\na,240,1\n",
+            UptimeOptions { end: name("p"), duration: name("q"), duration_unit: Some(60.0), ..none() },
+        ),
+        (
+            "node,start,end,state\nb,0,180,DOWN\na,60,180,DOWN\nb,180,240,DOWN\n",
+            UptimeOptions { outages: true, ..none() },
+        ),
+        ("x,error\n0,1\n60,0\n180,1\n240,1\n", UptimeOptions { time: name("x"), wide: true, ..none() }),
+    ] {
+        let measured = AvailabilityMeasurement::parse(text, "t.csv", &options);
+        let trace =
+            measured.unwrap_or_else(|error| panic!("{error}: {text}")).trace(&TraceSelection::default());
+        assert_eq!(trace.unwrap().to_string(), "0 60 180\n", "{text}");
+    }
+}
+
+#[test]
+fn names_are_the_same_in_both_unicode_forms() {
+    let uptimes = |name: &str| parse(&format!("\u{e9},0,up\n{name},9,down\n")).unwrap();
+    assert_eq!(uptimes("e\u{301}"), uptimes("\u{e9}"));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1000))]
+
+    #[test]
+    fn no_table_panics(
+        text in "(from|to|ms|node|time|start|end|duration|up|down|a|é|0|1|2|2.5|1e300|-|:|#|//|\"|2026-03-01|[,,;\t \n\n]){0,30}",
+    ) {
+        let _ = parse(&text).map_err(|error| error.excerpt());
+        let _ = super::trace::parse(&text).map_err(|error| error.excerpt());
+        let _ = crate::topology::parse(&text);
+        let _ = crate::reference::read(&text, ["1", "2"], |_| None);
     }
 }

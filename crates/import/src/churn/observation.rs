@@ -1,30 +1,18 @@
-//! Parses measurements of availability: a text with one observation a line, in any order of lines.
-//!
-//! ```text
-//! # node, time, state: up or down, on or off, true or false, 1 or 0
-//! a7f3, 0, up
-//! a7f3, 1200, down
-//! # or node, time from, time to
-//! b001, 300, 4500
-//! ```
-//!
-//! A node is any word. Times are seconds from any origin, milliseconds and shorter units since 1970, or dates. Blanks,
-//! commas, semicolons or tabs separate the fields. `#` begins a comment. The first line may name the columns; then
-//! they may be in any order. Observations may repeat what is known, as those of a poll do.
+//! Reads the cells of a table of uptimes whose columns are known. Rows can be in any order, and can repeat what is
+//! known, as those of a poll do.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::time::Duration;
 
-use super::columns::{
-    Columns, Statement, Table, has_remarks, names_dates, state, state_or_bit, unit_of, with_heading,
-    without_heading,
-};
-use super::fields;
-use super::times::{TimeUnit, guessed_unit, is_day_number, length, time};
-use splay_model::script::SourceError;
-use splay_model::table::{DecimalMarks, Separator, is_missing, names_a_sum, number};
+use super::UptimeOptions;
+use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
+use super::states::is_up;
+use crate::table::cell::{is_missing, is_total, number, unit_name};
+use crate::table::header::Word;
+use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
+use crate::table::{Column, Reading, Row, Table, TableError, counted};
 
-/// Statement of a line about its node.
+/// Statement of a row about its node.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Observed {
     Up(Duration),
@@ -33,372 +21,324 @@ pub(super) enum Observed {
 }
 
 impl Observed {
-    /// The first and the last time in the line.
-    pub(super) fn times(self) -> (Duration, Duration) {
+    /// The first and the last time in the row.
+    pub fn times(self) -> (Duration, Duration) {
         match self {
             Observed::Up(at) | Observed::Down(at) => (at, at),
             Observed::During(from, to) => (from, to),
         }
     }
+
+    fn state(is_up: bool, at: Duration) -> Observed {
+        if is_up { Observed::Up(at) } else { Observed::Down(at) }
+    }
 }
 
-/// A measurement whose columns are known.
-struct Measurement<'a> {
-    table: Table<'a>,
-    separator: Separator,
-    columns: Columns,
-    /// Names of the columns; empty: the file has none.
-    headings: Vec<&'a str>,
+/// The observations of each node, in the order in which the table names the nodes.
+pub(super) type Observations = Vec<Vec<Observed>>;
+
+/// Reads a table. The note says in one line how it was understood. Errors have commands for `file`.
+pub(super) fn read(
+    text: &str,
+    file: &str,
+    options: &UptimeOptions,
+) -> Result<(Observations, String), TableError> {
+    let mut table = Table::read(text, options.header)?;
+    // The three fields of a line can have different separators: `a 5,up`.
+    let spaced;
+    if !table.has_header && table.rows[0].cells.len() == 2 {
+        spaced = text.replace([',', ';', '\t'], " ");
+        table = Table::read(&spaced, options.header)?;
+    }
+    let first = &table.rows[0];
+    if text.trim_start().starts_with(['{', '[', '<']) {
+        return Err(first.error("file", "is JSON or XML, and no table: save the measurement as CSV"));
+    }
+    let mut columns = table.columns()?;
+    if !table.has_header && columns.len() == FAILURE_TRACE.len() {
+        columns = columns.into_iter().zip(FAILURE_TRACE).map(|(column, name)| column.named(name)).collect();
+    }
+    let forms = columns::forms(&table, &columns, options)?.into_iter();
+    let readings: Vec<UptimeReading<'_>> =
+        forms.map(|form| UptimeReading { form, columns: &columns, options }).collect();
+    table.only_reading(&readings, file)
 }
 
-impl<'a> Measurement<'a> {
-    fn wrong(&self, row: usize, column: usize, message: impl Into<String>) -> SourceError {
-        let (number, original) = self.table.lines[row];
-        let (from, length) = self.table.fields[row * self.table.width + column];
-        SourceError::at(number, original, from as usize, (from + length) as usize, message)
-    }
+struct UptimeReading<'a> {
+    form: Form<'a>,
+    columns: &'a [Column<'a>],
+    options: &'a UptimeOptions,
+}
 
-    /// Parses a column of times.
-    fn times(&self, column: usize) -> Result<Vec<Option<Duration>>, SourceError> {
-        let named = self.headings.get(column).and_then(|heading| unit_of(heading));
-        let has_dates = self.headings.get(column).is_some_and(|heading| names_dates(heading));
-        let unit = match named {
-            Some(seconds) => Ok(TimeUnit::Seconds(seconds)),
-            None if has_dates
-                && (0..self.table.lines.len()).all(|row| is_day_number(self.table.cell(row, column))) =>
-            {
-                Ok(TimeUnit::Seconds(86_400.0))
-            }
-            None => {
-                let rows = 0..self.table.lines.len();
-                let columns = self.time_columns();
-                guessed_unit(
-                    columns
-                        .iter()
-                        .flat_map(|&column| rows.clone().map(move |row| self.table.cell(row, column))),
-                )
-            }
+/// A column of times and the seconds of its unit.
+#[derive(Clone, Copy)]
+struct Times<'a> {
+    column: &'a Column<'a>,
+    unit: Option<f64>,
+    /// The next column, if it has the time of day.
+    clock: Option<&'a Column<'a>>,
+}
+
+impl Times<'_> {
+    fn at(&self, row: &Row<'_>) -> Result<Duration, TableError> {
+        let cell = self.column.cell(row);
+        let time = match self.clock.filter(|_| is_day(cell)) {
+            _ if is_missing(cell) => Err("the time is missing".to_owned()),
+            Some(clock) => time::time(&format!("{cell} {}", clock.cell(row)), None),
+            None => time::time(cell, self.unit),
         };
-        let unit = unit.map_err(|problem| {
-            let problem = format!("`{}` {problem}", self.table.cell(0, column));
-            self.wrong(0, column, problem)
-        })?;
-        let parsed = |row: usize| {
-            let cell = self.table.cell(row, column);
-            if is_missing(cell) {
-                return Ok(None);
-            }
-            time(cell, unit).map(Some).map_err(|message| self.wrong(row, column, message))
-        };
-        (0..self.table.lines.len()).map(parsed).collect()
+        time.map_err(|problem| self.column.error(row, problem))
     }
 
-    /// Parses a column of times of which none may be missing.
-    fn all_times(&self, column: usize) -> Result<Vec<Duration>, SourceError> {
-        let times = self.times(column)?.into_iter().enumerate();
-        times.map(|(row, at)| at.ok_or_else(|| self.wrong(row, column, "the time is missing"))).collect()
-    }
-
-    fn observations(&self) -> Result<Vec<(&'a str, Observed)>, SourceError> {
-        let rows = 0..self.table.lines.len();
-        let node = |row: usize| self.table.cell(row, self.columns.node);
-        if let Some(row) = rows.clone().find(|&row| node(row).is_empty()) {
-            return Err(self.wrong(row, self.columns.node, "the name of the node is missing"));
+    fn described(&self) -> String {
+        let Times { column, unit, clock } = self;
+        let is_short = |cell: &str| number(cell).is_some_and(|number| number >= MAX_SECONDS as f64);
+        match (clock, unit) {
+            (Some(clock), _) => format!("{column} and {clock}"),
+            _ if column.most(is_date) || column.most(|cell| number(cell).is_none()) => column.to_string(),
+            (_, None) if column.most(is_short) => format!("{column} in ms, us or ns since 1970"),
+            _ => format!("{column} in {}", unit_name(unit.unwrap_or(1.0))),
         }
-        self.check_decimal_marks()?;
-        match self.columns.statement {
-            Statement::State { at, state, named, inverted } => {
-                let observed = self.states(at, state, named, inverted)?;
-                Ok(rows.map(node).zip(observed).collect())
+    }
+}
+
+/// Collects observations by node.
+#[derive(Default)]
+struct Nodes<'a> {
+    numbers: HashMap<&'a str, usize>,
+    observations: Observations,
+}
+
+impl<'a> Nodes<'a> {
+    fn named(&mut self, name: &'a str) -> &mut Vec<Observed> {
+        let next = self.observations.len();
+        let number = *self.numbers.entry(name).or_insert(next);
+        self.observations.resize_with(self.numbers.len(), Vec::new);
+        &mut self.observations[number]
+    }
+
+    fn of(&mut self, node: &Column<'a>, row: &Row<'a>) -> Result<&mut Vec<Observed>, TableError> {
+        let is_last = node.rows.last().is_some_and(|last| last.line == row.line);
+        match node.cell(row) {
+            "" => Err(node.error(row, "the name of the node is missing")),
+            name if is_last && is_total(name) => {
+                Err(node.error(row, "this row has sums, and no measurement: delete it"))
             }
-            Statement::Wide { at } => {
-                let times = self.all_times(at)?;
-                let mut found = Vec::new();
-                for column in (0..self.table.width)
-                    .filter(|&column| column != at && !has_remarks(self.headings[column]))
-                {
-                    for (row, &at) in times.iter().enumerate() {
-                        let Some(up) = state_or_bit(self.table.cell(row, column)) else { continue };
-                        found.push((
-                            self.headings[column],
-                            if up { Observed::Up(at) } else { Observed::Down(at) },
-                        ));
-                    }
-                }
-                Ok(found)
-            }
-            Statement::Period { up, down, state, may_be_outage } => {
-                let (ups, downs) = (self.all_times(up)?, self.times(down)?);
-                let both = ups.iter().zip(&downs).filter_map(|(up, down)| Some((up, (*down)?)));
-                let outages =
-                    may_be_outage && both.clone().count() > 0 && both.clone().all(|(up, down)| down < *up);
-                let mut latest: HashMap<&str, Duration> = HashMap::new();
-                for row in rows.clone() {
-                    let known = latest.entry(node(row)).or_default();
-                    *known = ups[row].max(*known);
-                }
-                let mut found = Vec::new();
-                for row in rows {
-                    let (name, from) = (node(row), ups[row]);
-                    match downs[row] {
-                        Some(to) if outages => {
-                            found.extend([(name, Observed::Down(to)), (name, Observed::Up(from))])
-                        }
-                        Some(to) if to <= from => {
-                            let text = self.table.cell(row, down);
-                            let message = format!("this period ends at {text}, before it has begun");
-                            return Err(self.wrong(row, down, message));
-                        }
-                        Some(to) if !self.was_up(row, state)? => {
-                            found.extend([(name, Observed::Down(from)), (name, Observed::Down(to))]);
-                        }
-                        Some(to) => found.push((name, Observed::During(from, to))),
-                        None if latest[name] > from => {
-                            return Err(self.wrong(
-                                row,
-                                down,
-                                "the end is missing, and the node starts again later",
-                            ));
-                        }
-                        None => found.push((name, Observed::Up(from))),
-                    }
-                }
-                Ok(if outages { with_beginnings(found) } else { found })
-            }
-            Statement::Length { at: start, since, length: column, outage } => {
-                let times = self.all_times(start)?;
-                let unit = self.headings.get(column).and_then(|heading| unit_of(heading));
-                let unit =
-                    unit.or(match guessed_unit(rows.clone().map(|row| self.table.cell(row, column))) {
-                        Ok(TimeUnit::Seconds(days)) => Some(days),
-                        _ => None,
-                    });
-                let mut found = Vec::new();
-                for row in rows {
-                    let (name, at, text) = (node(row), times[row], self.table.cell(row, column));
-                    let length = length(text, unit).map_err(|message| self.wrong(row, column, message))?;
-                    // Times since 1970 in milliseconds have probably lengths in milliseconds too.
-                    let is_scaled = |cell: &str| number(cell).is_some_and(|number| number >= 1e11);
-                    if unit.is_none() && number(text).is_some() && is_scaled(self.table.cell(row, start)) {
-                        let message = "has no unit: call the column `duration_s` or `duration_ms`";
-                        return Err(self.wrong(row, column, format!("`{text}` {message}")));
-                    }
-                    let (from, to) = if since { (at, at + length) } else { (at.saturating_sub(length), at) };
-                    if from == to {
-                        continue;
-                    }
-                    if outage {
-                        found.extend([(name, Observed::Down(from)), (name, Observed::Up(to))]);
-                    } else {
-                        found.push((name, Observed::During(from, to)));
-                    }
-                }
-                Ok(if outage { with_beginnings(found) } else { found })
-            }
+            name => Ok(self.named(name)),
         }
     }
 
-    /// Refuses times whose commas and points can be read in two ways.
-    fn check_decimal_marks(&self) -> Result<(), SourceError> {
-        let mut marks = DecimalMarks::new(self.separator);
-        let cells = || {
-            let mut columns = self.time_columns();
-            if let Statement::Length { length, .. } = self.columns.statement {
-                columns.push(length);
+    /// Takes the periods as outages, which can overlap. Nodes are up before, between and after them.
+    fn invert(&mut self) {
+        let start =
+            self.observations.iter().flatten().map(|outage| outage.times().0).min().unwrap_or_default();
+        for node in &mut self.observations {
+            let mut outages = std::mem::take(node);
+            outages.sort_by_key(|outage| outage.times());
+            let mut up_since = Some(start);
+            for outage in outages {
+                let (from, to) = outage.times();
+                node.extend(up_since.filter(|since| *since < from).map(Observed::Up));
+                node.push(Observed::Down(from));
+                up_since = up_since.filter(|_| outage != Observed::Up(from)).map(|since| since.max(to));
             }
-            (0..self.table.lines.len())
-                .flat_map(move |row| columns.clone().into_iter().map(move |column| (row, column)))
-        };
-        for (row, column) in cells() {
-            let cell = self.table.cell(row, column);
-            if number(cell).is_some() {
-                marks.add(row as u32, cell);
-            }
-        }
-        let Some((row, cell, question)) = marks.doubt(true) else { return Ok(()) };
-        let place =
-            cells().find(|&(other, column)| other == row as usize && self.table.cell(other, column) == cell);
-        let (row, column) = place.unwrap_or_default();
-        Err(self.wrong(row, column, format!("`{cell}` {question}")))
-    }
-
-    /// Whether a node was up in a period.
-    fn was_up(&self, row: usize, state: Option<usize>) -> Result<bool, SourceError> {
-        let Some(column) = state else { return Ok(true) };
-        let text = self.table.cell(row, column);
-        state_or_bit(text)
-            .ok_or_else(|| self.wrong(row, column, format!("`{text}` is neither `up` nor `down`")))
-    }
-
-    fn time_columns(&self) -> Vec<usize> {
-        match self.columns.statement {
-            Statement::State { at, .. } | Statement::Wide { at } | Statement::Length { at, .. } => vec![at],
-            Statement::Period { up, down, .. } => vec![up, down],
+            node.extend(up_since.map(Observed::Up));
         }
     }
+}
 
-    /// Interprets lines with a node, a time, and a state or the end of a period.
-    fn states(
+impl<'a> UptimeReading<'a> {
+    /// `related` are the columns with the same unit.
+    fn times(&self, column: &'a Column<'a>, related: &[&Column<'_>]) -> Result<Times<'a>, TableError> {
+        let unit = if self.options.unit.is_some() { self.options.unit } else { time::unit(column, related)? };
+        let has_clock =
+            |next: &&Column<'_>| !next.has(&[Word::Duration]) && next.most(is_clock) && column.most(is_day);
+        Ok(Times { column, unit, clock: self.columns.get(column.index + 1).filter(has_clock) })
+    }
+
+    fn state(&self, column: &Column<'a>, row: &Row<'a>) -> Result<bool, TableError> {
+        let cell = column.cell(row);
+        is_up(cell, column, self.options).ok_or_else(|| {
+            let unknown =
+                format!("`{cell}` is neither `up` nor `down`. List the states with `--up` and `--down`");
+            column.error(row, if is_missing(cell) { "the state is missing".to_owned() } else { unknown })
+        })
+    }
+
+    /// A column of states can also have the ends of periods.
+    fn events(
         &self,
-        at: usize,
-        column: usize,
-        named: bool,
-        inverted: bool,
-    ) -> Result<Vec<Observed>, SourceError> {
-        let times = self.all_times(at)?;
-        let cell = |row: usize| self.table.cell(row, column);
-        let rows = 0..self.table.lines.len();
-        // 0 and 1 are states if they could not all be ends of periods.
-        let bits = rows.clone().all(|row| state_or_bit(cell(row)).is_some())
-            && (named
-                || rows
-                    .clone()
-                    .any(|row| matches!(cell(row), "0" | "0.0") || times[row] >= Duration::from_secs(1)));
-        let heading = self.headings.get(at).and_then(|heading| unit_of(heading));
-        let unit = heading.map_or(TimeUnit::ByMagnitude, TimeUnit::Seconds);
-        let observed = |row: usize| {
-            let (at, text) = (times[row], cell(row));
-            match if bits { state_or_bit(text) } else { state(text) } {
-                Some(up) if up != inverted => Ok(Observed::Up(at)),
-                Some(_) => Ok(Observed::Down(at)),
-                None if is_missing(text) && named => Err(self.wrong(row, column, "the state is missing")),
-                // The node is still up.
-                None if is_missing(text) => Ok(Observed::Up(at)),
-                None if text.starts_with(|c: char| c.is_ascii_digit()) => {
-                    let to = time(text, unit).map_err(|message| self.wrong(row, column, message))?;
-                    if to <= at {
-                        let message = format!("this period ends at {text}, before it has begun");
-                        return Err(self.wrong(row, column, message));
-                    }
-                    Ok(Observed::During(at, to))
-                }
-                None => Err(self.wrong(row, column, format!("`{text}` is neither `up`, `down` nor a time"))),
+        [node, time, state]: [&'a Column<'a>; 3],
+        nodes: &mut Nodes<'a>,
+    ) -> Result<String, TableError> {
+        let starts = self.times(time, &[time])?;
+        let ends = Times { column: state, clock: None, ..starts };
+        let has_only_states = !self.options.up.is_empty() || has_bits(time, state);
+        for row in node.rows {
+            let (own, at, cell) = (nodes.of(node, row)?, starts.at(row)?, state.cell(row));
+            own.push(if cell.starts_with(|c: char| c.is_ascii_digit()) && !has_only_states {
+                Observed::During(at, end_after(at, ends, row)?)
+            } else if is_missing(cell) && state.name.is_empty() {
+                Observed::Up(at)
+            } else {
+                Observed::state(self.state(state, row)?, at)
+            });
+        }
+        let inverted =
+            if state.has(&[Word::Down]) && self.options.up.is_empty() { ", where true is down" } else { "" };
+        Ok(format!("node {node}, time {}, state {state}{inverted}", starts.described()))
+    }
+
+    /// The start and the end of the period in each row, and their columns in words. A period without an end still lasts.
+    fn periods(&self, bounds: Bounds<'a>) -> Result<(Vec<(Duration, Option<Duration>)>, String), TableError> {
+        let (time, duration) = match bounds {
+            Bounds::StartEnd(start, end) => {
+                let [starts, ends] = [self.times(start, &[start, end])?, self.times(end, &[start, end])?];
+                let period = |row: &Row<'_>| {
+                    let from = starts.at(row)?;
+                    Ok((from, (!is_missing(end.cell(row))).then(|| end_after(from, ends, row)).transpose()?))
+                };
+                let periods = start.rows.iter().map(period).collect::<Result<_, TableError>>()?;
+                return Ok((periods, format!("from {} to {}", starts.described(), ends.described())));
             }
+            Bounds::StartDuration(time, duration) | Bounds::EndDuration(time, duration) => (time, duration),
         };
-        rows.map(observed).collect()
+        let (times, is_start) = (self.times(time, &[time])?, matches!(bounds, Bounds::StartDuration(..)));
+        let unit = self.options.duration_unit.or_else(|| time::unit(duration, &[duration]).ok().flatten());
+        let period = |row: &Row<'_>| {
+            let (at, cell) = (times.at(row)?, duration.cell(row));
+            // Next to times in milliseconds, durations can be seconds or not.
+            let is_seconds = number(time.cell(row)).is_none_or(|number| number < MAX_SECONDS as f64);
+            if unit.is_none() && number(cell).is_some() && !is_seconds {
+                let problem =
+                    format!("`{cell}` has no unit: add `--duration-unit s` or `--duration-unit ms`");
+                return Err(duration.error(row, problem));
+            }
+            let length = time::length(cell, unit).map_err(|problem| duration.error(row, problem))?;
+            Ok(if is_start { (at, Some(at + length)) } else { (at.saturating_sub(length), Some(at)) })
+        };
+        let lengths = Times { column: duration, unit, clock: None }.described();
+        let note = format!("{} {} for {lengths}", if is_start { "from" } else { "until" }, times.described());
+        Ok((time.rows.iter().map(period).collect::<Result<_, _>>()?, note))
+    }
+
+    fn add_periods(
+        &self,
+        (node, bounds, state, is_outage): (&'a Column<'a>, Bounds<'a>, Option<&'a Column<'a>>, bool),
+        nodes: &mut Nodes<'a>,
+    ) -> Result<String, TableError> {
+        let (periods, note) = self.periods(bounds)?;
+        let mut last_starts: HashMap<&str, Duration> = HashMap::new();
+        for (row, (from, _)) in node.rows.iter().zip(&periods) {
+            last_starts.entry(node.cell(row)).and_modify(|last| *last = *from.max(last)).or_insert(*from);
+        }
+        let mut is_ever_up = false;
+        for (row, (from, to)) in node.rows.iter().zip(periods) {
+            let own = nodes.of(node, row)?;
+            let is_up = state.map_or(Ok(true), |state| self.state(state, row))?;
+            is_ever_up |= is_up;
+            match to {
+                None if last_starts[node.cell(row)] > from => {
+                    return Err(node.error(row, "the end is missing, and the node has a later period"));
+                }
+                None => own.push(Observed::state(is_up, from)),
+                Some(to) if to == from => {}
+                Some(to) if is_up => own.push(Observed::During(from, to)),
+                Some(to) => own.extend([Observed::Down(from), Observed::Down(to)]),
+            }
+        }
+        if let Some(state) = state.filter(|_| !is_ever_up) {
+            let problem = "all periods are down. If the nodes are up at all other times, add `--outages`";
+            return Err(state.error(&node.rows[0], problem));
+        }
+        if is_outage {
+            nodes.invert();
+        }
+        let state =
+            state.map_or(if is_outage { "down" } else { "up" }.to_owned(), |state| format!("state {state}"));
+        Ok(format!("node {node}, {state} {note}"))
+    }
+
+    fn wide(
+        &self,
+        time: &'a Column<'a>,
+        columns: &[&'a Column<'a>],
+        nodes: &mut Nodes<'a>,
+    ) -> Result<String, TableError> {
+        let times = self.times(time, &[time])?;
+        for row in time.rows {
+            let at = times.at(row)?;
+            for column in columns.iter().filter(|column| !is_missing(column.cell(row))) {
+                // The header is a name, and says nothing about `true`.
+                let unnamed = Column::unnamed(column.index, column.rows);
+                nodes.named(column.name).push(Observed::state(self.state(&unnamed, row)?, at));
+            }
+        }
+        Ok(format!("time {}, a column of states for each node", times.described()))
+    }
+
+    /// The columns of this reading, with the options that name them.
+    fn roles(&self) -> Vec<(&'static str, &'a Column<'a>)> {
+        match self.form {
+            Form::Event { node, time, state } => vec![("node", node), ("time", time), ("state", state)],
+            Form::Wide { time, .. } => vec![("time", time)],
+            Form::Period { node, bounds, state, .. } => {
+                let bounds = match bounds {
+                    Bounds::StartEnd(start, end) => [("start", start), ("end", end)],
+                    Bounds::StartDuration(start, duration) => [("start", start), ("duration", duration)],
+                    Bounds::EndDuration(end, duration) => [("end", end), ("duration", duration)],
+                };
+                [("node", node)]
+                    .into_iter()
+                    .chain(bounds)
+                    .chain(state.map(|state| ("state", state)))
+                    .collect()
+            }
+        }
     }
 }
 
-/// Adds that each node was up before its first outage.
-fn with_beginnings(mut outages: Vec<(&str, Observed)>) -> Vec<(&str, Observed)> {
-    let start = outages.iter().map(|(_, observed)| observed.times().0).min().unwrap_or_default();
-    let down: HashSet<&str> = outages
-        .iter()
-        .filter(|(_, observed)| *observed == Observed::Down(start))
-        .map(|(name, _)| *name)
-        .collect();
-    let mut known = HashSet::new();
-    let up: Vec<&str> = outages
-        .iter()
-        .map(|(name, _)| *name)
-        .filter(|name| !down.contains(name) && known.insert(*name))
-        .collect();
-    outages.extend(up.into_iter().map(|name| (name, Observed::Up(start))));
-    outages
+fn end_after(start: Duration, ends: Times<'_>, row: &Row<'_>) -> Result<Duration, TableError> {
+    let end = ends.at(row)?;
+    let problem = || format!("this period ends at {}, before it has begun", ends.column.cell(row));
+    if end < start { Err(ends.column.error(row, problem())) } else { Ok(end) }
 }
 
-/// Parses all observations, with the names of their nodes.
-pub(super) fn parse(text: &str) -> Result<Vec<(&str, Observed)>, SourceError> {
-    let (table, headings, separator) = fields::read(text)?;
-    if table.lines.is_empty() {
-        return Ok(Vec::new());
-    }
-    let columns = if headings.is_empty() {
-        without_heading(&table)
-            .ok_or("names no columns: write a heading such as `node,time,state`".to_owned())
-    } else {
-        with_heading(&headings, &table)
-    };
-    let columns = columns.map_err(|message| {
-        // The heading is the line before the first row.
-        let (number, line) = table.lines[0];
-        let heading = text
-            .lines()
-            .enumerate()
-            .find(|(_, line)| headings.first().is_some_and(|name| line.contains(name)));
-        let (number, line) = heading.map_or((number, line), |(index, line)| (index as u32 + 1, line));
-        SourceError::at(number, line, 0, line.len(), message)
-    })?;
-    let last = table.lines.len() - 1;
-    let measurement = Measurement { table, separator, columns, headings };
-    let name = measurement.table.cell(last, measurement.columns.node);
-    if names_a_sum(name) {
-        return Err(measurement.wrong(
-            last,
-            measurement.columns.node,
-            "this row has sums, and no measurement: delete it",
-        ));
-    }
-    measurement.observations()
-}
+impl Reading for UptimeReading<'_> {
+    const COMMAND: &'static str = "splay churn convert";
+    const OPTIONS: &'static str =
+        "--node COLUMN --time COLUMN --state COLUMN (or --start COLUMN --end COLUMN)";
+    const CONTENT: &'static str = "`node,time,state`, `node,start,end` or `node,start,duration`";
+    type Result = (Observations, String);
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const S: fn(u64) -> Duration = Duration::from_secs;
-
-    #[test]
-    fn forms_of_an_observation() {
-        let expected = vec![("a", Observed::Up(S(5))), ("a", Observed::Down(S(65)))];
-        for text in [
-            "a 5 on\na 65 off",
-            "time,a,Remarks\n5,1,new disk\n65,0,down",
-            "\u{feff}a,5,1\na,65,0",
-            "\"a\",\"5\",\"Online\"\n\"a\",\"65\",\"Offline\"",
-            "time;state;host\n5;true;a\n65;false;a",
-            ",timestamp (ms),node,up\n0,5000,a,True\n1,65000,a,False",
-            "a 1970-01-01 00:00:05 up\na 1970-01-01 00:01:05 down",
-            "a,1970-01-01T00:00:05+00:00,up\na,1970-01-01T01:01:05+01:00,down",
-        ] {
-            assert_eq!(parse(text).unwrap(), expected, "{text}");
-        }
-        assert_eq!(parse("a,5,\n").unwrap(), [("a", Observed::Up(S(5)))]);
-        assert_eq!(parse("a 0 1\n").unwrap(), [("a", Observed::During(S(0), S(1)))]);
+    fn options(&self) -> String {
+        let option =
+            |(role, column): (&str, &Column<'_>)| format!("--{role} {}", column.argument(self.columns));
+        let flag = match self.form {
+            Form::Wide { .. } => " --wide",
+            Form::Period { is_outage: true, .. } => " --outages",
+            _ => "",
+        };
+        self.roles().into_iter().map(option).collect::<Vec<String>>().join(" ") + flag
     }
 
-    #[test]
-    fn two_readings_are_a_question() {
-        for (text, line, part) in [
-            ("node,time,state\na,46082.77083,up\n", 2, "call the column `time (days)` or `time (s)`"),
-            ("node,start,duration\na,1600000000000,500\n", 2, "`duration_s` or `duration_ms`"),
-            ("a,b,c,d\n1,2,3,4\n", 1, "Call the columns `node,time,state`"),
-            ("1,2,3,4,5\n1,2,3,4,5\n", 1, "write a heading such as"),
-            ("node,status,start,end\na,up,0,5\na,x,5,9\n", 3, "`x` is neither `up` nor `down`"),
-            ("node;start;end\na;5.000;6.000\n", 2, "write `5000`, or `5.0000` with a fourth decimal"),
-            ("time,node1,node2\n0,1,1\n5,about 1,0\n", 1, "which column has the states?"),
-            ("node\tstart\tend\na\t0\t5,000\na\t7,000\t9,000\na\t10,000\t11\n", 2, "may have thousands"),
-            ("{\"status\": \"success\"}\n", 1, "save the measurement as CSV"),
-            ("node,start,end\na,50,20\n", 2, "before it has begun"),
-            ("node,time,state\na,5,maybe\n", 2, "neither `up`, `down`"),
-            ("node,start,end\na,0,20\nTotal,0,20\n", 3, "this row has sums"),
-            ("node,start,end\na,0,\na,50,70\n", 2, "the end is missing"),
-            ("node,time,state\n,0,up\n", 2, "the name of the node is missing"),
-            ("node,start,end\na,0,\"1,200\"\n", 2, "may have thousands or decimals"),
-            ("node,start,duration\na,0,\"1,200\"\n", 2, "may have thousands or decimals"),
-            ("node;start;end\na;0,5;1.200\n", 2, "`0,5` has a comma where `1.200` has a point"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(error.line == line && error.message.contains(part), "{text}: {error}");
-        }
+    fn read(&self, table: &Table<'_>) -> Result<(Observations, String), TableError> {
+        let has_times = |(role, column)| (!["node", "state"].contains(&role)).then_some(column);
+        let times: Vec<&Column<'_>> = self.roles().into_iter().filter_map(has_times).collect();
+        Column::check_decimal_marks(&times, table.separator, true)?;
+        let mut nodes = Nodes::default();
+        let note = match self.form {
+            Form::Event { node, time, state } => self.events([node, time, state], &mut nodes)?,
+            Form::Period { node, bounds, state, is_outage } => {
+                self.add_periods((node, bounds, state, is_outage), &mut nodes)?
+            }
+            Form::Wide { time, nodes: ref columns } => self.wide(time, columns, &mut nodes)?,
+        };
+        let (rows, count) = (counted(table.body().len(), "row"), counted(nodes.observations.len(), "node"));
+        Ok((nodes.observations, format!("{note}; {rows} of {count}{}", table.skipped())))
     }
 
-    #[test]
-    fn cells_without_a_value_are_named() {
-        for (text, line, message) in [
-            ("node,time,state\na,5,\n", 2, "the state is missing"),
-            ("a,5,up\n#DIV/0!,7,up\n", 2, "`#DIV/0!` is an error of a spreadsheet, not a value"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert_eq!((error.line, error.message.as_str()), (line, message));
-        }
-        assert_eq!(parse("a,5,up\n,,\n").unwrap().len(), 1);
-    }
-
-    #[test]
-    fn unknown_times_are_named() {
-        let error = parse("a,01/02/2024,up").unwrap_err();
-        assert_eq!((error.line, error.column), (1, 3));
-        assert!(error.message.starts_with("`01/02/2024` is not a time"), "{error}");
+    fn agree(one: &Self::Result, other: &Self::Result) -> bool {
+        one.0 == other.0
     }
 }

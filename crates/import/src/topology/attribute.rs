@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 
-use super::heading::{Heading, Quantity};
+use crate::table::cell::is_missing;
+use crate::table::header::Header;
 use splay_model::quantity::rate_unit;
-use splay_model::table::is_missing;
 
-/// Names without `_`, `-` and blanks, and milliseconds of one unit. Of several in an edge the first counts.
+/// Names without `_`, `-` and spaces, and milliseconds of one unit. Of several in an edge the first counts.
 const LATENCY: &[(&str, f64)] = &[
     ("latencyms", 1.0),
     ("latency", 1.0),
@@ -112,19 +112,19 @@ impl Property {
         if let Some(bits) = named_rate(name) {
             return Property::Bandwidth { rank: 0, bits };
         }
-        let heading = Heading::parse(name);
-        if !heading.is_latency() {
+        let header = Header::parse(name);
+        if !header.is_latency() {
             return Property::Unknown;
         }
-        if let Some(unit) = heading.unknown_unit {
+        if let Some(unit) = header.unknown_unit {
             return Property::UnknownUnit(unit);
         }
-        let milliseconds = heading.unit.unwrap_or(1e-3) * 1e3;
-        match heading.quantity {
-            Some(Quantity::RoundTrip) => {
-                Property::Latency { rank: 200 + heading.statistic as usize, milliseconds: milliseconds / 2.0 }
-            }
-            _ => Property::Latency { rank: 100 + heading.statistic as usize, milliseconds },
+        let milliseconds = header.unit.unwrap_or(1e-3) * 1e3;
+        let statistic = header.statistic() as usize;
+        if header.round_trip() == Some(true) {
+            Property::Latency { rank: 200 + statistic, milliseconds: milliseconds / 2.0 }
+        } else {
+            Property::Latency { rank: 100 + statistic, milliseconds }
         }
     }
 }

@@ -46,7 +46,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
             raw.edges.push(RawEdge {
                 source: edge.required("source")?.to_owned(),
                 target: edge.required("target")?.to_owned(),
-                directed: edge.text("directed").map_or(directed, |text| text == "true"),
+                directed: edge.text("directed").map_or(directed, |text| ["true", "1"].contains(&text.trim())),
                 attributes: keys.attributes(edge, &keys.edge_defaults)?,
                 origin: origin(edge, &lines),
             });

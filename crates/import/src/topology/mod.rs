@@ -2,21 +2,27 @@
 
 mod attribute;
 mod brite;
-mod cells;
-mod columns;
 mod gml;
 mod graphml;
-mod heading;
-mod layout;
-mod matrix;
-mod pairs;
 mod raw_graph;
-mod sheet;
 
 use splay_model::topology::{FORMATS, Graph, Link, Role, Topology, TopologyError, Vertex, xml};
 
-/// Parses a topology in any format. `warnings` gets what the text says without effect.
-pub fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Topology, TopologyError> {
+use crate::latency::{self, LatencyOptions};
+
+/// Parses a topology in any format.
+pub fn parse(text: &str) -> Result<Topology, TopologyError> {
+    Ok(read(text, "FILE", &LatencyOptions::default(), &mut Vec::new())?.0)
+}
+
+/// Parses the text of a file. For a table, it also returns a line that says how the table was understood.
+/// `warnings` gets what the text says without effect.
+pub fn read(
+    text: &str,
+    file: &str,
+    options: &LatencyOptions,
+    warnings: &mut Vec<TopologyError>,
+) -> Result<(Topology, Option<String>), TopologyError> {
     let text = &*crate::text::composed(text);
     let start = text.trim_start_matches('\u{feff}').trim_start();
     let graph = if start.is_empty() {
@@ -32,9 +38,13 @@ pub fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Topology, 
     } else if let Some(name) = other_format(start) {
         return Err(TopologyError::new(None, "file", format!("is {name}. {FORMATS}")));
     } else {
-        return matrix::parse(text, warnings).map(Topology::Matrix);
+        let (matrix, note) = latency::read(text, file, options, warnings)?;
+        return Ok((Topology::Matrix(matrix), Some(note)));
     };
-    Topology::of_graph(graph)
+    if *options != LatencyOptions::default() {
+        return Err(TopologyError::new(None, "file", "is a graph, and the options are for tables"));
+    }
+    Ok((Topology::of_graph(graph)?, None))
 }
 
 /// Names the format of a file that looks like none of the others.
@@ -53,7 +63,5 @@ fn other_format(start: &str) -> Option<&'static str> {
     }
 }
 
-#[cfg(test)]
-mod list_tests;
 #[cfg(test)]
 mod tests;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::attribute::{Meanings, Property};
 use super::{Graph, Link, Role, TopologyError, Vertex};
+use crate::table::cell::{is_missing, number};
 use splay_model::quantity::{duration, rate, share};
-use splay_model::table::{is_missing, number};
 
 /// Two thirds of the speed of light, in kilometres per millisecond.
 const FIBRE_KM_PER_MS: f64 = 200.0;

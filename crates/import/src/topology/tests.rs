@@ -1,16 +1,12 @@
 use std::time::Duration;
 
-use splay_model::topology::{Matrix, Routes};
+use splay_model::topology::Routes;
 
 use super::*;
 use splay_model::quantity::duration;
 
-pub(super) fn read(text: &str) -> Result<Topology, TopologyError> {
-    parse(text, &mut Vec::new())
-}
-
 fn graph(text: &str) -> Graph {
-    match read(text).unwrap() {
+    match parse(text).unwrap() {
         Topology::Graph(graph) => graph,
         Topology::Matrix(_) => panic!("a matrix"),
     }
@@ -27,7 +23,10 @@ fn ms(milliseconds: u64) -> Duration {
 /// The topology, and the warnings as users see them.
 fn with_warnings(text: &str) -> (Routes, Vec<String>) {
     let mut warnings = Vec::new();
-    let Topology::Graph(graph) = parse(text, &mut warnings).unwrap() else { panic!("a matrix") };
+    let Topology::Graph(graph) = read(text, "FILE", &LatencyOptions::default(), &mut warnings).unwrap().0
+    else {
+        panic!("a matrix")
+    };
     (Routes::new(graph), warnings.iter().map(ToString::to_string).collect())
 }
 
@@ -41,7 +40,7 @@ fn published_networks_are_read() {
     assert!((latency / 1.05e-3 - 1.0).abs() < 0.01 && warnings.is_empty(), "{latency} {warnings:?}");
     assert_eq!(routes.graph().vertices()[0].name, "Zürich & Bern");
     let wrong = gml.replace("46.95", "946.95");
-    let error = read(&wrong).unwrap_err().to_string();
+    let error = parse(&wrong).unwrap_err().to_string();
     assert!(error.contains("its `lat` is `946.95`, which is not a number of degrees up to 90"), "{error}");
     let brite = "Topology: ( 3 Nodes, 2 Edges )\nModel (1 - RTWaxman):  3 1000 100 1  2  0.15 0.2 1 1 10.0 1024.0 \n\n\
                  Nodes: ( 3 )\n0\t563.00\t201.00\t3\t3\t-1\tRT_NODE\n1\t1.00\t2.00\t3\t3\t-1\tRT_NODE\n\
@@ -64,7 +63,7 @@ fn rates_in_bytes_are_no_rates_in_bits() {
             "graph [ node [ id 0 ] node [ id 1 ] edge [ source 0 target 1 latency 1 {name} \"{value}\" ] ]"
         );
         assert_eq!(with_warnings(&text).0.route(0, 1).unwrap().bandwidth_bps, rate, "{name} {value}");
-        let error = read(&text.replace(value, "125 MBPS")).unwrap_err().to_string();
+        let error = parse(&text.replace(value, "125 MBPS")).unwrap_err().to_string();
         assert!(error.contains("`125 MBPS` is not a rate"), "{error}");
     }
 }
@@ -93,7 +92,7 @@ fn graphml_of_two_kinds() {
     let latency = Routes::new(graph(zoo)).route(0, 1).unwrap().latency.as_secs_f64();
     assert!((latency / 1.12e-3 - 1.0).abs() < 0.01, "{latency}");
     let bad = zoo.replace("target=\"1\"", "target=\"7\"");
-    let error = read(&bad).unwrap_err().to_string();
+    let error = parse(&bad).unwrap_err().to_string();
     assert_eq!(error, "line 4: <edge source=\"0\">: `target` is `7`, which is no node");
 }
 
@@ -159,7 +158,7 @@ fn parallel_links_have_no_order() {
             "line 2: edge 1 2: `target` is `2`, which is no node",
         ),
     ] {
-        let error = read(bad).unwrap_err().to_string();
+        let error = parse(bad).unwrap_err().to_string();
         assert!(error.starts_with(reported), "{error}");
     }
 }
@@ -194,108 +193,42 @@ fn groups_of_yed_are_no_places() {
     assert_eq!((routes.route(0, 1).unwrap().latency, warnings), (ms(9), vec![]));
 }
 
-fn matrix(text: &str) -> Matrix {
-    match read(text).unwrap() {
-        Topology::Matrix(matrix) => matrix,
-        Topology::Graph(_) => panic!("a graph"),
+#[test]
+fn an_edge_of_graphml_is_directed_by_any_boolean() {
+    for directed in ["true", "1"] {
+        let edge = |from, to, ms| {
+            format!(
+                "<edge source='{from}' target='{to}' directed='{directed}'><data key='l'>{ms}</data></edge>"
+            )
+        };
+        let text = format!(
+            "<graphml><key id='l' for='edge' attr.name='latency'/><graph edgedefault='undirected'>\
+             <node id='a'/><node id='b'/>{}{}</graph></graphml>",
+            edge("a", "b", 2),
+            edge("b", "a", 70)
+        );
+        assert_eq!(routes(&text).route(1, 0).unwrap().latency, ms(70), "{directed}");
     }
 }
 
 #[test]
-fn matrices_of_both_forms() {
-    let square = matrix("# measured\n0,10,20.5\n11,0,nan\n21,-1,0\n".replace("-1", "30").as_str());
-    assert_eq!((square.latency(0, 1), square.latency(1, 0)), (ms(10), ms(11)));
-    assert_eq!(square.latency(1, 2), ms(30), "taken from the other direction");
-    let triples = matrix("# rtt\n# unit us\n1 2 30000\n1 3 40000\n3 2 50000\n");
-    assert_eq!(triples.places(), 3);
-    assert_eq!((triples.latency(0, 1), triples.latency(1, 2)), (ms(15), ms(25)));
-    let cases = [
-        ("0,1\n1,x\n", "line 2: row 2, column 2: `x` is not a number"),
-        ("0,1\n1\n", "line 2: row 2: has 1 values where the first row has 2"),
-        ("0,1\n", "latency matrix: has 1 rows of 2 values"),
-        ("1 2 3\n1 2\n", "line 2: row: has 2 fields"),
-        ("1 2 3\n3 3 0\n", "latency matrix: neither direction between places 1 and 3"),
-        ("", "file: is empty"),
-        ("# rtt\n", "latency matrix: has no line"),
-    ];
-    for (text, reported) in cases {
-        let error = read(text).unwrap_err().to_string();
-        assert!(error.starts_with(reported), "{text:?}: {error}");
-    }
-}
-
-#[test]
-fn matrices_as_programs_write_them() {
-    // Three places: 4 ms between the first two, 6 between the first and the last, 5.5 between the others.
-    let cases = [
-        ("pandas", ",0,1,2\n0,0.0,4.0,6.0\n1,4.0,0.0,5.5\n2,6.0,5.5,0.0\n"),
-        ("names", ",Oslo,Rome,Bern\nOslo,0,4,6\nRome,4,0,5.5\nBern,6,5.5,0\n"),
-        ("quoted names", "\"\",\"a,b\",\"c\",\"d\"\n\"a,b\",0,4,6\n\"c\",4,0,5.5\n\"d\",6,5.5,0\n"),
-        ("R", "Oslo Rome Bern\nOslo 0 4 6\nRome 4 0 5.5\nBern 6 5.5 0\n"),
-        ("heading only", "Oslo;Rome;Bern\n0;4;6\n4;0;5,5\n6;5,5;0\n"),
-        ("labels only", "Oslo\t0\t4\t6\nRome\t4\t0\t5.5\nBern\t6\t5.5\t0\n"),
-        ("numbered heading", "0,1,2\n0,4,6\n4,0,5.5\n6,5.5,0\n"),
-        ("decimal commas", "0 4 6\n4 0 5,5\n6 5,5 0\n"),
-        ("lower triangle", "0\n4,0\n6,5.5,0\n"),
-        ("upper triangle", "0;4;6\n0;5,5\n0\n"),
-        ("no diagonal", "4\n6,5.5\n"),
-        ("named triangle", ",x,y,z\nx,0\ny,4,0\nz,6,5.5,0\n"),
-        ("zeros below", "0,4,6\n0,0,5.5\n0,0,0\n"),
-        ("separators at the ends", "0,4,6,\n4,0,5.5,\n6,5.5,0,\n,,,\n"),
-        ("missing", "0,4,N/A\n-,0,\n6,5.5,0\n"),
-        ("pairs", "1,2,4\n1,3,6\n2,3,5.5\n"),
-        ("pairs of names", "oslo rome 4\noslo bern 6\nrome bern 5.5\n"),
-        ("heading of pairs", "src dst ms\n1 2 4\n1 3 6\n2 3 5.5\n"),
-        ("columns in another order", ",latency_us,from,to\n0,4000,a,b\n1,6000,a,c\n2,5500,b,c\n"),
-        ("round trips", "from,to,rtt (ms)\na,b,8\na,c,12\nb,c,11\n"),
-        ("p2psim", "topology E2EGraph 3\nnode 1\nnode 2\nnode 3\n1,2 4000\n1,3 6000\n2,3 5500\n"),
-        ("unit", "# Unit: us\n0,4000,6000\n4000,0,5500\n6000,5500,0\n"),
-        (
-            "comment",
-            "\u{feff}# Round-trip times in microseconds\n0,8000,12000\n8000,0,11000\n12000,11000,0\n",
-        ),
-    ];
-    for (name, text) in cases {
-        let mut warnings = Vec::new();
-        let matrix = matrix::parse(text, &mut warnings).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert_eq!((matrix.places(), warnings), (3, vec![]), "{name}");
-        let found =
-            [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)].map(|(from, to)| matrix.latency(from, to));
-        assert_eq!(found, [4000, 4000, 6000, 6000, 5500, 5500].map(Duration::from_micros), "{name}");
-    }
-    assert_eq!(matrix(cases[1].1).name(2), "Bern");
-}
-
-#[test]
-fn doubtful_matrices_are_named() {
-    for (text, reported) in [
-        ("# unit: parsec\n0,1\n1,0", "line 1: unit: `parsec` is not a unit of time"),
-        (",a,b\nb,0,1\na,1,0", "line 1: heading: has column `a` where the rows have `b`"),
-        (",40,50\n40,0,9\n50,9,0", "line 1: first line: may have names or values"),
-        ("about 0,20.5,30.25\n20.5,0,41\n30.25,41,0", "line 1: row 1, column 1: `about 0` is not a number"),
-        ("hello world\n", "line 1: latency matrix: is neither a row"),
-    ] {
-        let error = read(text).unwrap_err().to_string();
-        assert!(error.starts_with(reported), "{text}: {error}");
-    }
-    let mut warnings = Vec::new();
-    matrix::parse("# RTTs that we measured in Oslo\n0,1\n1,0", &mut warnings).unwrap();
-    assert_eq!(warnings.len(), 1);
-    assert!(
-        warnings[0].to_string().starts_with("line 1: comment `RTTs that we measured in Oslo`: has no effect")
-    );
+fn the_written_text_of_a_graph_has_the_same_links() {
+    let text = "graph [ node [ id 5 lon 7.45 lat 46.95 ] node [ id 2 lon 7.69 lat 45.07 ] node [ id 9 lon 9 lat 45 ]\n\
+                edge [ source 5 target 2 bandwidth_bps 1234567 loss 0.013 ] edge [ source 9 target 2 rtt 7 queue 5 ] ]";
+    let (read, again) = (graph(text), graph(&parse(text).unwrap().to_text()));
+    assert_eq!((again.links(), again.places()), (read.links(), read.places()));
 }
 
 mod hostile {
     use proptest::prelude::*;
 
-    use super::read;
+    use super::parse;
 
     proptest! {
         /// Any file gives an error of one line or a topology, never a panic.
         #[test]
         fn no_text_panics(text in "(<topology>|<vertices>|<edges>|<graphml>|<graph>|<node id='1'/>|<edge |/>|[0-9,. \n]|-1|nan|</)*") {
-            if let Err(error) = read(&text) {
+            if let Err(error) = parse(&text) {
                 prop_assert!(!error.to_string().contains('\n'));
             }
         }

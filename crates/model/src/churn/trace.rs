@@ -1,13 +1,11 @@
 //! Traces: the sessions of each node. A line belongs to one node and has its start and stop times in seconds,
-//! in turn. `g` behind a stop time means that the node leaves gracefully. Blanks separate the times, or commas or semicolons,
-//! as spreadsheets write them: then empty cells may end a line.
+//! in turn. `g` after a stop time means that the node leaves gracefully. Spaces separate the times.
 
 use std::fmt;
 use std::time::Duration;
 
 use super::ChurnSchedule;
 use crate::script::{LeaveMode, MAX_TIME, SourceError, seconds_text, without_comments};
-use crate::table::{Separator, declared_separator, is_empty_row, is_missing, spreadsheet_error};
 
 /// A period in which a node is live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,34 +46,19 @@ impl ChurnTrace {
         (fits && lines.iter().all(proper)).then_some(ChurnTrace { lines })
     }
 
-    /// Parses a trace. Blank lines and comments (`#`, `//`, `/* */`) are skipped.
+    /// Parses a trace. Empty lines and comments (`#`, `//`, `/* */`) are skipped.
     pub fn parse(text: &str) -> Result<ChurnTrace, SourceError> {
+        ChurnTrace::parse_with(text, |line| line.split_whitespace().collect())
+    }
+
+    /// Parses a trace whose times `split` finds in each line without its comments.
+    pub fn parse_with(text: &str, split: impl Fn(&str) -> Vec<&str>) -> Result<ChurnTrace, SourceError> {
         let mut lines = Vec::new();
-        let bare = without_comments(text)?;
-        let has = |mark: char| bare.iter().any(|line| line.contains(mark));
-        let separator = match [';', ','].into_iter().find(|&mark| has(mark)) {
-            Some(mark) => Separator::Character(mark),
-            None => Separator::Blanks,
-        };
-        let rows = (1..).zip(text.lines()).zip(&bare);
-        for ((number, original), line) in rows.filter(|((number, line), _)| !is_declaration(*number, line)) {
-            if let Some(error) = spreadsheet_error(original) {
-                let from = original.find(error).unwrap_or_default();
-                let message = format!("`{error}` is an error of a spreadsheet, not a time");
-                return Err(SourceError::at(number, original, from, from + error.len(), message));
+        for ((number, original), line) in (1..).zip(text.lines()).zip(&without_comments(text)?) {
+            let sessions = parse_line(number, original, line, split(line))?;
+            if !sessions.is_empty() {
+                lines.push(sessions);
             }
-            if !is_empty_row(line) {
-                lines.push(parse_line(number, original, line, separator)?);
-            }
-        }
-        // R writes names of rows in quotes, and no times.
-        let is_named = |line: &str| line.trim_start().starts_with('"') && line.matches('"').count() == 2;
-        if let Some((number, line)) = (1..).zip(text.lines()).find(|(_, line)| !is_empty_row(line))
-            && lines.iter().any(|sessions| sessions[0].end.is_some())
-            && text.lines().filter(|line| !is_empty_row(line)).all(is_named)
-        {
-            let message = "the first column has names of rows, and no times: write the table without them";
-            return Err(SourceError::at(number, line, 0, line.len(), message));
         }
         if lines.is_empty() {
             let (number, text) = (1..).zip(text.lines()).last().unwrap_or((1, ""));
@@ -88,16 +71,6 @@ impl ChurnTrace {
             ));
         }
         Ok(ChurnTrace { lines })
-    }
-
-    /// Whether a text looks like a trace rather than a script: its first word is a number.
-    pub fn is_trace(text: &str) -> bool {
-        let Ok(lines) = without_comments(text) else { return false };
-        let mut rows = (1..).zip(&lines).filter(|(number, line)| !is_declaration(*number, line));
-        rows.find_map(|(_, line)| line.split_whitespace().next()).is_some_and(|word| {
-            word.trim_start_matches('"')
-                .starts_with(|c: char| c.is_ascii_digit() || c == '.' || c == '-' || c == '+')
-        })
     }
 
     /// The sessions of each node, in the order of the nodes.
@@ -148,25 +121,15 @@ impl fmt::Display for ChurnTrace {
     }
 }
 
-/// Whether a line is Excel's `sep=;`, which comes first.
-fn is_declaration(number: u32, line: &str) -> bool {
-    number == 1 && declared_separator(line).is_some()
-}
-
 fn parse_line(
     number: u32,
     original: &str,
     line: &str,
-    separator: Separator,
+    words: Vec<&str>,
 ) -> Result<Vec<NodeSession>, SourceError> {
     let mut sessions: Vec<NodeSession> = Vec::new();
     let mut previous: Option<(Duration, &str)> = None;
-    let mut cells = Vec::new();
-    separator.split(line, &mut cells);
-    while cells.len() > 1 && cells.last().is_some_and(|cell| is_missing(cell)) {
-        cells.pop();
-    }
-    for word in cells {
+    for word in words {
         let from = word.as_ptr() as usize - line.as_ptr() as usize;
         let wrong = |message: String| SourceError::at(number, original, from, from + word.len(), message);
         let open = sessions.last_mut().filter(|session| session.end.is_none());
@@ -259,19 +222,6 @@ mod tests {
     }
 
     #[test]
-    fn programs_write_traces_in_their_ways() {
-        for (text, written) in [
-            ("0 250\n60 1e+05\n", "0 250\n60 100000\n"),
-            ("0,100,120,200\n50,,,\n0,7.25,,\n", "0 100 120 200\n50\n0 7.25\n"),
-            ("sep=;\n0;7,25g;\n50;NA;NA\n", "0 7.25g\n50\n"),
-            ("\"0\",\"100\"\n", "0 100\n"),
-        ] {
-            assert!(ChurnTrace::is_trace(text), "{text}");
-            assert_eq!(ChurnTrace::parse(text).unwrap().to_string(), written, "{text}");
-        }
-    }
-
-    #[test]
     fn population_counts_live_nodes() {
         let trace = ChurnTrace::parse(MANUAL).unwrap();
         let at = |seconds: u64| trace.population(Duration::from_secs(seconds));
@@ -286,10 +236,6 @@ mod tests {
             ("0 ten", 1, 3, "`ten` is not a time"),
             ("-1", 1, 1, "`-1` is not a time"),
             ("0 1e", 1, 3, "is not a time"),
-            ("0 7,25", 1, 1, "`0 7` is not a time"),
-            ("0,,10", 1, 3, "is not a time"),
-            ("0,#DIV/0!,10", 1, 3, "is an error of a spreadsheet"),
-            ("\"1\" 5 250\n\"2\" 7 300", 1, 1, "names of rows"),
             ("0 .5", 1, 3, "is not a time"),
             ("5g", 1, 1, "only a stop can be graceful"),
             ("0.1234564 0.1234561", 1, 11, "comes again"),
@@ -332,11 +278,5 @@ mod tests {
         ] {
             assert!(ChurnTrace::new(bad.clone()).is_none(), "{bad:?}");
         }
-    }
-
-    #[test]
-    fn traces_and_scripts_are_distinguished() {
-        assert!(ChurnTrace::is_trace("# c\n\n0 5\n") && ChurnTrace::is_trace("50"));
-        assert!(!ChurnTrace::is_trace("at 5s join 3") && !ChurnTrace::is_trace(""));
     }
 }

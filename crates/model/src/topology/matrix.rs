@@ -12,7 +12,6 @@ pub struct Matrix {
     names: Vec<String>,
     /// Milliseconds, row by row: from, then to.
     milliseconds: Vec<f32>,
-    note: Option<String>,
 }
 
 impl Matrix {
@@ -20,17 +19,7 @@ impl Matrix {
     pub fn new(milliseconds: Vec<f32>, names: Vec<String>) -> Matrix {
         let places = milliseconds.len().isqrt();
         assert_eq!(places * places, milliseconds.len(), "readers check that their values are a square");
-        Matrix { places, names, milliseconds, note: None }
-    }
-
-    /// Adds a line that says how the file was understood.
-    pub fn with_note(self, note: Option<String>) -> Matrix {
-        Matrix { note, ..self }
-    }
-
-    /// How the file was understood.
-    pub fn note(&self) -> Option<&str> {
-        self.note.as_deref()
+        Matrix { places, names, milliseconds }
     }
 
     /// Number of sites.

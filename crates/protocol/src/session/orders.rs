@@ -205,7 +205,7 @@ impl EtcdAccess {
 /// An emulated network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyOrder {
-    /// Path of the topology among the job's files ([`splay_model::topology::Topology::parse`]).
+    /// Path of the topology among the job's files ([`splay_model::topology::Topology::to_text`]).
     pub path: String,
     /// 1: places are shuffled by the job's seed ([`splay_model::topology::placement`]); 0: position n is at place
     /// n.

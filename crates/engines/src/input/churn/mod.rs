@@ -85,8 +85,8 @@ pub fn interpret(
     initial: Option<u32>,
     settings: &ExpandOptions,
 ) -> Result<ExpandedChurn, SourceError> {
-    if ChurnTrace::is_trace(text) {
-        let trace = ChurnTrace::parse(text)?;
+    if splay_import::churn::trace::is_trace(text) {
+        let trace = splay_import::churn::trace::parse(text)?;
         return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new() });
     }
     let mut script = Script::parse(text)?;

@@ -1,0 +1,127 @@
+//! Options that say how to read a table, for `splay topology convert` and `splay churn convert`.
+
+use clap::Args;
+use splay_import::churn::UptimeOptions;
+use splay_import::latency::LatencyOptions;
+use splay_model::quantity::unit_seconds;
+
+const HEADING: &str = "Reading a table (COLUMN is a header, or a number from 1)";
+
+#[derive(Debug, Args)]
+pub struct LatencyArgs {
+    /// Take the site where a path begins from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    from: Option<String>,
+    /// Take the site where it ends from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    to: Option<String>,
+    /// Take the latency from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    value: Option<String>,
+    /// Read numbers in this unit: s, ms, us or ns [default: that of the header, or ms].
+    #[arg(long, value_name = "UNIT", value_parser = unit, help_heading = HEADING)]
+    unit: Option<f64>,
+    /// Read the values as round trips, and halve them.
+    #[arg(long, help_heading = HEADING)]
+    round_trip: bool,
+    /// Read the values as one-way latencies.
+    #[arg(long, conflicts_with = "round_trip", help_heading = HEADING)]
+    one_way: bool,
+    #[command(flatten)]
+    first_row: HeaderArgs,
+}
+
+impl From<LatencyArgs> for LatencyOptions {
+    fn from(args: LatencyArgs) -> LatencyOptions {
+        LatencyOptions {
+            from: args.from,
+            to: args.to,
+            value: args.value,
+            unit: args.unit,
+            round_trip: either(args.round_trip, args.one_way),
+            header: either(args.first_row.header, args.first_row.no_header),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct UptimeArgs {
+    /// Take the name of the node from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    node: Option<String>,
+    /// Take the time of a state from this column.
+    #[arg(long, value_name = "COLUMN", conflicts_with_all = ["start", "end"], help_heading = HEADING)]
+    time: Option<String>,
+    /// Take the state from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    state: Option<String>,
+    /// Take the start of a period from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    start: Option<String>,
+    /// Take the end of a period from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    end: Option<String>,
+    /// Take the duration of a period from this column.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    duration: Option<String>,
+    /// Read times in this unit: days, h, min, s, ms ... [default: that of the header, or s].
+    #[arg(long, value_name = "UNIT", value_parser = unit, help_heading = HEADING)]
+    unit: Option<f64>,
+    /// Read durations in this unit [default: that of the header, or s].
+    #[arg(long, value_name = "UNIT", value_parser = unit, help_heading = HEADING)]
+    duration_unit: Option<f64>,
+    /// Read these states as up, in place of the known words.
+    #[arg(long, value_name = "STATE,...", value_delimiter = ',', requires = "down", help_heading = HEADING)]
+    up: Vec<String>,
+    /// Read these states as down.
+    #[arg(long, value_name = "STATE,...", value_delimiter = ',', requires = "up", help_heading = HEADING)]
+    down: Vec<String>,
+    /// Read the periods as outages: nodes are up at all other times.
+    #[arg(long, conflicts_with_all = ["state", "up"], help_heading = HEADING)]
+    outages: bool,
+    /// Read each column but the time as the states of one node.
+    #[arg(long, conflicts_with_all = ["node", "state", "start", "end", "duration", "outages"])]
+    #[arg(help_heading = HEADING)]
+    wide: bool,
+    #[command(flatten)]
+    first_row: HeaderArgs,
+}
+
+impl From<UptimeArgs> for UptimeOptions {
+    fn from(args: UptimeArgs) -> UptimeOptions {
+        UptimeOptions {
+            node: args.node,
+            time: args.time,
+            state: args.state,
+            start: args.start,
+            end: args.end,
+            duration: args.duration,
+            unit: args.unit,
+            duration_unit: args.duration_unit,
+            up: args.up,
+            down: args.down,
+            outages: args.outages,
+            wide: args.wide,
+            header: either(args.first_row.header, args.first_row.no_header),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+struct HeaderArgs {
+    /// Read the first row as names, even if it has numbers.
+    #[arg(long, help_heading = HEADING)]
+    header: bool,
+    /// Read the first row as values.
+    #[arg(long, conflicts_with = "header", help_heading = HEADING)]
+    no_header: bool,
+}
+
+/// The value of two opposite flags; `None`: neither is given.
+fn either(yes: bool, no: bool) -> Option<bool> {
+    (yes || no).then_some(yes)
+}
+
+fn unit(text: &str) -> Result<f64, String> {
+    unit_seconds(text).ok_or_else(|| format!("`{text}` is not a unit of time such as s, ms or us"))
+}
