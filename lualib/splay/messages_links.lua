@@ -80,7 +80,6 @@ local function write(link, connection)
     if frame then
       link.queue[link.first], link.first = nil, link.first + 1
       link.bytes = link.bytes - #frame
-      core.count_frame(link.node, frame)
       local ok, reason = connection:send(frame)
       if not ok then return link.reason or reason end
     elseif link.closing then
@@ -176,6 +175,7 @@ return function()
     end
     link.last, link.bytes = link.last + 1, link.bytes + #frame
     link.queue[link.last] = frame
+    core.count_frame(node, frame)
     if link.bytes > MAX_QUEUED_BYTES then
       link.reason = "the receiver is too slow"
       if link.connection then link.connection:close() end

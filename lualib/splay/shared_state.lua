@@ -25,7 +25,27 @@ package.preload.ffi = function()
   return ffi
 end
 
-_G.collectgarbage = core.collectgarbage
+local collect, floor = core.collectgarbage, math.floor
+_G.collectgarbage = collect
+function _G.gcinfo() return floor(collect "count") end
+
+-- LuaJIT would call the finaliser of a proxy within whichever instance runs. So each proxy keeps a
+-- younger object, whose finaliser comes first and acts for the owner.
+local new_proxy, on_collection = newproxy, core.on_collection
+local get_meta, set_meta, set_environment = debug.getmetatable, debug.setmetatable, debug.setfenv
+
+local function finalise(proxy, is_owner_live)
+  local finaliser = rawget(get_meta(proxy) or {}, "__gc")
+  if not finaliser then return end
+  if is_owner_live then pcall(finaliser, proxy) end
+  set_meta(proxy, nil)
+end
+
+function _G.newproxy(model)
+  local proxy = new_proxy(model)
+  if model then set_environment(proxy, { on_collection(finalise, proxy) }) end
+  return proxy
+end
 
 -- Settings of the compiler would affect all instances.
 jit.on = jit.off

@@ -78,6 +78,17 @@ fn a_testbed_sums_the_messages_of_a_job() {
 }
 
 #[test]
+fn messages_that_wait_for_a_link_count_as_sent() {
+    let workspace = Workspace::with(RING);
+    workspace.write("faults", "at 0s partition {1}\n");
+    simulate(&workspace, &["-n", "3", "--faults", "faults"]).ended(0);
+    assert_eq!(
+        workspace.summary()["messages"]["note"],
+        json!({ "sent": 3, "received": 1, "bytes": 18, "dropped": 0 })
+    );
+}
+
+#[test]
 fn a_fault_strikes_one_kind() {
     let workspace = Workspace::with(RING);
     workspace.write(

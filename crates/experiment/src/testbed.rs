@@ -38,14 +38,15 @@ pub struct Collected {
 pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let failed = |source: std::io::Error| Failure::Read { path: folder.join(OUTPUT), source };
     let mut samples: Vec<(u64, u32, String)> = Vec::new();
-    let mut last_number: BTreeMap<u32, u32> = BTreeMap::new();
-    let (mut lost, mut job) = (0, None);
+    // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
+    let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
+    let mut job = None;
     for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
         let Ok(Value::Object(mut entry)) = serde_json::from_str(&line.map_err(failed)?) else { continue };
         if let Some(line) = entry.remove("line").and_then(|line| serde_json::from_value::<LogLine>(line).ok())
         {
-            let before = last_number.insert(line.position, line.number).unwrap_or_default();
-            lost += u64::from(line.number.saturating_sub(before + 1));
+            let (highest, count) = lines.entry(line.position).or_default();
+            (*highest, *count) = (line.number.max(*highest), *count + 1);
             if line.kind == "out"
                 && let Some(sample) = line.text.strip_prefix(SAMPLE_PREFIX)
             {
@@ -55,6 +56,7 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
             job = serde_json::from_value::<JobSummary>(ended).ok();
         }
     }
+    let lost = lines.values().map(|(highest, count)| u64::from(highest.saturating_sub(*count))).sum();
     // Without a job there is nothing to evaluate: the command has said why.
     let Some(job) = job else { return Ok(Collected { lost, ..Collected::default() }) };
     let started = job.started_at.unwrap_or(job.submitted_at);
@@ -152,7 +154,8 @@ mod tests {
             line(1, "out", "measured hops 2 a key"),
             line(2, "err", "measured hops 9"),
             // Number 3 was lost.
-            line(4, "out", "measured hops 4"),
+            line(5, "out", "measured hops 4"),
+            line(4, "out", "printed after the sample"),
             json!({ "job": { "id": "", "name": "", "owner": "", "state": "ended", "why": "done", "instances": 3, "running": 0,
                 "finished": 3, "failed": 0, "submitted_at": 9.0, "started_at": 10.0, "ended_at": 14.0 } }),
         ];

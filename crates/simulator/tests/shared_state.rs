@@ -286,6 +286,24 @@ fn ffi_definitions_of_all_instances_are_made_once() {
 }
 
 #[test]
+fn finalisers_run_as_their_live_instance() {
+    let source = r#"require "splay.base"
+local function leave_garbage()
+  local position = job.position
+  getmetatable(newproxy(true)).__gc = function() print("of " .. position, job.position) end
+end
+events.run(function()
+  if job.position < 3 then leave_garbage() end
+  if job.position == 2 then os.exit() end
+  events.sleep(1)
+  for n = 1, job.position == 3 and 1e6 or 0 do garbage = { n } end
+  assert(math.abs(gcinfo() / collectgarbage "count" - 1) < 0.1, "both are the part of the instance")
+  events.sleep(1)
+end)"#;
+    assert_eq!(run(program(source), 3, true).lines, ["1: of 1\t1"]);
+}
+
+#[test]
 fn the_collector_closes_abandoned_sockets() {
     let source = r#"
         require "splay.base"

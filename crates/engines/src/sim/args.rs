@@ -101,7 +101,7 @@ pub struct WorldArgs {
     #[arg(help_heading = "Instances", hide_short_help = true)]
     pub cpu_model: Option<CpuModel>,
     /// Collect garbage when it reaches this percentage of live data
-    /// [default: 500%; from 5000 instances on 40%, from 50000 on 25%].
+    /// [default: 500%; from 5000 instances on 40%].
     ///
     /// The option applies to more than 64 instances. A higher value takes more memory and less time.
     #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]

@@ -3,19 +3,56 @@
 
 use super::function_table;
 use crate::native;
-use crate::vm::{NativeError, NativeModule, Return, preloaded};
+use crate::vm::{NativeError, NativeModule, Return, State, finalise, preloaded};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.shared_state_core",
     open: |_, stack| {
         function_table(
             stack,
-            &[(c"collectgarbage", collectgarbage), (c"ffi", ffi), (c"preloaded", preloaded)],
+            &[
+                (c"collectgarbage", collectgarbage),
+                (c"ffi", ffi),
+                (c"on_collection", on_collection),
+                (c"preloaded", preloaded),
+            ],
         );
     },
 };
 
+/// The finaliser of the result of `on_collection`.
+unsafe extern "C-unwind" fn call_as_owner(state: State) -> std::ffi::c_int {
+    // SAFETY: `push_finaliser` has pushed this function.
+    unsafe {
+        finalise(state, |owner, stack| {
+            stack.environment(1);
+            stack.raw_get_index(2, 1);
+            stack.raw_get_index(2, 2);
+            stack.push_bool(owner.is_some_and(|owner| !owner.killed.get()));
+            // LuaJIT ignores the errors of finalisers too.
+            stack.protected_call(2, 0, 0);
+        })
+    }
+}
+
 native! {
+    /// `on_collection(f, value) -> object`: when the object is garbage, `f(value, is_live)` runs as this instance, if that is live.
+    fn on_collection(cx, stack) {
+        stack.set_top(2);
+        stack.new_userdata(0);
+        stack.new_table(2, 0);
+        for index in 1..=2 {
+            stack.push_value(index);
+            stack.raw_set_index(-2, index);
+        }
+        stack.set_environment(3);
+        stack.new_table(0, 1);
+        cx.push_finaliser(stack, call_as_owner);
+        stack.set_field(-2, c"__gc");
+        stack.set_metatable(3);
+        Ok(Return::Values(1))
+    }
+
     /// `ffi() -> module, declared`: LuaJIT's ffi, of which a state has one, and a table of the declarations
     /// made to it.
     fn ffi(cx, stack) {

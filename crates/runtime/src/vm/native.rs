@@ -84,7 +84,7 @@ pub unsafe fn enter(state: State, body: impl FnOnce(Stack) -> NativeResult) -> c
     }
 }
 
-/// Runs the body of a finaliser. It calls no Lua, so it may run at any depth. The body gets the object's
+/// Runs the body of a finaliser. It may run at any depth, because finalisers do not nest. The body gets the object's
 /// stack, and the instance that had the object if that has not ended.
 ///
 /// # Safety

@@ -39,9 +39,11 @@ use crate::program::Program;
 /// Registry field in which LuaJIT keeps loaded modules.
 pub(super) const LOADED: &CStr = c"_LOADED";
 
-/// The garbage that starts a collection, in percent of the live data, from a number of instances on. With many of them, memory
-/// is scarcer than time.
-const GARBAGE_PERCENTS: [(usize, u32); 3] = [(0, 500), (5000, 40), (50_000, 25)];
+/// The garbage that starts a collection, in percent of the live data.
+const GARBAGE_PERCENT: u32 = 500;
+/// The same from [`MANY_INSTANCES`] on, whose garbage would take gigabytes.
+const LOW_GARBAGE_PERCENT: u32 = 40;
+const MANY_INSTANCES: usize = 5000;
 
 /// The state and its caches.
 #[derive(Debug)]
@@ -52,7 +54,7 @@ pub struct SharedState {
     seeder: Cell<c_int>,
     /// Instances so far.
     opened: Cell<usize>,
-    /// The user's choice in place of [`GARBAGE_PERCENTS`].
+    /// The user's choice in place of [`GARBAGE_PERCENT`] and [`LOW_GARBAGE_PERCENT`].
     garbage_percent: Option<u32>,
     collector: Collector,
     /// Functions that make a chunk's function anew, by the address of the chunk's bytecode.
@@ -181,8 +183,7 @@ impl SharedState {
         let strings = StringMetatable::find(stack).ok_or("this LuaJIT keeps metatables in another way")?;
         let own_strings = strings.get();
         // SAFETY: the shared state has both.
-        let collector =
-            unsafe { Collector::new(heap.state(), garbage_percent.unwrap_or(GARBAGE_PERCENTS[0].1)) };
+        let collector = unsafe { Collector::new(heap.state(), garbage_percent.unwrap_or(GARBAGE_PERCENT)) };
         // SAFETY: pushes the new coroutine, which the registry keeps.
         let main = unsafe { ffi::lua_newthread(stack.raw()) };
         stack.store_for_all();
@@ -226,10 +227,8 @@ impl SharedState {
         }
         self.opened.set(self.opened.get() + 1);
         self.live.set(self.live.get() + 1);
-        if let Some((_, percent)) =
-            GARBAGE_PERCENTS.iter().find(|(instances, _)| *instances == self.live.get())
-        {
-            self.collector.set_garbage_percent(self.garbage_percent.unwrap_or(*percent));
+        if self.live.get() == MANY_INSTANCES {
+            self.collector.set_garbage_percent(self.garbage_percent.unwrap_or(LOW_GARBAGE_PERCENT));
         }
         SharedInstance {
             vm: self.clone(),

@@ -205,6 +205,14 @@ impl KindCounters {
         self.change(kind, |counter| counter.received += 1);
     }
 
+    /// Counts a message as dropped that has been counted as sent.
+    pub fn count_unsent(&self, kind: Kind, bytes: usize) {
+        self.change(kind, |counter| {
+            (counter.sent, counter.bytes) = (counter.sent - 1, counter.bytes - bytes as u64)
+        });
+        self.count_dropped(kind);
+    }
+
     pub fn count_dropped(&self, kind: Kind) {
         self.change(kind, |counter| counter.dropped = counter.dropped.saturating_add(1));
     }

@@ -364,7 +364,7 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `count_frame(node, frame[, dropped])`: counts it as sent, or as dropped.
+    /// `count_frame(node, frame[, dropped])`: counts it as sent, or later as dropped instead.
     fn count_frame(cx, stack) {
         let (to, message) = (check_address(stack, 1)?, llenc::unframed(stack.check_bytes(2)?));
         let (name, _) = Reader::new(message).header().map_err(|error| error.to_string())?;
@@ -374,7 +374,7 @@ native! {
             cx.totals.kinds.borrow_mut().count_on_link(kind);
             spans::message_sent(cx, to, message);
         } else {
-            cx.kinds.count_dropped(kind);
+            cx.kinds.count_unsent(kind, message.len());
         }
         Ok(Return::Values(0))
     }
