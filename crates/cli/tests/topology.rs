@@ -67,11 +67,11 @@ fn a_list_of_latencies_is_explained_once() {
     std::fs::write(folder.join("pings.csv"), "time,src,dst,rtt_ms\n1772389800,a,b,22\n1772389801,b,a,26\n")
         .unwrap();
     std::fs::write(folder.join("nothing.lua"), "print 'here'").unwrap();
-    let note = "splay: pings.csv: from `src` to `dst`, `rtt_ms` in ms, round trips halved; 2 measurements\n";
+    let note = "pings.csv: from `src` to `dst`, `rtt_ms` in ms, round trips halved; 2 measurements\n";
     splay(folder, &["topology", "show", "pings.csv", "1", "2"])
         .success()
-        .stderr(note)
-        .stdout(contains("1 to 2: latency 11ms").and(contains("2 to 1: latency 13ms")));
+        .stdout(contains("1 to 2: latency 11ms").and(contains("2 to 1: latency 13ms")).and(contains(note)));
+    splay(folder, &["topology", "show", "pings.csv", "--json"]).success().stderr(format!("splay: {note}"));
     let hunt = ["hunt", "nothing.lua", "-n", "2", "--seeds", "5", "--topology", "pings.csv"];
     let output = splay(folder, &hunt).get_output().stderr.clone();
     assert_eq!(String::from_utf8(output).unwrap().matches("`rtt_ms` in ms").count(), 1);
@@ -98,6 +98,17 @@ fn the_command_in_an_error_settles_a_table() {
     splay(folder, &["topology", "show", "net.csv", "2", "1"])
         .success()
         .stdout(contains("2 to 1: latency 22s"));
+}
+
+#[test]
+fn a_converted_trace_stays_valid_if_both_streams_go_into_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    std::fs::write(folder.join("up.csv"), "node,start,end\na,0,9\nb,5,12\n").unwrap();
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", r#""$0" churn convert up.csv > trace 2>&1"#, env!("CARGO_BIN_EXE_splay")]);
+    assert!(shell.current_dir(folder).status().unwrap().success());
+    splay(folder, &["churn", "check", "trace"]).success().stdout(contains("2 nodes"));
 }
 
 /// The second of two instances prints the virtual time at which it received a message from the first.

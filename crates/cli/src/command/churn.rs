@@ -1,7 +1,8 @@
 //! `splay churn`: checks, expands, draws and converts churn files. [`splay_model::churn`] defines their
 //! meaning.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -309,6 +310,15 @@ fn convert(args: &ConvertArgs) -> Result<(), Failure> {
     });
     let written = trace.and_then(|trace| write_output(args.output.as_deref(), &trace.to_string()));
     // After a long trace the note stays on the screen. It also explains an empty window.
-    complain(&format!("{}: {}", args.file.display(), measurement.note()));
+    if args.output.is_some() || !is_stderr_captured_with_stdout() {
+        complain(&format!("{}: {}", args.file.display(), measurement.note()));
+    }
     written
+}
+
+/// Whether both streams go into one file or pipe, where a note would become a line of the trace.
+fn is_stderr_captured_with_stdout() -> bool {
+    let identity = |stream| rustix::fs::fstat(stream).ok().map(|file| (file.st_dev, file.st_ino));
+    let (out, err) = (io::stdout(), io::stderr());
+    !err.is_terminal() && identity(out.as_fd()) == identity(err.as_fd())
 }

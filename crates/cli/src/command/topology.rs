@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_engines::failure::Failure;
-use splay_engines::input::network_options::{load_topology, read_topology_file};
+use splay_engines::input::network_options::{load_topology, parse_topology_file, read_topology_file};
 use splay_import::latency::named_csv;
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
@@ -136,6 +136,15 @@ impl Source {
         Ok(load_topology(&self.topology, self.instances, self.seed)?.topology)
     }
 
+    /// Loads a topology to describe it. The description of a table ends with the returned text, which says how it was understood.
+    fn load_for_description(&self) -> Result<(Topology, String), Failure> {
+        if Generator::is_named(&self.topology) {
+            return Ok((self.load()?, String::new()));
+        }
+        let (loaded, reading) = parse_topology_file(self.topology.as_ref(), &Default::default())?;
+        Ok((loaded.topology, reading.map_or(String::new(), |line| line + "\n")))
+    }
+
     /// Loads a topology that has a graph.
     fn graph(&self) -> Result<Graph, Failure> {
         match self.load()? {
@@ -170,15 +179,16 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
             write(output, &source.graph()?.to_modelnet())?;
         }
         TopologyCommand::Show { source, places, json } => {
-            let topology = source.load()?;
+            let (topology, reading) =
+                if json { (source.load()?, String::new()) } else { source.load_for_description()? };
             match places[..] {
                 [from, to] => {
                     let paths = RoutePair::of(topology, &source.topology, from, to)?;
-                    print(&if json { as_json(&paths) } else { paths.text() })?;
+                    print(&if json { as_json(&paths) } else { paths.text() + &reading })?;
                 }
                 _ => {
                     let summary = Summary::of(&topology);
-                    print(&if json { as_json(&summary) } else { summary.text() })?;
+                    print(&if json { as_json(&summary) } else { summary.text() + &reading })?;
                 }
             }
         }

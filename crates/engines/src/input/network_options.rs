@@ -260,6 +260,16 @@ fn read_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopolog
 
 /// Reads a topology's file, and prints its warnings and how a table was understood.
 pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<LoadedTopology, Failure> {
+    let (loaded, reading) = parse_topology_file(path, options)?;
+    reading.into_iter().for_each(tell_once);
+    Ok(loaded)
+}
+
+/// Reads a topology's file, and prints its warnings. For a table, it also returns the line that says how it was understood.
+pub fn parse_topology_file(
+    path: &Path,
+    options: &LatencyOptions,
+) -> Result<(LoadedTopology, Option<String>), Failure> {
     let text = std::fs::read(path).map_err(|source| Failure::Topology { path: path.into(), source })?;
     let wrong = |problem: String, line: Option<u32>| {
         let line = line.map_or(String::new(), |line| format!(":{line}"));
@@ -273,10 +283,7 @@ pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<Loade
     }
     match parsed {
         Ok((topology, note)) => {
-            if let Some(note) = note {
-                tell_once(format!("{}: {note}", path.display()));
-            }
-            Ok(LoadedTopology { topology, text })
+            Ok((LoadedTopology { topology, text }, note.map(|note| format!("{}: {note}", path.display()))))
         }
         Err(error) => Err(wrong(format!("{}: {}", error.element, error.problem), error.line)),
     }

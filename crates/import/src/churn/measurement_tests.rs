@@ -35,6 +35,7 @@ fn programs_write_measurements_in_their_ways() {
     for text in [
         "id,node,time,state\n1,a,0,up\n2,a,60,down\n3,a,90,up\n4,b,30,up\n5,b,100,down\n",
         "Uptime in 2026\nid,node,time,state\n1,a,0,up\n2,a,60,down\n3,a,90,up\n4,b,30,up\n5,b,100,down\n",
+        "a 0 up#boot\na 60 down//crash\na 90 up\nb 30 up\nb 100 down\n",
         "time,node,event\n0,a,join\n60,a,leave\n90,a,join\n30,b,join\n100,b,leave\n",
         "timestamp,host,reachable\n1600000000,5,1\n1600000060,5,0\n1600000090,5,1\n1600000030,7,1\n1600000100,7,0\n",
         "1600000000 5 1\n1600000060 5 0\n1600000090 5 1\n1600000030 7 1\n1600000100 7 0\n",

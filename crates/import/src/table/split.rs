@@ -108,8 +108,8 @@ pub fn numbered_lines(text: &str) -> impl Iterator<Item = (u32, &str)> {
     })
 }
 
-/// Splits a line into its content and its comment. `#` begins a comment after a space, unless it is a part of a cell
-/// as in `#N/A` and `rack #3`. `//` does so too.
+/// Splits a line into its content and its comment. `#` begins a comment after a space, a number, `up` or `down`, unless it is
+/// a part of a cell as in `#N/A` and `rack #3`. `//` does so too.
 pub fn split_comment(line: &str) -> (&str, &str) {
     let begins = |&(at, _): &(usize, &str)| {
         let (before, rest) = line.split_at(at);
@@ -117,8 +117,10 @@ pub fn split_comment(line: &str) -> (&str, &str) {
         let is_number = rest[1..].starts_with(char::is_numeric) && !before.trim().is_empty();
         let is_quoted = !before.matches('"').count().is_multiple_of(2);
         let follows_space = before.is_empty() || before.ends_with(char::is_whitespace);
+        let last = before.rsplit([',', ';', '\t', ' ']).next().unwrap_or_default();
+        let follows_value = ["up", "down"].contains(&last) || last.parse::<f64>().is_ok();
         (rest.starts_with('#') || rest.starts_with("//"))
-            && follows_space
+            && (follows_space || follows_value)
             && !is_missing(word)
             && !is_number
             && !is_quoted
