@@ -261,13 +261,13 @@ impl Failure {
         // Like other commands in a pipe, say nothing if the reader is gone.
         let closed = matches!(&self, Failure::Output(error) if error.kind() == io::ErrorKind::BrokenPipe);
         if !closed {
-            complain(&self.to_string());
+            print_status(&self.to_string());
         }
         ExitCode::from(self.status())
     }
 }
 
-pub use splay_services::{STATUS_BROKEN, complain};
+pub use splay_services::{STATUS_BROKEN, print_status};
 
 impl From<splay_services::Failure> for Failure {
     fn from(failure: splay_services::Failure) -> Failure {

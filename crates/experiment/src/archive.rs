@@ -9,7 +9,7 @@ use clap::{Args, ValueHint};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::program_files::{ProgramFiles, read_file};
 
 use crate::check::CommandLine;
@@ -112,7 +112,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
     let files = files_of(&loaded, &report)?;
     write_archive(&output, &name, &files)
         .map_err(|source| Failure::Write { path: output.clone(), source })?;
-    complain(&format!("{} files in {}", files.len(), output.display()));
+    print_status(&format!("{} files in {}", files.len(), output.display()));
     Ok(ExitCode::SUCCESS)
 }
 

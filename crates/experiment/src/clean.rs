@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use sha2::{Digest, Sha256};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 
 use crate::FileArgs;
 use crate::check::CommandLine;
@@ -56,7 +56,7 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
         }
     }
     let what = if args.dry_run { "could be deleted" } else { "deleted" };
-    complain(&format!("{count} runs that no experiment asks for {what}: {:.1} MB", bytes as f64 / 1e6));
+    print_status(&format!("{count} runs that no experiment asks for {what}: {:.1} MB", bytes as f64 / 1e6));
     Ok(ExitCode::SUCCESS)
 }
 

@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
 use splay_chart::number;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 
 use crate::check::CommandLine;
 use crate::interval::Estimate;
@@ -84,12 +84,12 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         .filter(|(before, after)| before.recording.is_some() && before.recording == after.recording)
         .filter(|(before, after)| before.results == after.results)
         .count();
-    complain(&format!("{} pairs of runs; {same} with the same recording", pairs().count()));
+    print_status(&format!("{} pairs of runs; {same} with the same recording", pairs().count()));
     if compared > 1 {
-        complain(&format!("intervals are simultaneous at 95 % (Bonferroni, {compared} comparisons)"));
+        print_status(&format!("intervals are simultaneous at 95 % (Bonferroni, {compared} comparisons)"));
     }
     if failed > 0 {
-        complain(&format!("{failed} pairs have a failed run and are excluded from the means"));
+        print_status(&format!("{failed} pairs have a failed run and are excluded from the means"));
     }
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
 }

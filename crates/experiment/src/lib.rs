@@ -37,7 +37,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand, ValueHint};
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
 
 use estimate::RunTimes;
@@ -208,12 +208,12 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         }
         Some(Part::Any) => executed.failed,
     };
-    complain(&format!("this part: {} runs, {failed} failed", executed.runs));
+    print_status(&format!("this part: {} runs, {failed} failed", executed.runs));
     if loaded.records().len() < loaded.planned.len() {
-        complain(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
+        print_status(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
     } else if let Err(failure) = show(&loaded, Format::Text) {
         // Only the runs decide the status of a part.
-        complain(&failure.to_string());
+        print_status(&failure.to_string());
     }
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
 }
@@ -254,7 +254,7 @@ fn execute_missing(
     signals: &Signals,
 ) -> Result<Executed, Failure> {
     let missing = loaded.missing(own, options);
-    complain(&format!("{} runs, {} of them missing", own.len(), missing.len()));
+    print_status(&format!("{} runs, {} of them missing", own.len(), missing.len()));
     loaded.warn_of_earlier_model();
     if options.again {
         missing.iter().try_for_each(|run| loaded.store.remove(run))?;
@@ -275,7 +275,7 @@ fn execute_missing(
     };
     let executed = runner.execute(&missing)?;
     if executed.was_interrupted {
-        complain("interrupted; the same command continues");
+        print_status("interrupted; the same command continues");
     }
     Ok(executed)
 }
@@ -299,7 +299,7 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
         Some(time) => format!("about {}", estimate::short(time)),
         None => "no estimate before the first run has finished".to_owned(),
     };
-    complain(&format!("{} runs are missing: {estimate}", missing.len()));
+    print_status(&format!("{} runs are missing: {estimate}", missing.len()));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -321,7 +321,7 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
     if failed > 0 {
-        complain(&format!(
+        print_status(&format!(
             "{failed} runs failed and are excluded from the means; the report has their commands"
         ));
     }
@@ -332,14 +332,14 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
         let far = compared.iter().filter(|one| !one.is_near).count();
         is_far |= far > 0 || all == 0;
         let name = report.name_of(at);
-        complain(&match (all, far) {
+        print_status(&match (all, far) {
             (0, _) => format!("{name}: no measured value matches a row of the reference"),
             (1, 0) => format!("{name}: the value is within {tolerance} of the reference"),
             (_, 0) => format!("{name}: {all} values are within {tolerance} of the reference"),
             _ => format!("{name}: {far} of {all} values are further than {tolerance} from the reference"),
         });
     }
-    complain(&format!("report in {}", page.display()));
+    print_status(&format!("report in {}", page.display()));
     let unmeasured = report.unmeasured("no run measures");
     if let Some((line, message)) = unmeasured.first().cloned() {
         // The runs are there, so the mistake in the file costs no time.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use sha2::{Digest, Sha256};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::program_files::ProgramFiles;
 use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
@@ -175,7 +175,7 @@ impl Loaded {
             *runs.entry(record.version).or_default() += 1;
         }
         for (version, runs) in runs {
-            complain(&format!(
+            print_status(&format!(
                 "warning: release {version} made {runs} of these runs, with another model of the network; to run them \
                  again, choose another folder with --runs"
             ));

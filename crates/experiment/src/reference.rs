@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use splay_chart::{Chart, Line, Point, Source, Style};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_import::reference::ReferenceRow;
 use splay_import::text::decode;
 
@@ -110,7 +110,7 @@ pub fn add_reference(
     match &reference.source {
         ReferenceSource::File(file) => {
             let (values, note) = read_values(experiment, plot, file, [&chart.x.name, &chart.y.name])?;
-            complain(&format!("{file}: {note}"));
+            print_status(&format!("{file}: {note}"));
             // Rows for other levels than those of the plot are for other plots.
             let is_shown = |value: &&ReferenceRow| {
                 plot.only.iter().all(|(name, level)| {
@@ -120,7 +120,9 @@ pub fn add_reference(
             let values: Vec<&ReferenceRow> = values.iter().filter(is_shown).collect();
             for ReferenceRow { line, x, .. } in &values {
                 if place_of(x, &chart.places).is_none() {
-                    complain(&format!("{file}:{line}: left out: the plot has no place `{x}` on its axis"));
+                    print_status(&format!(
+                        "{file}:{line}: left out: the plot has no place `{x}` on its axis"
+                    ));
                 }
             }
             add_values(chart, plot, reference, &values, compares, &mut compared);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use rustix::process::Pid;
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::{ChildEvent, Pool, cores, own_command};
 use splay_engines::report::options::shell_line;
@@ -127,7 +127,7 @@ impl Runner<'_> {
         execution.bar.iter().for_each(ProgressBar::finish_and_clear);
         if let prefixes @ [_, _, ..] = execution.scheduler.prefixes() {
             let mean = prefixes.iter().sum::<Duration>().as_secs() / prefixes.len() as u64;
-            complain(&format!(
+            print_status(&format!(
                 "{} runs shared a common prefix with others: {mean} s of virtual time on average",
                 prefixes.len()
             ));
@@ -325,8 +325,8 @@ impl Execution<'_> {
 
     fn print(&self, line: &str) {
         match &self.bar {
-            Some(bar) => bar.suspend(|| complain(line)),
-            None => complain(line),
+            Some(bar) => bar.suspend(|| print_status(line)),
+            None => print_status(line),
         }
     }
 

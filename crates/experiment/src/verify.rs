@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::{Args, ValueHint};
 use flate2::read::{GzDecoder, MultiGzDecoder};
 use rand::seq::IteratorRandom;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::program_files::read_file;
 use splay_engines::report::options::shell_line;
 use splay_engines::sim::release;
@@ -100,16 +100,16 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
                 Some(version) => *corrected.entry(version).or_default() += 1,
                 None => different += 1,
             }
-            complain(&format!("{what}: {}", shell_line(&loaded.words(run))));
+            print_status(&format!("{what}: {}", shell_line(&loaded.words(run))));
         }
     }
     let wrong = archived.wrong_results(&loaded, &parts)?;
-    wrong.iter().for_each(|what| complain(what));
+    wrong.iter().for_each(|what| print_status(what));
     for (version, runs) in &corrected {
-        complain(&release::explain(version, &format!("{runs} of the runs above")));
+        print_status(&release::explain(version, &format!("{runs} of the runs above")));
     }
     let changed: u32 = corrected.values().sum();
-    complain(&format!(
+    print_status(&format!(
         "{} of {} runs repeated: {}",
         chosen.len(),
         loaded.planned.len(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 pub use rates::rate;
 pub use rates::rate_unit;
 
-/// Splits a text into the number at its beginning and the rest, both without blanks around them.
+/// Splits a text into the number at its beginning and the rest, both without spaces around them.
 fn split(text: &str) -> Option<(f64, &str)> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

@@ -26,7 +26,7 @@ pub struct ScenarioConfig {
     pub grace: Duration,
 }
 
-/// A change that an engine has carried out, for reports.
+/// A change that an engine has executed, for reports.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScenarioReport {
     /// Time since the start of the run.
@@ -76,7 +76,7 @@ pub enum Due {
     Fault(FaultEvent),
 }
 
-/// A step that an engine carries out to follow the scenario.
+/// A step that an engine executes to follow the scenario.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Order {
     /// Apply a fault to the network. A crash breaks the connections of its nodes.

@@ -90,7 +90,7 @@ pub struct View {
     /// Identifiers are below this number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<f64>,
-    /// Identifiers have so many bits.
+    /// Identifiers have N bits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bits: Option<u32>,
     /// Its links; `None`: it declares none, which differs from an empty list.

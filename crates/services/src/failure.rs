@@ -33,7 +33,7 @@ pub enum Failure {
 }
 
 /// Writes `splay: message` to standard error.
-pub fn complain(message: &str) {
+pub fn print_status(message: &str) {
     use std::io::Write;
     // A closed standard error cannot report its own failure.
     let _ = writeln!(io::stderr(), "splay: {message}");

@@ -17,7 +17,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, FromArgMatches};
 use splay_runtime::registry::{Extension, add_libraries};
 
-pub use failure::{Failure, STATUS_BROKEN, complain};
+pub use failure::{Failure, STATUS_BROKEN, print_status};
 
 /// All services.
 pub static SERVICES: &[Service] = &[etcd::SERVICE, nbd::SERVICE, objstore::SERVICE, traffic::SERVICE];

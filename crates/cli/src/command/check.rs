@@ -11,7 +11,7 @@ use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde::Serialize;
 use splay_engines::excerpt::{excerpt, on_one_line};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::shipped::program;
 use splay_lint::{
     FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
@@ -95,7 +95,7 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
     for ((file, number), findings) in files.iter().zip(numbers).zip(found) {
         let source = &library.sources[number].1;
         if !source.followed() {
-            complain(&format!("{}: only its syntax was checked: it uses LuaJIT's own", file.display()));
+            print_status(&format!("{}: only its syntax was checked: it uses LuaJIT's own", file.display()));
         }
         count += findings.len();
         concerned += usize::from(!findings.is_empty());

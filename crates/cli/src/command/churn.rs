@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, read, warn};
 use splay_engines::report::options::shell_line;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
@@ -311,7 +311,7 @@ fn convert(args: &ConvertArgs) -> Result<(), Failure> {
     let written = trace.and_then(|trace| write_output(args.output.as_deref(), &trace.to_string()));
     // After a long trace the note stays on the screen. It also explains an empty window.
     if args.output.is_some() || !is_stderr_captured_with_stdout() {
-        complain(&format!("{}: {}", args.file.display(), measurement.note()));
+        print_status(&format!("{}: {}", args.file.display(), measurement.note()));
     }
     written
 }

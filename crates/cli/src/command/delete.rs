@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 
 use crate::testbed::client::path_segment;
 use crate::testbed::{ControllerArgs, STATUSES};
@@ -30,7 +30,7 @@ pub fn execute(args: DeleteArgs) -> Result<ExitCode, Failure> {
         match client.send_empty("DELETE", &format!("/jobs/{}/data", path_segment(id)), None::<&()>) {
             Ok(()) => args.target.confirm(&format!("the logs and results of {id} are deleted"))?,
             Err(failure @ Failure::Refused { .. }) if args.ids.len() > 1 => {
-                complain(&format!("{id}: {failure}"));
+                print_status(&format!("{id}: {failure}"));
                 failed = Some(failure.status());
             }
             Err(failure) => return Err(failure),

@@ -437,7 +437,7 @@ pub fn kill(args: KillArgs) -> Result<ExitCode, Failure> {
         match client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(id)), Some(&kill)) {
             Ok(()) => args.target.confirm(&format!("killing {id}"))?,
             Err(failure) if args.ids.len() > 1 && failure.status() == 9 => {
-                splay_engines::failure::complain(&format!("{id}: {failure}"));
+                splay_engines::failure::print_status(&format!("{id}: {failure}"));
                 failed = Some(failure.status());
             }
             Err(failure) => return Err(failure),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use serde::Serialize;
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::password::read_password;
 use splay_protocol::api::{Health, LoggedIn, Login};
 
@@ -114,7 +114,7 @@ pub fn execute(args: LoginArgs) -> Result<ExitCode, Failure> {
     if args.json {
         list(&sessions, true)?
     } else {
-        complain(&message)
+        print_status(&message)
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -148,7 +148,7 @@ fn list(sessions: &Sessions, json: bool) -> Result<(), Failure> {
         return print(&(serde_json::to_string_pretty(&rows).expect("rows are JSON") + "\n"));
     }
     if all.is_empty() {
-        complain(
+        print_status(
             "no controllers: `splay login https://HOST:PORT -u USER`, or `splay up` for one on this machine",
         );
         return Ok(());
@@ -233,10 +233,10 @@ pub fn log_out(args: LogoutArgs) -> Result<ExitCode, Failure> {
     let ended = Client::new(&session.url, &session.fingerprint, Some(session.token))
         .and_then(|client| client.send_empty("POST", "/logout", None::<&()>));
     match ended {
-        Ok(()) => complain(&format!("logged out of {name}")),
+        Ok(()) => print_status(&format!("logged out of {name}")),
         // The session is removed from the file; at the controller it expires.
         Err(error) => {
-            complain(&format!("{name} is forgotten here, but the session goes on until its end: {error}"))
+            print_status(&format!("{name} is forgotten here, but the session goes on until its end: {error}"))
         }
     }
     Ok(ExitCode::SUCCESS)

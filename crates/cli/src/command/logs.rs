@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use crossbeam_channel::unbounded;
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::instance_set::InstanceSet;
 use splay_engines::interrupt;
 use splay_protocol::api::LogLine;
@@ -180,8 +180,8 @@ fn follow(
                     out.flush()?;
                 }
             }
-            JobUpdate::ControllerLost(why) => complain(&format!("{why}; asking again")),
-            JobUpdate::ControllerBack => complain("the controller answers again"),
+            JobUpdate::ControllerLost(why) => print_status(&format!("{why}; asking again")),
+            JobUpdate::ControllerBack => print_status("the controller answers again"),
             JobUpdate::LinesEnd => {
                 out.flush()?;
                 return Ok(ExitCode::SUCCESS);

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueHint};
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::inline_code::prepend_code;
 use splay_engines::report::source_errors::ProgramSources;
 use splay_engines::shipped::resolve;
@@ -101,11 +101,11 @@ pub fn execute(args: LuaArgs) -> Result<ExitCode, Failure> {
         // The operating system keeps the low eight bits.
         EndReason::Exit(status) => status as u8,
         EndReason::Error(message) => {
-            complain(&sources.annotate(&message));
+            print_status(&sources.annotate(&message));
             1
         }
         EndReason::Memory => {
-            complain("not enough memory");
+            print_status("not enough memory");
             1
         }
         EndReason::Stopped => STATUS_INTERRUPTED,
@@ -151,7 +151,7 @@ fn current_folder() -> Option<PathBuf> {
 
 fn read_standard_input() -> Result<Vec<u8>, Failure> {
     if io::stdin().is_terminal() {
-        complain("reading a program from the terminal: end it with Ctrl-D (or see `splay lua --help`)");
+        print_status("reading a program from the terminal: end it with Ctrl-D (or see `splay lua --help`)");
     }
     let mut source = Vec::new();
     io::stdin().read_to_end(&mut source).map_err(Failure::Input)?;

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_model::quantity::size_text;
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
 
@@ -228,7 +228,7 @@ fn wait_until_empty(client: &Client, path: &str, mut splayd: Splayd) -> Result<S
     while splayd.used_instances > 0 {
         if splayd.used_instances != told {
             told = splayd.used_instances;
-            complain(&format!("{told} seats of {} are in use", splayd.name));
+            print_status(&format!("{told} seats of {} are in use", splayd.name));
         }
         thread::sleep(CHECK_INTERVAL);
         match client.get(path) {

@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::instance_set::InstanceSet;
 use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
@@ -45,7 +45,7 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
             fetch(&client, &args.id, file, folder)?;
         }
         let total = files.iter().map(|file| file.received_bytes).sum();
-        complain(&format!("{} files, {} in {}", files.len(), size_text(total), folder.display()));
+        print_status(&format!("{} files, {} in {}", files.len(), size_text(total), folder.display()));
         if !args.target.json {
             return Ok(ExitCode::SUCCESS);
         }
@@ -76,7 +76,7 @@ fn fetch(client: &Client, id: &str, file: &ResultFile, folder: &Path) -> Result<
     let relative = Path::new(&file.path);
     // Programs choose the names: none may lead out of the folder.
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
-        complain(&format!(
+        print_status(&format!(
             "instance {}: `{}` is no name for a file here; left out",
             file.position, file.path
         ));
@@ -87,7 +87,7 @@ fn fetch(client: &Client, id: &str, file: &ResultFile, folder: &Path) -> Result<
     let parent = path.parent().expect("it is in the folder");
     // The file system of an instance can have both.
     if path.is_dir() || parent.ancestors().any(Path::is_file) {
-        complain(&format!(
+        print_status(&format!(
             "instance {}: `{}` has the name of another file or folder; left out",
             file.position, file.path
         ));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::shipped::program;
 use splay_protocol::api::{Submit, Submitted};
 use splay_runtime::program::Program;
@@ -139,7 +139,7 @@ fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> R
     match (json, stay.detach) {
         (true, _) => print(&format!("{}\n", serde_json::json!({ "submitted": submitted })))?,
         (false, true) => print(&format!("{}\n", submitted.id))?,
-        (false, false) => complain(&format!("job {} submitted (seed {})", submitted.id, submitted.seed)),
+        (false, false) => print_status(&format!("job {} submitted (seed {})", submitted.id, submitted.seed)),
     }
     if stay.detach {
         return Ok(ExitCode::SUCCESS);

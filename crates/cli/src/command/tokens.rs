@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{CreatedJoinToken, CreatedToken, JoinTokenInfo, NewJoinToken, NewToken, Token};
 
@@ -140,7 +140,7 @@ pub fn execute_join(args: JoinTokensArgs) -> Result<ExitCode, Failure> {
             let new = NewJoinToken { uses, expires_in: time.as_secs_f64(), url };
             let created: CreatedJoinToken = client.send("POST", "/join-tokens", &new)?;
             if !args.target.json {
-                complain("keep it secret: anyone with it can enrol a splayd");
+                print_status("keep it secret: anyone with it can enrol a splayd");
             }
             args.target.show(&created, |created| format!("{}\n", created.join))?;
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::run::preflight;
 use splay_engines::run::reservation::{Reservation, Reservations};
 
@@ -222,27 +222,27 @@ fn wait_for_end(
 ) -> Result<ExitCode, Failure> {
     let session = SavedSession::save(testbed)?;
     let (splayds, seats) = (args.splayds, args.splayds * args.seats);
-    complain(&format!(
+    print_status(&format!(
         "a testbed of {splayds} splayds with {seats} seats; its files are in {}",
         folder.path.display()
     ));
-    complain(&format!(
+    print_status(&format!(
         "you are its administrator: this is the controller `{}` of `splay login`",
         session.name
     ));
-    complain("try `splay submit chord -n 50 --wait` in another terminal, `splay nodes`, `splay --help`");
+    print_status("try `splay submit chord -n 50 --wait` in another terminal, `splay nodes`, `splay --help`");
     // The command for this login makes its user an administrator, so it goes to a terminal only, never to a
     // log.
     if io::stderr().is_terminal() {
-        complain(&format!("in a browser: {}/#token={}", testbed.url, testbed.session.token));
+        print_status(&format!("in a browser: {}/#token={}", testbed.url, testbed.session.token));
     }
-    complain("Ctrl-C ends it");
+    print_status("Ctrl-C ends it");
     print(&format!("{}\n", testbed.url))?;
     while !stopped() {
         testbed.restart_ended()?;
         std::thread::sleep(POLL_INTERVAL);
     }
-    complain("ending the testbed");
+    print_status("ending the testbed");
     Ok(ExitCode::SUCCESS)
 }
 

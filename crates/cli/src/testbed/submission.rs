@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::churn::{load, read, read_toml_file};
 use splay_engines::input::network_options::{check_places, load_topology};
 use splay_model::churn;
@@ -178,7 +178,7 @@ fn path_in(named_in: &Path, name: Option<String>) -> Option<PathBuf> {
 
 fn print_notes(path: &Path, notes: &[(usize, Note)]) {
     for (line, note) in notes {
-        complain(&format!("note: {}:{line}: {note}", path.display()));
+        print_status(&format!("note: {}:{line}: {note}", path.display()));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 
@@ -113,7 +113,7 @@ impl JobWatch {
                 }
                 if open_lines {
                     self.bar.finish_and_clear();
-                    complain(&format!("not all lines have come: `splay logs {}` shows them", self.id));
+                    print_status(&format!("not all lines have come: `splay logs {}` shows them", self.id));
                 }
                 return self.finish();
             }
@@ -189,7 +189,9 @@ impl JobWatch {
             return Ok(None);
         }
         let id = &self.id;
-        complain(&format!("job {id} goes on: `splay logs {id} -f` follows it, `splay kill {id}` ends it"));
+        print_status(&format!(
+            "job {id} goes on: `splay logs {id} -f` follows it, `splay kill {id}` ends it"
+        ));
         Ok(Some(ExitCode::from(STATUS_INTERRUPTED)))
     }
 
@@ -200,7 +202,7 @@ impl JobWatch {
         if self.options.json {
             print(&format!("{}\n", serde_json::json!({ "job": job.summary })))?;
         } else {
-            complain(&summary_text(&job.summary));
+            print_status(&summary_text(&job.summary));
         }
         if self.killed {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
@@ -220,7 +222,7 @@ impl JobWatch {
 
     fn print_note(&self, text: &str) {
         if !self.options.json && !self.options.quiet {
-            self.bar.suspend(|| complain(text));
+            self.bar.suspend(|| print_status(text));
         }
     }
 }

@@ -15,7 +15,7 @@ use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::network::LOOPBACK_LATENCY;
 use splay_simulator::{NetworkConfig, TcpModel};
 
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 
 /// One-way latency without `--latency` and `--topology`.
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);
@@ -243,7 +243,7 @@ fn tell_once(message: String) {
     if let Some(told) = told.as_mut()
         && !told.contains(&message)
     {
-        complain(&message);
+        print_status(&message);
         told.insert(message);
     }
 }

@@ -14,7 +14,7 @@ use crossbeam_channel::{Receiver, Sender};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
 use splay_runtime::vm::{Completeness, completeness};
 
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 use screen::{Screen, StandardStreams};
 
 /// Evaluates code and sends a [`SessionEvent`] for each result.
@@ -152,7 +152,7 @@ fn spawn_presenter(
 
 fn print_end(message: &str, _status: u8) {
     if !message.is_empty() {
-        complain(message);
+        print_status(message);
     }
 }
 

@@ -6,7 +6,7 @@ use anstyle::{AnsiColor, Style};
 use rustyline::ExternalPrinter;
 use splay_runtime::host::OutputStream;
 
-use crate::failure::complain;
+use crate::failure::print_status;
 
 pub trait Screen: Send {
     /// Output of a program, or values; without the final newline.
@@ -36,7 +36,7 @@ impl Screen for StandardStreams {
     }
 
     fn note(&mut self, text: &str) -> io::Result<()> {
-        complain(text);
+        print_status(text);
         Ok(())
     }
 }

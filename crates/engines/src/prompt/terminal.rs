@@ -19,7 +19,7 @@ use signal_hook::iterator::Signals;
 
 use super::screen::{EditorOutput, Screen, StandardStreams};
 use super::{EvaluationEnd, Session, SessionEvent, evaluate_one, history, is_complete, spawn_presenter};
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 
 const HISTORY_ENTRIES: usize = 2000;
 
@@ -97,7 +97,7 @@ pub fn run_prompt(
     let mut editor: Editor<EditorHelper, FileHistory> = Editor::with_config(config).map_err(failed)?;
     editor.set_helper(Some(EditorHelper { session: session.clone() }));
     let mut history = history::create_file().unwrap_or_else(|error| {
-        complain(&format!("lines are not kept for the next time: {error}"));
+        print_status(&format!("lines are not kept for the next time: {error}"));
         None
     });
     if let Some(path) = &history {
@@ -130,7 +130,7 @@ pub fn run_prompt(
         if let (Ok(true), Some(path)) = (added, &history)
             && let Err(error) = editor.append_history(path)
         {
-            complain(&format!("lines are not kept for the next time: {error}"));
+            print_status(&format!("lines are not kept for the next time: {error}"));
             history = None;
         }
         interrupts.store(0, Ordering::Relaxed);
@@ -139,7 +139,7 @@ pub fn run_prompt(
             return Ok(ExitCode::from(status));
         }
         if let Some(hint) = hint {
-            complain(hint);
+            print_status(hint);
         }
     }
 }

@@ -82,7 +82,7 @@ pub fn open(
     let broke = || Failure::Worker(std::io::Error::other("the simulation crashed"));
     let (now, difference) = became_ready.recv().map_err(|_| broke())??;
     if let Some(text) = difference {
-        crate::failure::complain(&header.explain(&text));
+        crate::failure::print_status(&header.explain(&text));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     if !code.is_empty() {

@@ -18,7 +18,7 @@ use splay_model::quantity::{duration, duration_text, positive_duration};
 use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Recorder};
 
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use crate::input::instance_set::InstanceSet;
 use crate::interrupt::Interrupt;
 use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
@@ -159,7 +159,7 @@ fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure>
     let head = PageHead { served: file.is_none(), ..PageHead::new(&options) };
     let run = repeat_run(&head, &program, Recorder::checking(setup.into_reader()))?;
     if let Some(difference) = run.difference {
-        complain(&header.explain(&difference));
+        print_status(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     match file {
@@ -186,7 +186,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let leave = move || {
         // Nothing depends on the folder being gone.
         let _ = files.as_ref().map(std::fs::remove_dir_all);
-        complain("interrupted");
+        print_status("interrupted");
         std::process::exit(STATUS_INTERRUPTED.into());
     };
     let interrupt = Interrupt::listen(leave)?;
@@ -194,7 +194,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     run_to(&mut simulation, limit)?;
     if interrupt.is_requested() && !simulation.differs() {
         let (entries, at) = (simulation.fingerprint().0, duration_text(simulation.now()));
-        complain(&format!("interrupted; as recorded so far: {entries} entries, {at} of virtual time"));
+        print_status(&format!("interrupted; as recorded so far: {entries} entries, {at} of virtual time"));
         drop(scratch);
         // To close thousands of instances would take longer than the user waits.
         std::process::exit(STATUS_INTERRUPTED.into());
@@ -206,18 +206,21 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let at = duration_text(simulation.now());
     Ok(match recorder.end_of_check() {
         None => {
-            complain(&format!("as recorded: {entries} entries, {at} of virtual time, seed {}", header.seed));
+            print_status(&format!(
+                "as recorded: {entries} entries, {at} of virtual time, seed {}",
+                header.seed
+            ));
             ExitCode::SUCCESS
         }
         Some(difference) if stopped_early(difference) => {
-            complain(&format!(
+            print_status(&format!(
                 "as recorded up to where the run was stopped: {} entries",
                 difference.number - 1
             ));
             ExitCode::SUCCESS
         }
         Some(difference) => {
-            complain(&header.explain(&describe_difference(difference, ["recorded", "now"])));
+            print_status(&header.explain(&describe_difference(difference, ["recorded", "now"])));
             ExitCode::from(STATUS_DIFFERS)
         }
     })

@@ -10,7 +10,7 @@ use splay_simulator::Simulation;
 use splay_simulator::recording::{Reader, Recorder};
 use splay_simulator::simulation::Progress;
 
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 use crate::report::options::Options;
 use crate::sim::args::SimArgs;
 use crate::sim::folders::InstanceFolders;
@@ -57,12 +57,15 @@ impl Setup {
             SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
         let program = Arc::new(Program::load(&sim.world.app)?);
         if recording::fingerprint(&program) != header.application {
-            complain(&format!("{} has changed since it was recorded", sim.world.app.display()));
+            print_status(&format!("{} has changed since it was recorded", sim.world.app.display()));
         }
         if has_earlier_model {
-            complain(&format!("it was recorded by release {}, so it runs with --tcp ideal", header.version));
+            print_status(&format!(
+                "it was recorded by release {}, so it runs with --tcp ideal",
+                header.version
+            ));
         } else if recording::build() != header.build {
-            complain("it was recorded by another build of splay");
+            print_status("it was recorded by another build of splay");
         }
         let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);
         let files = InstanceFolders::temporary("replay", false)?;

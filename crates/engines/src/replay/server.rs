@@ -30,7 +30,7 @@ use splay_simulator::recording::Recorder;
 use super::evaluate::evaluate;
 use super::inspect;
 use super::repeat::{StartedRun, repeat_run};
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 use crate::report::options::Options;
 use crate::shipped::without_folder;
 use crate::sim::options;
@@ -91,7 +91,7 @@ pub fn serve(options: Options, program: Arc<Program>, data: String) -> Result<()
             .layer(from_fn_with_state(site.clone(), refuse_strangers))
             .with_state(site.clone());
         let routes = Router::new().nest(&format!("/{secret}/"), own);
-        complain(&format!(
+        print_status(&format!(
             "http://127.0.0.1:{port}/{secret}/ shows the run, until the page is closed or Ctrl-C"
         ));
         let until_closed = async move {

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use splay_plot::{Overlay, PictureKind};
 
 use super::views::VIEW_FILE;
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 
 /// Draws the requested pictures and prints their paths. Returns an exit status: 0 if all were drawn.
 pub fn draw(folder: &Path, kinds: &[PictureKind]) -> u8 {
     let mut status = 0;
     for drawn in draw_all(folder, kinds) {
         match drawn {
-            Ok((kind, path)) => complain(&format!("{} drawn in {}", kind.name(), path.display())),
+            Ok((kind, path)) => print_status(&format!("{} drawn in {}", kind.name(), path.display())),
             Err(failure) => {
                 status = failure.status();
-                complain(&failure.to_string());
+                print_status(&failure.to_string());
             }
         }
     }

@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 use splay_plot::svg::escape;
 use splay_runtime::profile::{Profile, ProfileFrame, SAMPLE_INTERVAL};
 
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 use crate::report::protobuf::Message;
 use crate::report::results::Results;
 
@@ -29,13 +29,16 @@ const MIN_WIDTH: f64 = 0.4;
 pub fn write(profile: &Profile, results: &Results) -> Result<(), Failure> {
     let all: u64 = profile.values().sum();
     if all == 0 {
-        complain("profile: no sample: the programs took less than a millisecond");
+        print_status("profile: no sample: the programs took less than a millisecond");
         return Ok(());
     }
     results.write(PICTURE, flame_graph(profile, all).as_bytes())?;
     results.write(PPROF, &pprof(profile))?;
-    complain(&format!("profile of {all} ms of Lua; {PICTURE} and {PPROF} in {}", results.folder().display()));
-    complain(table(profile, all).trim_end());
+    print_status(&format!(
+        "profile of {all} ms of Lua; {PICTURE} and {PPROF} in {}",
+        results.folder().display()
+    ));
+    print_status(table(profile, all).trim_end());
     Ok(())
 }
 

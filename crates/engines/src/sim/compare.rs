@@ -12,7 +12,7 @@ use splay_simulator::recording::difference::{Difference, between};
 use super::args::SimArgs;
 use super::listing::format_entry;
 use super::recording;
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use crate::interrupt::Interrupt;
 use crate::pool::{execute_all, own_command};
 use crate::report::options::Options;
@@ -72,15 +72,15 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
     let difference = if difference.is_none() { compare(true)?.1 } else { difference };
     match difference {
         None if statuses[0] != statuses[1] => {
-            complain(&format!("the same {common} entries, but exit statuses {statuses:?}"));
+            print_status(&format!("the same {common} entries, but exit statuses {statuses:?}"));
             Ok(ExitCode::from(STATUS_DIFFERS))
         }
         None => {
-            complain(&format!("twice the same: {common} entries, seed {}", options.seed));
+            print_status(&format!("twice the same: {common} entries, seed {}", options.seed));
             Ok(ExitCode::from(statuses[0] as u8))
         }
         Some(difference) => {
-            complain(&describe_difference(&difference, ["first run", "second run"]));
+            print_status(&describe_difference(&difference, ["first run", "second run"]));
             Ok(ExitCode::from(STATUS_DIFFERS))
         }
     }

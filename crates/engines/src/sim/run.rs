@@ -20,7 +20,7 @@ use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
 use super::run_reporter::{RunReporter, lock, sink};
 use super::{options, recording};
-use crate::failure::{Failure, STATUS_INTERRUPTED, complain};
+use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use crate::interrupt::Interrupt;
 use crate::report::draw::draw;
 use crate::report::event::{Event, EventKind, StopCause};
@@ -135,7 +135,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some((page, file)) = page {
         let path = file.clone().unwrap_or_else(|| results.folder().join(PAGE_FILE));
         page.write(&path, &options, (simulation.fingerprint().1, simulation.now()))?;
-        complain(&format!("trace viewer: {}", path.display()));
+        print_status(&format!("trace viewer: {}", path.display()));
     }
     if let (Err(source), Some(path)) = (simulation.finish(), &args.record) {
         return Err(Failure::Write { path: path.clone(), source });

@@ -11,7 +11,7 @@ use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
 use super::compare::command;
-use crate::failure::{Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use crate::failure::{Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use crate::interrupt::Interrupt;
 use crate::pool::{cores, execute_all};
 use crate::report::options::Options;
@@ -86,7 +86,7 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     results.write("seeds.txt", text.as_bytes())?;
     io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let well = rows.iter().filter(|row| row.status == 0).count();
-    complain(&format!(
+    print_status(&format!(
         "{well} of {} seeds ended well, results in {}",
         rows.len(),
         results.folder().display()

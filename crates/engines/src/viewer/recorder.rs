@@ -18,7 +18,7 @@ use super::connections::Connections;
 use super::messages::{Columns, Messages};
 use super::states::{State, States};
 use super::watcher::Shown;
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 use crate::report::event::{Ending, Event, EventKind};
 use crate::report::options::{Options, shell_line};
 use crate::report::payload::address;
@@ -88,7 +88,9 @@ fn words_beside(program: &Path) -> Option<Json> {
     let words = serde_json::from_slice(&text);
     // The page is right without them.
     words
-        .inspect_err(|error| complain(&format!("{}: {error}: the trace viewer ignores it", path.display())))
+        .inspect_err(|error| {
+            print_status(&format!("{}: {error}: the trace viewer ignores it", path.display()))
+        })
         .ok()
 }
 

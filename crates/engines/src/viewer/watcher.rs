@@ -14,7 +14,7 @@ use splay_simulator::network::SharedRecorder;
 
 use super::ViewerRecorder;
 use super::states::{State, difference, plain_json, state_of};
-use crate::failure::complain;
+use crate::failure::print_status;
 
 /// Snapshots of a trace viewer that miss no state. Each forks the process, which takes about a millisecond ...
 const EXACT_SNAPSHOTS: u32 = 3_000;
@@ -94,6 +94,6 @@ impl StateWatcher for Watcher {
     }
 
     fn fail(&mut self, error: io::Error) {
-        complain(&format!("later states are missing: `view` or `check.expose` cannot be read: {error}"));
+        print_status(&format!("later states are missing: `view` or `check.expose` cannot be read: {error}"));
     }
 }

@@ -137,7 +137,7 @@ impl<'a> Parser<'a> {
         taken
     }
 
-    /// Skips blanks and comments.
+    /// Skips spaces and comments.
     fn blanks(&mut self) {
         loop {
             self.take(self.rest.len() - self.rest.trim_start().len());

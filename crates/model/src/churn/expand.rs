@@ -67,7 +67,7 @@ pub struct ExpandedScript {
     pub warnings: Vec<SourceError>,
 }
 
-/// Carries out the churn rules of a script on a population, and returns the trace.
+/// Executes the churn rules of a script on a population, and returns the trace.
 pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript, SourceError> {
     let OrderedRules { rules, warnings } = order_rules(script, options)?;
     let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);

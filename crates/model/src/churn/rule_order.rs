@@ -8,7 +8,7 @@ use crate::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, Source
 /// Churn rules in the order in which they apply.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OrderedRules {
-    /// The rules. Churn beside another action has become a rule of its own.
+    /// The rules. Churn next to another action has become a rule of its own.
     pub rules: Vec<ChurnRule>,
     /// Corrections that were made.
     pub warnings: Vec<SourceError>,

@@ -106,7 +106,7 @@ pub struct IntervalStats {
     pub population: u32,
 }
 
-/// Returns the population as steps: from each time on, so many nodes are live. The first time is 0.
+/// Returns the population as steps: from each time on, N nodes are live. The first time is 0.
 pub fn population_steps(events: &[ChurnEvent]) -> Vec<(Duration, u32)> {
     let mut steps = vec![(Duration::ZERO, 0)];
     let mut up = 0;

@@ -209,7 +209,7 @@ fn mistakes_are_shown_where_they_are() {
 #[test]
 fn contradictory_rules_are_refused_or_corrected() {
     let repair = ExpandOptions { repair: true, ..ExpandOptions::default() };
-    for (rule, part, mended) in [
+    for (rule, part, fixed) in [
         ("at 1m const churn 10%", "churn needs a period", "at 60s const"),
         ("at 1m join 5 churn 10%", "churn needs a period", "at 60s join 5"),
         ("from 1m to 2m stop", "a stop is at an instant", "at 120s stop"),
@@ -224,16 +224,16 @@ fn contradictory_rules_are_refused_or_corrected() {
         let error = expand(&script, &ExpandOptions::default()).expect_err(rule);
         assert!(error.message.contains(part) && error.line == 2, "{rule}: {error}");
         let ordered = order_rules(&script, &repair).unwrap();
-        assert_eq!(ordered.rules[1].to_string(), mended);
+        assert_eq!(ordered.rules[1].to_string(), fixed);
         assert_eq!(ordered.warnings.len(), 1);
         assert!(expand(&script, &repair).is_ok());
     }
     let late = parsed("at 0s join 10\nfrom 0s to 2m join 10\nat 1m stop\nat 90s join 3");
     let error = expand(&late, &ExpandOptions::default()).unwrap_err();
     assert!(error.message.contains("after the stop"), "{error}");
-    let mended = expand(&late, &repair).unwrap();
-    assert_eq!(populations(&mended.trace, &[0, 59, 60, 120]), [10, 15, 0, 0]);
-    assert_eq!(mended.warnings.len(), 2);
+    let fixed = expand(&late, &repair).unwrap();
+    assert_eq!(populations(&fixed.trace, &[0, 59, 60, 120]), [10, 15, 0, 0]);
+    assert_eq!(fixed.warnings.len(), 2);
 }
 
 #[test]

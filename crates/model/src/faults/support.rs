@@ -3,7 +3,7 @@
 use super::{CrashMode, Fault};
 
 impl<S> Fault<S> {
-    /// Returns why `splay run` cannot carry out the fault; `None`: it can. `sandbox`: each instance has files of
+    /// Returns why `splay run` cannot execute the fault; `None`: it can. `sandbox`: each instance has files of
     /// its own.
     pub fn unsupported_in_real_run(&self, sandbox: bool) -> Option<&'static str> {
         const FILES: &str = "a run has files of its own for each instance with --sandbox only";

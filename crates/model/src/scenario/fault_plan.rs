@@ -113,7 +113,7 @@ impl FaultPlan {
         Ok(plan)
     }
 
-    /// Numbers the occurrences of the rules, and lists their beginnings and ends behind those that are over.
+    /// Numbers the occurrences of the rules, and lists their beginnings and ends after those that are over.
     fn schedule(&mut self) {
         self.occurrences.clear();
         for (index, rule) in (0..).zip(&self.rules) {

@@ -20,7 +20,7 @@ pub(crate) struct Cursor<'a> {
     pub number: u32,
     /// The line as the user wrote it.
     pub original: &'a str,
-    /// The line with blanks in place of comments.
+    /// The line with spaces in place of comments.
     pub text: &'a str,
     /// First unread byte.
     pub at: usize,
@@ -65,7 +65,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub fn error(&self, from: usize, message: impl Into<String>) -> SourceError {
-        // The wrong part ends at the last byte that was read, and does not begin with blanks.
+        // The wrong part ends at the last byte that was read, and does not begin with spaces.
         let begin = from + self.text[from..self.at.max(from)].len()
             - self.text[from..self.at.max(from)].trim_start().len();
         SourceError::at(self.number, self.original, begin, self.at.max(begin), message)
@@ -220,7 +220,7 @@ impl<'a> Cursor<'a> {
         Some(seconds)
     }
 
-    /// Takes the longest expression of numbers, `+`, `-`, `*` and parentheses without blanks.
+    /// Takes the longest expression of numbers, `+`, `-`, `*` and parentheses without spaces.
     fn numbers(&mut self) -> Option<f64> {
         let mut total = self.number_product()?;
         loop {

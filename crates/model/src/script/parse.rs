@@ -76,7 +76,7 @@ impl Cursor<'_> {
         }
     }
 
-    /// Parses a churn rule behind its time.
+    /// Parses a churn rule after its time.
     fn rule(&mut self, when: RuleTime) -> Parsed<ChurnRule> {
         self.blanks();
         let from = self.at;

@@ -19,7 +19,7 @@ const RESERVED: [&str; 6] = ["all", "rest", "node", "and", "to", "from"];
 const MAX_REPEATS: u128 = 100_000;
 
 impl Cursor<'_> {
-    /// Parses `left = {1..5}`, the part behind `group`.
+    /// Parses `left = {1..5}`, the part after `group`.
     pub fn group(&mut self) -> Parsed<NodeGroup> {
         self.blanks();
         let from = self.at;
@@ -42,7 +42,7 @@ impl Cursor<'_> {
         SourceSpan { line: self.number, text: self.original.to_owned(), from, to: self.at }
     }
 
-    /// Parses a fault rule behind its time; `None`: the rule is about churn.
+    /// Parses a fault rule after its time; `None`: the rule is about churn.
     pub fn fault_rule(&mut self, when: RuleTime) -> Parsed<Option<FaultRule>> {
         let begin = self.at;
         let repeat = if self.keyword(&["every"]) { Some(self.repeat(when, begin)?) } else { None };
@@ -342,7 +342,7 @@ impl Cursor<'_> {
         })
     }
 
-    /// Parses `1..5, 9}`, the part behind the first brace.
+    /// Parses `1..5, 9}`, the part after the first brace.
     fn numbers_set(&mut self) -> Parsed<NodeSelector> {
         let mut ranges = Vec::new();
         loop {

@@ -66,7 +66,7 @@ pub struct SourceSpan {
     pub text: String,
     /// First byte of the rule's action in the line.
     pub from: usize,
-    /// First byte behind the action.
+    /// First byte after the action.
     pub to: usize,
 }
 

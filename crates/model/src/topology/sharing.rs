@@ -56,7 +56,7 @@ impl LinkLoad {
         }
     }
 
-    /// Returns the share of a link's capacity for this load beside that of `others`, in bytes per second.
+    /// Returns the share of a link's capacity for this load next to that of `others`, in bytes per second.
     /// Modest flows get their load, greedy flows share the rest equally. A load without greedy flows gets the
     /// share of one, so that it can grow. A tenth of the link is always left: flows in slow start count as modest
     /// while they exceed the capacity together, and a packet that is sent at a tiny rate would stall its flow.

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, setpgid, waitpid};
 use serde_json::json;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::cores;
 use splay_engines::report::event::rounded_seconds;
@@ -232,14 +232,14 @@ fn report(
         return io::stdout().write_all(text.as_bytes()).map_err(Failure::Output);
     }
     let limit = duration_text(args.time_limit);
-    complain(&match (is_whole, covered) {
+    print_status(&match (is_whole, covered) {
         _ if violation.is_some() => format!("{runs} runs"),
         (true, _) => format!("every order of messages and timers within {limit} is covered, in {runs} runs"),
         (false, 0) => format!("{runs} runs; not even the first decisions are covered"),
         (false, depth) => format!("every order of the first {depth} decisions is covered; {runs} runs"),
     });
     if states > 0 && violation.is_none() {
-        complain(&format!("{states} states; states with equal exposed values were explored once"));
+        print_status(&format!("{states} states; states with equal exposed values were explored once"));
     }
     let Some(Violation { found, decisions, messages, picture, command_line }) = violation else {
         let reason = match end {
@@ -247,22 +247,22 @@ fn report(
             End::BudgetSpent => " (--budget was spent)",
             End::Interrupted => " (interrupted)",
         };
-        complain(&format!("no violation{reason}"));
+        print_status(&format!("no violation{reason}"));
         if !is_whole {
-            complain("not covered: later decisions in another order than that of sending");
+            print_status("not covered: later decisions in another order than that of sending");
         }
         if !shared.has_checks.load(SeqCst) && !args.failures {
-            complain(
+            print_status(
                 "nothing was checked: see `splay doc splay.check`, or count failures too with --failures",
             );
         }
         return Ok(());
     };
-    complain(&format!("violated: {}: {}", found.name, found.message));
+    print_status(&format!("violated: {}: {}", found.name, found.message));
     if !messages.is_empty() {
-        complain(&format!("messages before it:\n{}", messages.join("\n")));
+        print_status(&format!("messages before it:\n{}", messages.join("\n")));
     }
-    complain(&format!("picture: {}", picture.display()));
-    complain(&format!("after {decisions} decisions; to see it again: {}", shell_line(command_line)));
+    print_status(&format!("picture: {}", picture.display()));
+    print_status(&format!("after {decisions} decisions; to see it again: {}", shell_line(command_line)));
     Ok(())
 }

@@ -26,7 +26,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::{cores, own_command};
@@ -255,5 +255,5 @@ fn runner_command(args: &HuntArgs, options: &Options) -> Result<Command, Failure
 }
 
 fn note(message: &str) {
-    complain(&format!("note: {message}"));
+    print_status(&format!("note: {message}"));
 }

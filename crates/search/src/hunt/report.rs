@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, complain};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::execute_all;
 use splay_engines::replay::repeat_run;
@@ -221,23 +221,23 @@ impl<'a> HuntReport<'a> {
         let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
         let done = format!("{runs} runs, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
         for name in unreached {
-            complain(&format!("violated by all runs together: {name}: no instance reached it"));
+            print_status(&format!("violated by all runs together: {name}: no instance reached it"));
         }
         let Some(violation) = &self.violation else {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
-            return complain(&format!("{done}{none}"));
+            return print_status(&format!("{done}{none}"));
         };
         let ViolationReport { name, message, before, after, .. } = violation;
-        complain(&done);
-        complain(&format!("violated: {name}: {message}"));
-        after.moments.iter().for_each(|moment| complain(moment));
+        print_status(&done);
+        print_status(&format!("violated: {name}: {message}"));
+        after.moments.iter().for_each(|moment| print_status(moment));
         if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
-            complain(&format!("last targeted fault of run {}: {moment}", violation.run));
+            print_status(&format!("last targeted fault of run {}: {moment}", violation.run));
         }
         if !violation.messages.is_empty() {
-            complain(&format!("messages before it:\n{}", violation.messages.join("\n")));
+            print_status(&format!("messages before it:\n{}", violation.messages.join("\n")));
         }
-        complain(&format!(
+        print_status(&format!(
             "shrank run {} in {} attempts: {} to {} instances, {} to {} fault events, {} s to {} s",
             violation.run,
             violation.runs_to_shrink,
@@ -248,18 +248,18 @@ impl<'a> HuntReport<'a> {
             before.virtual_seconds,
             after.virtual_seconds,
         ));
-        complain(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
+        print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
         if violation.drawn {
-            complain(&format!("picture: {}", self.results.folder().join(PICTURE).display()));
+            print_status(&format!("picture: {}", self.results.folder().join(PICTURE).display()));
         }
         if !violation.confirmed && !violation.unconfirmed {
-            complain(
+            print_status(
                 "it could not be reproduced: the run depends on something outside the simulation (splay sim --verify)",
             );
         }
-        complain(&format!("to see it again: {}", shell_line(&violation.command_line)));
+        print_status(&format!("to see it again: {}", shell_line(&violation.command_line)));
         if !violation.faults.is_empty() {
-            complain(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
+            print_status(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
         }
     }
 }

@@ -15,7 +15,7 @@ use splay_etcd::disk::{Disk, DiskError, SNAPSHOT_EVERY};
 use splay_etcd::server::{self, ServerError};
 use splay_etcd::service::Service;
 
-use crate::{Failure, STATUS_BROKEN, complain};
+use crate::{Failure, STATUS_BROKEN, print_status};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -115,13 +115,13 @@ pub fn execute(args: EtcdArgs) -> Result<ExitCode, Failure> {
         let folder = args.data_dir.unwrap_or_else(|| format!("{}.etcd", args.name).into());
         let (disk, service) =
             Disk::open(&folder, member, now, args.snapshot_count).map_err(ServerError::Disk)?;
-        complain(&format!("the data is in {}", folder.display()));
+        print_status(&format!("the data is in {}", folder.display()));
         (Some(disk), service)
     };
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.map_or_else(cores, usize::from);
     let mut running = server::start(listeners, service, disk, threads)?;
-    complain("Ctrl-C ends it");
+    print_status("Ctrl-C ends it");
     let mut out = io::stdout().lock();
     writeln!(out, "{}", urls.join(" ")).and_then(|()| out.flush()).map_err(Failure::Output)?;
     drop(out);

@@ -34,6 +34,6 @@ fn serve(listener: TcpListener, url: String) {
         Ok(_running) => loop {
             thread::park();
         },
-        Err(error) => crate::complain(&format!("the job's store of keys: {error}")),
+        Err(error) => crate::print_status(&format!("the job's store of keys: {error}")),
     }
 }

@@ -15,7 +15,7 @@ use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, Stopper, run_stoppable_program};
 
 use crate::tls_options::ServerCertificates;
-use crate::{Failure, STATUS_BROKEN, complain};
+use crate::{Failure, STATUS_BROKEN, print_status};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -348,7 +348,7 @@ pub fn execute(args: NbdArgs) -> Result<ExitCode, Failure> {
         }
         _ => write_line(stream, line),
     };
-    let mut thread_died = |error: &str| complain(error);
+    let mut thread_died = |error: &str| print_status(error);
     let output = ProgramOutput { line: &mut line, thread_died: &mut thread_died };
     let reason = run_stoppable_program(config, output, |made| stopper.set(Some(made)));
     let reason = reason.map_err(Failure::Worker)?;
@@ -368,11 +368,11 @@ pub fn execute(args: NbdArgs) -> Result<ExitCode, Failure> {
         EndReason::Finished | EndReason::Stopped => 0,
         EndReason::Exit(status) => status as u8,
         EndReason::Error(message) => {
-            complain(&message);
+            print_status(&message);
             1
         }
         EndReason::Memory => {
-            complain("not enough memory");
+            print_status("not enough memory");
             1
         }
     }))

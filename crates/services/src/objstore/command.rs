@@ -15,7 +15,7 @@ use splay_runtime::signals::STATUS_INTERRUPTED;
 use splay_runtime::standalone::{ProgramOutput, run_program};
 
 use crate::tls_options::{ClientCertificates, ServerCertificates};
-use crate::{Failure, STATUS_BROKEN, complain};
+use crate::{Failure, STATUS_BROKEN, print_status};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -264,7 +264,7 @@ fn make_secret(path: &Path) -> Result<(), Failure> {
         Ok(mut file) => writeln!(file, "{}", hex::encode(rand::random::<[u8; 32]>())),
     };
     written.map_err(|source| Failure::Write { path: path.to_owned(), source })?;
-    complain(&format!("clients need the secret in {}, which was made now", path.display()));
+    print_status(&format!("clients need the secret in {}, which was made now", path.display()));
     Ok(())
 }
 
@@ -345,18 +345,18 @@ fn run(source: &str, arguments: Vec<String>) -> Result<ExitCode, Failure> {
             OutputStream::Err => io::stderr().write_all(&line),
         };
     };
-    let mut thread_died = |error: &str| complain(error);
+    let mut thread_died = |error: &str| print_status(error);
     let reason = run_program(config, ProgramOutput { line: &mut write_line, thread_died: &mut thread_died });
     let reason = reason.map_err(Failure::Worker)?;
     Ok(match reason {
         EndReason::Finished => ExitCode::SUCCESS,
         EndReason::Exit(status) => ExitCode::from(status as u8),
         EndReason::Error(message) => {
-            complain(&message);
+            print_status(&message);
             ExitCode::from(STATUS_BROKEN)
         }
         EndReason::Memory => {
-            complain("not enough memory");
+            print_status("not enough memory");
             ExitCode::from(STATUS_BROKEN)
         }
         EndReason::Stopped => ExitCode::from(STATUS_INTERRUPTED),

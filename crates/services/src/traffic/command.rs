@@ -11,7 +11,7 @@ use splay_runtime::signals::{self, STATUS_INTERRUPTED};
 use crate::traffic::engine::hooks::NoHooks;
 use crate::traffic::engine::lua::Script;
 use crate::traffic::engine::{Error, Family, Options, Outcome, Stop, Workload, parse_rate, run};
-use crate::{Failure, LIST_GLOBALS, complain};
+use crate::{Failure, LIST_GLOBALS, print_status};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -398,7 +398,7 @@ pub fn execute(args: TrafficArgs) -> Result<ExitCode, Failure> {
     signals::watch(move || stopper.stop()).map_err(Failure::Output)?;
     if common.verbose {
         let role = if options.client { "client" } else { "server" };
-        complain(&format!("{role} of {}: {} thread(s)", options.workload.name(), options.num_threads));
+        print_status(&format!("{role} of {}: {} thread(s)", options.workload.name(), options.num_threads));
     }
     let outcome =
         measure(&options, script.as_ref().map(|(name, source)| (name.as_str(), &source[..])), &stop);

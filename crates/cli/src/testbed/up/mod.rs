@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use splay_engines::failure::{Failure, complain};
+use splay_engines::failure::{Failure, print_status};
 use splay_protocol::api::{CreatedJoinToken, LoggedIn, Login, NewJoinToken, Splayd, SplaydState};
 
 use self::process::Process;
@@ -188,7 +188,7 @@ impl Testbed {
                     process.name
                 )));
             }
-            complain(&format!("{} {status_text}; starting it again", process.name));
+            print_status(&format!("{} {status_text}; starting it again", process.name));
             process.restart(arguments)?;
         }
         Ok(())

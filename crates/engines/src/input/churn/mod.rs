@@ -10,7 +10,7 @@ use splay_model::churn::{ChurnTrace, ExpandOptions, expand, order_rules};
 use splay_model::quantity::duration;
 use splay_model::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, SourceError, SourceSpan};
 
-use crate::failure::{Failure, complain};
+use crate::failure::{Failure, print_status};
 
 /// Settings for the expansion of a script. A trace needs none.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -134,6 +134,6 @@ fn read_as(path: &Path, decode: fn(Vec<u8>) -> Result<String, String>) -> Result
 /// Prints warnings about a file on standard error.
 pub fn warn(path: &Path, warnings: &[SourceError]) {
     for warning in warnings {
-        complain(&format!("warning: {}:{warning}", path.display()));
+        print_status(&format!("warning: {}:{warning}", path.display()));
     }
 }
