@@ -117,6 +117,7 @@ mod tests {
 
     #[test]
     fn special_sources_exist() {
+        splay_services::init();
         let names: Vec<&str> = sources().iter().map(|(name, _)| *name).collect();
         for name in SHARED_TABLES.iter().flat_map(|(module, other)| [module, other]) {
             assert!(names.contains(name), "{name}");
