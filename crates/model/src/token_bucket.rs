@@ -15,7 +15,7 @@ const MAX_BURST_BYTES: u64 = 1 << 20;
 ///
 /// ```
 /// use std::time::Duration;
-/// use splay_protocol::token_bucket::TokenBucket;
+/// use splay_model::token_bucket::TokenBucket;
 /// let mut bucket = TokenBucket::new(100_000);
 /// let start = Duration::from_secs(7);
 /// assert_eq!(bucket.available(start), 10_000);
