@@ -26,9 +26,9 @@ pub struct Chart {
     pub y: ChartAxis,
     /// Names of the places 0, 1, 2 ...; empty: x is a number.
     pub places: Vec<String>,
-    /// What distinguishes the own lines; may be empty.
+    /// The factors that distinguish the measured lines; may be empty.
     pub legend: String,
-    /// What distinguishes the panels; may be empty.
+    /// The factors that distinguish the panels; may be empty.
     pub panel_factor: String,
     /// Panels by the level that each shows.
     pub panels: Vec<Panel>,
@@ -73,7 +73,7 @@ pub enum Source {
     Formula,
 }
 
-/// What lies between the own points of a line.
+/// The way in which a line connects its measured points.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Style {
     /// Points are measurements of their own, which lines connect.

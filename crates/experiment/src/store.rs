@@ -42,7 +42,7 @@ pub struct RunRecord {
     pub definitions: u32,
 }
 
-/// Number of the definitions of metrics. Those of runs with an earlier one are computed again.
+/// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
 pub const DEFINITIONS: u32 = 1;
 
 impl RunRecord {

@@ -43,7 +43,7 @@ pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
             if !record.succeeded() {
                 // Earlier versions kept half a row of a run that was killed.
                 let mut rows = Vec::new();
-                // What can be read counts.
+                // The readable part counts.
                 let _ = MultiGzDecoder::new(&bytes[..]).read_to_end(&mut rows);
                 let rows: Vec<u8> = whole_rows(&rows).flatten().copied().collect();
                 bytes = compressed(&rows).map_err(|source| Failure::Write { path: part, source })?;

@@ -49,7 +49,7 @@ pub struct Violation {
     pub reasons: Vec<String>,
 }
 
-/// What is known of operations without a search.
+/// The facts about operations that need no search.
 pub(crate) enum Finding<'a> {
     /// Some order explains them.
     Fine,
