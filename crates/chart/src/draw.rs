@@ -127,7 +127,7 @@ impl Chart {
     /// The scales of all panels.
     fn scales(&self) -> (Scale, Scale) {
         let points = || self.panels.iter().flat_map(|panel| &panel.lines).flat_map(|line| &line.points);
-        let x = match self.places.len() {
+        let x = match self.categories.len() {
             0 => {
                 let half = if let Style::Bars(width) = self.style { width / 2.0 } else { 0.0 };
                 let ends = points().flat_map(|point| [point.x - half, point.x + half]);
@@ -153,7 +153,7 @@ impl Chart {
         let mut free = i32::MIN;
         for (tick, name) in self.x_ticks(&x, right - left) {
             let at = frame.pixel_x(tick);
-            if self.places.is_empty() {
+            if self.categories.is_empty() {
                 draw_lines(root, &[(at, top), (at, bottom)], GRID)?;
             }
             // A label that would cover the one before it is left out.
@@ -178,11 +178,12 @@ impl Chart {
 
     /// Values of x with their labels.
     fn x_ticks(&self, x: &Scale, width: i32) -> Vec<(f64, String)> {
-        if !self.places.is_empty() {
-            return (0_u32..).map(f64::from).zip(self.places.iter().cloned()).collect();
+        if !self.categories.is_empty() {
+            return (0_u32..).map(f64::from).zip(self.categories.iter().cloned()).collect();
         }
         // The places of a few measurements say more than round numbers.
-        let own = self.panels.iter().flat_map(|panel| &panel.lines).filter(|line| line.source == Source::Own);
+        let own =
+            self.panels.iter().flat_map(|panel| &panel.lines).filter(|line| line.source == Source::Measured);
         let mut places: Vec<f64> = own.flat_map(|line| &line.points).map(|point| point.x).collect();
         places.sort_by(f64::total_cmp);
         places.dedup();
@@ -197,13 +198,13 @@ impl Chart {
         let points = &line.points;
         let corners: Vec<(f64, f64)> = match (line.source, self.style) {
             (Source::Values, _) => Vec::new(),
-            (Source::Own, Style::Steps) => steps(points),
-            (Source::Own, Style::Bars(width)) => bars(points, width),
+            (Source::Measured, Style::Steps) => steps(points),
+            (Source::Measured, Style::Bars(width)) => bars(points, width),
             _ => points.iter().map(|point| (point.x, point.y)).collect(),
         };
         look.draw_path(root, &corners, frame)?;
         let has_marks =
-            line.source == Source::Values || line.source == Source::Own && self.style == Style::Points;
+            line.source == Source::Values || line.source == Source::Measured && self.style == Style::Points;
         for point in points.iter().filter(|_| has_marks) {
             let Some(at) = frame.pixel(point.x, point.y).filter(|at| frame.contains(*at)) else { continue };
             if let Some(margin) = point.margin {
@@ -223,13 +224,15 @@ impl Chart {
     fn look(&self, line: &Line) -> Look {
         let all = self.lines();
         let number = |source: Source| {
-            let same = all.iter().filter(|other| (other.source == Source::Own) == (source == Source::Own));
+            let same =
+                all.iter().filter(|other| (other.source == Source::Measured) == (source == Source::Measured));
             same.clone().position(|other| other.name == line.name).unwrap_or_default()
         };
         let number = number(line.source);
         match line.source {
-            Source::Own => {
-                let dashes = if self.lines_of(Source::Own) > 1 { DASHES[number % DASHES.len()] } else { &[] };
+            Source::Measured => {
+                let dashes =
+                    if self.lines_of(Source::Measured) > 1 { DASHES[number % DASHES.len()] } else { &[] };
                 Look { colour: COLOURS[number % COLOURS.len()], dashes, mark: number, width: 2 }
             }
             Source::Values => Look { colour: BLACK, dashes: &[], mark: OPEN_MARKS + number, width: 1 },
@@ -295,7 +298,7 @@ impl Chart {
                         )?;
                     }
                     let has_mark = line.source == Source::Values
-                        || line.source == Source::Own && self.style == Style::Points;
+                        || line.source == Source::Measured && self.style == Style::Points;
                     if has_mark {
                         look.draw_mark(root, (f64::from(x + 15), f64::from(y)))?;
                     }
@@ -339,8 +342,13 @@ mod tests {
     use crate::ChartAxis;
 
     fn line(name: &str, points: &[(f64, f64)], source: Source) -> Line {
-        let point = |&(x, y): &(f64, f64)| Point { x, y, margin: (source == Source::Own).then_some(0.5) };
-        Line { name: name.into(), points: points.iter().map(point).collect(), source }
+        let point = |&(x, y): &(f64, f64)| Point {
+            x,
+            y,
+            margin: (source == Source::Measured).then_some(0.5),
+            ..Point::default()
+        };
+        Line { name: name.into(), points: points.iter().map(point).collect(), source, follows: None }
     }
 
     fn chart(lines: Vec<Line>) -> Chart {
@@ -349,7 +357,8 @@ mod tests {
             title: "a <b>".into(),
             x: axis("protocol"),
             y: axis("hops"),
-            places: vec!["push".into(), "pull".into()],
+            categories: vec!["push".into(), "pull".into()],
+            along: String::new(),
             legend: "fanout".into(),
             panel_factor: String::new(),
             panels: vec![Panel { name: String::new(), lines }],
@@ -360,7 +369,7 @@ mod tests {
 
     #[test]
     fn charts_show_names_as_text() {
-        let own = |name, points: &[(f64, f64)]| line(name, points, Source::Own);
+        let own = |name, points: &[(f64, f64)]| line(name, points, Source::Measured);
         let chart = chart(vec![own("one & two", &[(0.0, 2.0), (1.0, 3.0)]), own("x", &[(0.0, 1.0)])]);
         let svg = chart.svg();
         for part in ["a &lt;b&gt;", "one &amp; two", "push", "pull", "hops", "fanout:"] {
@@ -381,8 +390,8 @@ mod tests {
 
     #[test]
     fn a_chart_without_data_says_so() {
-        for lines in [Vec::new(), vec![line("push", &[], Source::Own)]] {
-            let chart = Chart { places: Vec::new(), ..chart(lines) };
+        for lines in [Vec::new(), vec![line("push", &[], Source::Measured)]] {
+            let chart = Chart { categories: Vec::new(), ..chart(lines) };
             assert!(chart.svg().contains("no data"));
             assert!(chart.pdf().starts_with(b"%PDF-"));
         }
@@ -391,7 +400,7 @@ mod tests {
     #[test]
     fn lines_differ_without_colour() {
         let lines: Vec<Line> =
-            ["a", "b"].map(|name| line(name, &[(0.0, 1.0), (1.0, 1.0)], Source::Own)).into();
+            ["a", "b"].map(|name| line(name, &[(0.0, 1.0), (1.0, 1.0)], Source::Measured)).into();
         let one = chart(vec![lines[0].clone()]);
         let two = chart(lines);
         let looks = two.lines().into_iter().map(|line| two.look(line)).map(|look| (look.dashes, look.mark));
@@ -413,7 +422,7 @@ mod tests {
 
     #[test]
     fn a_single_line_has_a_name_beside_a_reference() {
-        let own = line("", &[(0.0, 1.0)], Source::Own);
+        let own = line("", &[(0.0, 1.0)], Source::Measured);
         let paper = line("paper", &[(0.0, 2.0)], Source::Values);
         let legend = |lines| Chart { legend: String::new(), ..chart(lines) }.svg().contains(OWN_NAME);
         assert!(!legend(vec![own.clone()]));
@@ -432,10 +441,10 @@ mod tests {
 
     #[test]
     fn distributions_are_steps_and_histograms_bars() {
-        let points = line("", &[(1.0, 0.25), (2.0, 1.0)], Source::Own).points;
+        let points = line("", &[(1.0, 0.25), (2.0, 1.0)], Source::Measured).points;
         assert_eq!(steps(&points), [(1.0, 0.0), (1.0, 0.25), (2.0, 0.25), (2.0, 1.0)]);
         let outline = [(0.5, 0.0), (0.5, 0.25), (1.5, 0.25), (1.5, 1.0), (2.5, 1.0), (2.5, 0.0)];
         assert_eq!(bars(&points, 1.0), outline);
-        assert_eq!(bars(&line("", &[(1.0, 0.5), (4.0, 0.5)], Source::Own).points, 1.0).len(), 8);
+        assert_eq!(bars(&line("", &[(1.0, 0.5), (4.0, 0.5)], Source::Measured).points, 1.0).len(), 8);
     }
 }

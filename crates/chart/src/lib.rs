@@ -8,14 +8,28 @@ mod pdf;
 mod pen;
 
 pub use draw::stacked_svg;
-pub use number::number;
+pub use number::{number, tick_labels, with_margin};
 
-/// A point of a line: place, value, and half the width of its interval.
-#[derive(Debug, Clone, Copy, PartialEq)]
+/// A point of a line.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Point {
     pub x: f64,
     pub y: f64,
+    /// Half the width of the confidence interval of `y`.
     pub margin: Option<f64>,
+    /// The same for `x`, if that is a mean too.
+    pub x_margin: Option<f64>,
+    /// Number of runs behind the mean.
+    pub n: Option<usize>,
+    /// Level of the factor [`Chart::along`].
+    pub label: Option<String>,
+}
+
+impl Point {
+    /// A point that is no mean.
+    pub fn new(x: f64, y: f64) -> Point {
+        Point { x, y, ..Point::default() }
+    }
 }
 
 /// A chart with its data.
@@ -24,8 +38,10 @@ pub struct Chart {
     pub title: String,
     pub x: ChartAxis,
     pub y: ChartAxis,
-    /// Names of the places 0, 1, 2 ...; empty: x is a number.
-    pub places: Vec<String>,
+    /// Names of the x values 0, 1, 2 ...; empty: x is a number.
+    pub categories: Vec<String>,
+    /// In a chart of one metric against another, the factor along which each line runs; otherwise empty.
+    pub along: String,
     /// The factors that distinguish the measured lines; may be empty.
     pub legend: String,
     /// The factors that distinguish the panels; may be empty.
@@ -61,12 +77,14 @@ pub struct Line {
     pub name: String,
     pub points: Vec<Point>,
     pub source: Source,
+    /// For a reference: index in [`Panel::lines`] of the measured line whose colour it takes.
+    pub follows: Option<usize>,
 }
 
 /// Where a line comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    Own,
+    Measured,
     /// Single values of others.
     Values,
     /// A formula.
@@ -90,12 +108,13 @@ impl Chart {
     pub fn curve(title: &str, [x, y]: [&str; 2], points: Vec<Point>) -> Chart {
         let axis =
             |name: &str| ChartAxis { name: name.to_owned(), label: name.to_owned(), ..ChartAxis::default() };
-        let line = Line { name: String::new(), points, source: Source::Own };
+        let line = Line { name: String::new(), points, source: Source::Measured, follows: None };
         Chart {
             title: title.to_owned(),
             x: axis(x),
             y: axis(y),
-            places: Vec::new(),
+            categories: Vec::new(),
+            along: String::new(),
             legend: String::new(),
             panel_factor: String::new(),
             panels: vec![Panel { name: String::new(), lines: vec![line] }],
@@ -117,7 +136,8 @@ impl Chart {
         for panel in &self.panels {
             for line in &panel.lines {
                 for point in &line.points {
-                    let x = self.places.get(point.x as usize).cloned().unwrap_or_else(|| point.x.to_string());
+                    let x =
+                        self.categories.get(point.x as usize).cloned().unwrap_or_else(|| point.x.to_string());
                     let margin = point.margin.map(|margin| margin.to_string()).unwrap_or_default();
                     row([panel.name.clone(), line.name.clone(), x, point.y.to_string(), margin]);
                 }

@@ -119,7 +119,7 @@ pub fn add_reference(
             };
             let values: Vec<&ReferenceRow> = values.iter().filter(is_shown).collect();
             for ReferenceRow { line, x, .. } in &values {
-                if place_of(x, &chart.places).is_none() {
+                if place_of(x, &chart.categories).is_none() {
                     print_status(&format!(
                         "{file}:{line}: left out: the plot has no place `{x}` on its axis"
                     ));
@@ -143,7 +143,7 @@ fn add_values(
     compares: bool,
     compared: &mut Vec<Compared>,
 ) {
-    let (places, style) = (chart.places.clone(), chart.style);
+    let (places, style) = (chart.categories.clone(), chart.style);
     for panel in &mut chart.panels {
         let level_of = |value: &ReferenceRow, factor: &Option<String>| {
             factor
@@ -152,7 +152,8 @@ fn add_values(
                 .filter(|level| !level.is_empty())
                 .cloned()
         };
-        let own: Vec<Line> = panel.lines.iter().filter(|line| line.source == Source::Own).cloned().collect();
+        let own: Vec<Line> =
+            panel.lines.iter().filter(|line| line.source == Source::Measured).cloned().collect();
         let mut lines: Vec<Line> = Vec::new();
         for value in values {
             if level_of(value, &plot.panels).is_some_and(|level| !is_same_level(&level, &panel.name)) {
@@ -171,10 +172,10 @@ fn add_values(
                 Some(by) if own.len() > 1 => format!("{} {by}", reference.name),
                 _ => reference.name.clone(),
             };
-            let point = Point { x, y: value.y, margin: None };
+            let point = Point::new(x, value.y);
             match lines.iter_mut().find(|line| line.name == name) {
                 Some(line) => line.points.push(point),
-                None => lines.push(Line { name, points: vec![point], source: Source::Values }),
+                None => lines.push(Line { name, points: vec![point], source: Source::Values, follows: None }),
             }
             let Some(mate) = mate.filter(|_| compares) else { continue };
             compared.push(Compared {
@@ -197,13 +198,14 @@ fn add_formula(
     compares: bool,
     compared: &mut Vec<Compared>,
 ) -> Result<(), String> {
-    let own = || chart.panels.iter().flat_map(|panel| &panel.lines).filter(|line| line.source == Source::Own);
+    let own =
+        || chart.panels.iter().flat_map(|panel| &panel.lines).filter(|line| line.source == Source::Measured);
     let mut places: Vec<f64> = own().flat_map(|line| &line.points).map(|point| point.x).collect();
     places.sort_by(f64::total_cmp);
     places.dedup();
     let (Some(&first), Some(&last)) = (places.first(), places.last()) else { return Ok(()) };
     let measured = if chart.style == Style::Points { places.clone() } else { Vec::new() };
-    if chart.places.is_empty() {
+    if chart.categories.is_empty() {
         let between = |step: u32| {
             let share = f64::from(step) / f64::from(STEPS);
             let is_log = chart.x.is_log && first > 0.0;
@@ -215,15 +217,15 @@ fn add_formula(
     }
     let values = compute(formula, &places)?;
     let points: Vec<Point> =
-        places.iter().zip(values).filter_map(|(&x, y)| Some(Point { x, y: y?, margin: None })).collect();
+        places.iter().zip(values).filter_map(|(&x, y)| Some(Point::new(x, y?))).collect();
     for panel in &mut chart.panels {
-        let own: Vec<&Line> = panel.lines.iter().filter(|line| line.source == Source::Own).collect();
+        let own: Vec<&Line> = panel.lines.iter().filter(|line| line.source == Source::Measured).collect();
         if let ([mate], true) = (&own[..], compares) {
             for point in points.iter().filter(|point| measured.contains(&point.x)) {
                 compared.push(Compared {
                     panel: panel.name.clone(),
                     line: mate.name.clone(),
-                    x: chart.places.get(point.x as usize).cloned().unwrap_or_else(|| point.x.to_string()),
+                    x: chart.categories.get(point.x as usize).cloned().unwrap_or_else(|| point.x.to_string()),
                     reference: point.y,
                     own: own_value(mate, point.x, chart.style),
                     is_near: true,
@@ -234,6 +236,7 @@ fn add_formula(
             name: reference.name.clone(),
             points: points.clone(),
             source: Source::Formula,
+            follows: None,
         });
     }
     Ok(())

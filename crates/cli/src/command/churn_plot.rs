@@ -11,7 +11,7 @@ pub fn plot(title: &str, trace: &ChurnTrace, stats: &ChurnStatistics) -> String 
 fn charts(title: &str, trace: &ChurnTrace, stats: &ChurnStatistics) -> [Chart; 2] {
     let until = stats.until_seconds;
     let (unit_seconds, unit) = time_unit(until);
-    let point = |seconds: f64, y: f64| Point { x: seconds / unit_seconds, y, margin: None };
+    let point = |seconds: f64, y: f64| Point::new(seconds / unit_seconds, y);
 
     let steps =
         population_steps(trace.schedule().events()).into_iter().map(|(at, live)| (at.as_secs_f64(), live));
@@ -24,7 +24,7 @@ fn charts(title: &str, trace: &ChurnTrace, stats: &ChurnStatistics) -> [Chart; 2
     let bars = |name: &str, count: fn(&IntervalStats) -> u64| {
         let points =
             stats.intervals.iter().map(|row| point(row.from_seconds + width / 2.0, count(row) as f64));
-        Line { name: name.to_owned(), points: points.collect(), source: Source::Own }
+        Line { name: name.to_owned(), points: points.collect(), source: Source::Measured, follows: None }
     };
     let mut turnover = Chart::curve("", [unit, &format!("per {} s", number(width))], Vec::new());
     turnover.style = Style::Bars(width / unit_seconds);

@@ -78,9 +78,10 @@ impl Report<'_> {
                     x: if places.is_empty() { point.x * plot.x.times } else { point.x },
                     y: point.y * plot.y.times,
                     margin: point.margin.map(|margin| margin * plot.y.times),
+                    ..point
                 };
                 let points = self.points(plot, &places, &records).into_iter().map(scaled).collect();
-                Line { name, points, source: Source::Own }
+                Line { name, points, source: Source::Measured, follows: None }
             });
             Panel { name, lines: lines.collect() }
         });
@@ -99,7 +100,8 @@ impl Report<'_> {
             title: plot.title.clone().unwrap_or(only),
             x,
             y,
-            places,
+            categories: places,
+            along: String::new(),
             legend: plot.by.clone().unwrap_or_default(),
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
@@ -171,7 +173,7 @@ impl Report<'_> {
                     let values: Vec<f64> = here.filter_map(|record| record.figures.get(y).copied()).collect();
                     let estimate = Estimate::of(&values)?;
                     let x = if places.is_empty() { level.name.parse().ok()? } else { place as f64 };
-                    Some(Point { x, y: estimate.mean, margin: estimate.margin })
+                    Some(Point { x, y: estimate.mean, margin: estimate.margin, ..Point::default() })
                 };
                 let mut points: Vec<Point> = levels.filter_map(point).collect();
                 points.sort_by(|one, other| one.x.total_cmp(&other.x));
@@ -239,7 +241,7 @@ fn over_runs(runs: impl Iterator<Item = Places>) -> Vec<Point> {
     }
     let point = |(place, values): (u64, Vec<f64>)| {
         let estimate = Estimate::of(&values).expect("there is a value");
-        Point { x: number_of(place), y: estimate.mean, margin: estimate.margin }
+        Point { x: number_of(place), y: estimate.mean, margin: estimate.margin, ..Point::default() }
     };
     values.into_iter().map(point).collect()
 }
@@ -253,7 +255,7 @@ fn distribution(mut values: Vec<f64>) -> Vec<Point> {
     for (rank, &x) in values.iter().enumerate() {
         let is_last_of_value = values.get(rank + 1) != Some(&x);
         if is_last_of_value && (rank >= next || rank + 1 == count) {
-            steps.push(Point { x, y: (rank + 1) as f64 / count as f64, margin: None });
+            steps.push(Point::new(x, (rank + 1) as f64 / count as f64));
             next = rank + count.div_ceil(STEPS);
         }
     }
@@ -267,7 +269,7 @@ fn histogram(values: &[f64], bin: f64) -> Vec<Point> {
         *counts.entry(key_of((value / bin).round() * bin)).or_default() += 1.0;
     }
     let share = |count: f64| count / values.len() as f64;
-    counts.into_iter().map(|(x, count)| Point { x: number_of(x), y: share(count), margin: None }).collect()
+    counts.into_iter().map(|(x, count)| Point::new(number_of(x), share(count))).collect()
 }
 
 #[cfg(test)]

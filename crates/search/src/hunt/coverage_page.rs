@@ -12,8 +12,7 @@ const STYLE: &str = "<style>body{font:15px system-ui,sans-serif;max-width:60em;m
 
 /// The page of a finished search.
 pub fn page(name: &str, stats: &SearchStats) -> String {
-    let points =
-        stats.growth.iter().map(|&(run, states)| Point { x: run as f64, y: states as f64, margin: None });
+    let points = stats.growth.iter().map(|&(run, states)| Point::new(run as f64, states as f64));
     let chart = Chart::curve("Different states that were reached", ["runs", "states"], points.collect());
     let mut text = format!(
         "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
