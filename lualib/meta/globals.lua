@@ -172,8 +172,9 @@ view.size = nil
 ---@type integer|fun(): integer?
 view.bits = nil
 
---- The neighbours of this instance: an array of nodes or of tables. Such a table has a node in
---- `to`, and optional texts about the link in `label` and `kind`.
+--- The neighbours of this instance: an array of nodes or of tables. Such a table has a node or an
+--- array of nodes in `to`, and optional texts about the link in `label` and `kind`. Gaps and
+--- `false` are no links. Pictures, the trace viewer and `splay.graph` read the same forms.
 ---
 --- ```lua not run: it is read when the instance ends
 --- view.links = function() return { successor, { to = finger[2], kind = "finger" } } end

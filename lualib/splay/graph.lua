@@ -10,8 +10,7 @@
 --- ```
 ---
 --- Since: 0.2
-local core, observer = require "splay.graph_core", require "splay.observer"
-local is_node, nodes = require("splay.base_core").is_node, require "splay.nodes"
+local core = require "splay.graph_core"
 
 local M = {}
 
@@ -21,38 +20,20 @@ local M = {}
 local Graph = {}
 Graph.__index = Graph
 
--- Positions of nodes in a list, by name.
-local function places_of(list)
-  local places = {}
-  for i = 1, #list do places[nodes.name(list[i])] = i end
-  return places
-end
-
---- Makes a graph from the links of each node. A link is the position of another node. With `list`
---- it can be the node itself, as in the views of a protocol. Links to nodes outside the list do not
---- count.
+--- Makes a graph from the links of each node. A link is the position of another node. With `list`,
+--- links can have every form of `view.links`. Gaps, `false`, links of a node to itself, repeated
+--- links and links to nodes outside the list do not count.
 ---
 --- `graph.new({ { job.nodes[2] }, {}, { job.nodes[2] } }, job.nodes).indegrees  --> { 0, 2, 0 }`
 ---
---- Errors: raises an error that names the link, if it is neither a position nor a node.
----@param links table[] for each node the array of its links
+--- Errors: raises an error that names the node, if one of its links is neither a position nor a
+--- node.
+---@param links table[] for each node the table of its links
 ---@param list splay.Node[]? the nodes, in the order of `links`
 ---@return splay.graph.Graph
 function M.new(links, list)
-  local count, indegrees, places = list and #list or #links, {}, list and places_of(list)
-  local positions = {}
-  for i = 1, count do indegrees[i] = 0 end
-  for i = 1, count do
-    local known = {}
-    for _, link in ipairs(links[i] or {}) do
-      if places and is_node(link) then link = places[nodes.name(link)] end
-      known[#known + 1] = link
-      if indegrees[link] then indegrees[link] = indegrees[link] + 1 end
-    end
-    positions[i] = known
-  end
-  local packed = core.pack(positions)
-  return setmetatable({ count = count, indegrees = indegrees, packed = packed }, Graph)
+  local packed, indegrees = core.pack(links, list)
+  return setmetatable({ count = #indegrees, indegrees = indegrees, packed = packed }, Graph)
 end
 
 --- Returns for each node the number of its neighbours. Two nodes are neighbours if one knows the
@@ -98,22 +79,17 @@ function Graph:without(positions)
   return setmetatable(rest, Graph)
 end
 
--- Returns the links of the instances that have answered, as indexes into these instances.
+-- Renumbers the live instances from 1, and drops the links to others.
 local function among_live(found)
-  local value_of, all, places = require("splay.messages_core").node, {}, {}
+  local all, indices = {}, {}
   for position = 1, table.maxn(found) do
-    if found[position] then all[#all + 1], places[position] = found[position], #all + 1 end
-  end
-  for i, links in ipairs(all) do
-    local known = {}
-    for _, link in ipairs(links) do
-      if is_node(link) then
-        local has_address, node = pcall(value_of, link)
-        link = has_address and places[node.position] or nil
-      end
-      known[#known + 1] = link
+    if found[position] then
+      all[#all + 1] = found[position]
+      indices[position] = #all
     end
-    all[i] = known
+  end
+  for _, links in ipairs(all) do
+    for i, position in ipairs(links) do links[i] = indices[position] or false end
   end
   return all
 end
@@ -122,12 +98,13 @@ end
 --- `splay.measure`: the `indegree` of each node and its standard `deviation`, `clustering`, `path`,
 --- `diameter`, and `outside`: the fraction of nodes outside the largest connected component. For
 --- each percentage in `removed`, `outside` has a sample after removing that many random nodes;
---- the percentage is its key.
+--- the percentage is its key. Links have the forms of `view.links`, or are positions in the job.
 ---
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`
 ---
---- Errors: `nil, "only in a simulation"` in other engines.
+--- Errors: `nil, "only in a simulation"` in other engines. If the call fails in an instance or
+--- returns a wrong link, the reason names the instance.
 ---@async
 ---@param links string|any[]|nil call that returns the links of an instance, default "view.links"
 ---@param removed number[]? percent of the nodes
@@ -135,7 +112,7 @@ end
 ---@return string? reason
 function M.record(links, removed)
   local measure, misc = require "splay.measure", require "splay.misc"
-  local found, reason = observer.look(links or "view.links")
+  local found, reason = core.look(links or "view.links")
   if not found or reason then return nil, reason end
   local all, positions = M.new(among_live(found)), {}
   for i = 1, all.count do

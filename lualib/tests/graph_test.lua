@@ -39,10 +39,38 @@ describe("graph", function()
     expect(graph.new({ { { ip = "10.9.9.9", port = 1 } } }, list):degrees()).same { 0, 0 }
   end)
 
+  it("counts each other node once in an in-degree", function()
+    expect(graph.new({ { 1, 3, 3 }, { 3 }, {} }).indegrees).same { 0, 0, 2 }
+  end)
+
+  it("reads links and nodes after a gap", function()
+    expect(graph.new({ { [1] = 2, [3] = 4 }, { false, 3 }, {}, {} }):components()).same { 4 }
+    expect(graph.new({ [1] = { 5 }, [5] = { next = 2 } }):components()).same { 3, 1, 1 }
+  end)
+
+  it("reads every form of view.links", function()
+    local list = {}
+    for i = 1, 6 do list[i] = { ip = "10.0.0." .. i, port = 1 } end
+    local links = {
+      { to = list[2], kind = "successor" },
+      { to = nil, kind = "predecessor" },
+      { to = { [2] = list[3], [7] = list[4], [8] = list[2] }, kind = "finger" },
+      leader = "10.0.0.5:1",
+    }
+    expect(graph.new({ links }, list).indegrees).same { 0, 1, 1, 1, 1, 0 }
+  end)
+
   it("names wrong links", function()
-    expect(function() graph.new { { 3 }, {} } end)
-      .errors "links of node 1: element 1 is not a position from 1 to 2"
-    expect(function() graph.new({ {}, { 2.5 } }) end).errors "links of node 2"
+    local node = { ip = "10.0.0.1", port = 1 }
+    local function refused(links, list) return expect(function() graph.new(links, list) end) end
+    refused({ { 3 }, {} }).errors "links of node 1: 3 is not a position from 1 to 2"
+    refused({ {}, { 2.5 } }).errors "links of node 2"
+    refused({ { [2] = true }, {} }).errors "links of node 1: node expected, got boolean"
+    refused({ 2, 1 }).errors "links of node 1: table of nodes expected, got number"
+    refused({ { node } }).errors "needs the argument `list`"
+    refused({ a = {} }).errors "the keys of `links` must be positions from 1"
+    refused({ {}, {} }, { node }).errors "`links` has 2 nodes, and `list` only 1"
+    refused({}, { node, node }).errors "elements 1 and 2 of `list` are the same node"
   end)
 end)
 

@@ -1,6 +1,8 @@
 //! `splay.graph_core`: properties of undirected graphs with many thousand nodes. A graph is a string, which Lua code
 //! keeps and passes back.
 
+mod links;
+
 use super::function_table;
 use crate::native;
 use crate::vm::{NativeError, NativeModule, Return, Stack};
@@ -11,7 +13,8 @@ pub const MODULE: NativeModule = NativeModule {
         function_table(
             stack,
             &[
-                (c"pack", pack),
+                (c"pack", links::pack),
+                (c"look", links::look),
                 (c"without", without),
                 (c"degrees", degrees),
                 (c"clustering", clustering),
@@ -185,17 +188,9 @@ fn graph(stack: Stack) -> Result<Graph, NativeError> {
         .ok_or_else(|| NativeError::Argument(1, "graph expected".to_owned()))
 }
 
-/// Reads an array of positions from 1 to `count`, as numbers from 0.
-fn positions(stack: Stack, index: i32, count: usize, node: &str) -> Result<Vec<u32>, NativeError> {
-    let mut found = Vec::with_capacity(stack.raw_len(index));
-    for n in 1..=stack.raw_len(index) as i32 {
-        stack.raw_get_index(index, n);
-        let position = stack.number(-1).filter(|at| at.fract() == 0.0 && *at >= 1.0 && *at <= count as f64);
-        stack.pop(1);
-        let wrong = || format!("{node}: element {n} is not a position from 1 to {count}");
-        found.push(position.ok_or_else(wrong)? as u32 - 1);
-    }
-    Ok(found)
+/// Converts a position from 1 to `count` into an index from 0.
+fn index_of(position: f64, count: usize) -> Option<u32> {
+    (position.fract() == 0.0 && position >= 1.0 && position <= count as f64).then(|| position as u32 - 1)
 }
 
 fn push_numbers(stack: Stack, numbers: impl ExactSizeIterator<Item = u32>) {
@@ -207,32 +202,17 @@ fn push_numbers(stack: Stack, numbers: impl ExactSizeIterator<Item = u32>) {
 }
 
 native! {
-    /// `pack(links) -> graph`: for each node an array with the positions of others.
-    fn pack(cx, stack) {
-        stack.check_table(1)?;
-        let count = stack.raw_len(1);
-        let mut links = Vec::new();
-        for node in 0..count {
-            stack.raw_get_index(1, node as i32 + 1);
-            let index = stack.top();
-            let name = format!("links of node {}", node + 1);
-            if stack.check_table(index).is_err() {
-                return Err(format!("{name}: a table expected, got {}", stack.type_name(index)).into());
-            }
-            links.extend(positions(stack, index, count, &name)?.into_iter().map(|other| (node as u32, other)));
-            stack.pop(1);
-        }
-        stack.push_bytes(&Graph::new(count as u32, links.into_iter()).to_bytes());
-        Ok(Return::Values(1))
-    }
-
     /// `without(graph, positions) -> graph`
     fn without(cx, stack) {
         let graph = graph(stack)?;
         stack.check_table(2)?;
         let mut gone = vec![false; graph.count()];
-        for node in positions(stack, 2, graph.count(), "nodes to remove")? {
-            gone[node as usize] = true;
+        for n in 1..=stack.raw_len(2) as i32 {
+            stack.raw_get_index(2, n);
+            let node = stack.number(-1).and_then(|position| index_of(position, gone.len()));
+            stack.pop(1);
+            let wrong = || format!("nodes to remove: element {n} is not a position from 1 to {}", graph.count());
+            gone[node.ok_or_else(wrong)? as usize] = true;
         }
         stack.push_bytes(&graph.without(&gone).to_bytes());
         Ok(Return::Values(1))

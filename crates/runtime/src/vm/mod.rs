@@ -24,6 +24,7 @@ mod late_globals;
 pub(crate) mod layout;
 mod libraries;
 mod library_tables;
+pub(crate) mod links;
 mod loans;
 mod lua_state;
 mod main_chunk;

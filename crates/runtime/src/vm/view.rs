@@ -6,19 +6,17 @@ use std::collections::BTreeMap;
 use mlua::ffi;
 
 use super::ctx::Ctx;
+use super::links::{Links, Numbers, has_address, peer, raw_field, ring_id, words};
 use super::stack::{LuaType, Stack};
 use crate::codec::benc;
 use crate::host::InstanceMode;
-use splay_model::view::{FieldError, Link, Peer, RingId, StateValue, View};
+use splay_model::view::{FieldError, StateValue, View};
 
 /// In this order: a plot needs the first ones most, and the time may run out.
 const FIELDS: [&str; 8] = ["id", "size", "bits", "parent", "links", "label", "status", "state"];
 
 /// Further links are left out: a plot with more would be unreadable.
 const MAX_LINKS: usize = 4096;
-
-/// Longest label, in characters.
-const MAX_LABEL_CHARS: usize = 120;
 
 /// Further values of `view.state`, and of a list in it, are left out.
 const MAX_STATE_VALUES: usize = 256;
@@ -134,15 +132,6 @@ impl Ctx {
     }
 }
 
-/// Pushes a field of a table without metamethods, or of a node value.
-fn raw_field(stack: Stack, table: i32, name: &str) {
-    if let Some(address) = stack.node(table) {
-        return stack.push_node_field(address, name.as_bytes());
-    }
-    stack.push_str(name);
-    stack.raw_get(table);
-}
-
 /// Reads the value at `index` into a field. Returns its faults.
 fn take(view: &mut View, field: &str, stack: Stack, index: i32) -> Vec<String> {
     let kind = stack.kind(index);
@@ -166,8 +155,8 @@ fn take(view: &mut View, field: &str, stack: Stack, index: i32) -> Vec<String> {
             Err(message) => return vec![message],
         },
         ("links", LuaType::Table) => {
-            let (mut links, trouble) = gather(stack, index, &|index| links_of(stack, index));
-            let mut troubles: Vec<String> = trouble.into_iter().collect();
+            let Links { nodes: mut links, error, .. } = Links::read(stack, index, Numbers::Refused);
+            let mut troubles: Vec<String> = error.into_iter().collect();
             if links.len() > MAX_LINKS {
                 troubles.push(format!("{} links, of which {MAX_LINKS} are kept", links.len()));
                 links.truncate(MAX_LINKS);
@@ -184,15 +173,6 @@ fn take(view: &mut View, field: &str, stack: Stack, index: i32) -> Vec<String> {
         _ => return wrong("text"),
     }
     Vec::new()
-}
-
-/// Reads a string or number as text of limited length.
-fn words(stack: Stack, index: i32) -> Option<String> {
-    match stack.kind(index) {
-        LuaType::Number => stack.number(index).map(|number| number.to_string()),
-        LuaType::String => stack.text(index).map(|text| text.chars().take(MAX_LABEL_CHARS).collect()),
-        _ => None,
-    }
 }
 
 /// Reads the named values of a table. Other keys, functions and the like are left out.
@@ -241,109 +221,6 @@ fn state_value(stack: Stack, index: i32) -> Option<StateValue> {
     })
 }
 
-fn ring_id(stack: Stack, index: i32) -> Result<RingId, String> {
-    match stack.kind(index) {
-        LuaType::Number => match stack.number(index) {
-            Some(id) if id.is_finite() && id >= 0.0 => Ok(RingId::Number(id)),
-            id => Err(format!("{} is no position on a ring", id.unwrap_or_default())),
-        },
-        LuaType::String => {
-            let text = stack.text(index).unwrap_or_default();
-            let digits = text.strip_prefix("0x").unwrap_or(&text);
-            if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                Ok(RingId::Digits(text))
-            } else {
-                Err(format!("{text:?} is neither a decimal nor a hexadecimal number"))
-            }
-        }
-        _ => Err(format!("number or text of digits expected, got {}", stack.type_name(index))),
-    }
-}
-
-/// A node: a node value, a table with `ip` and `port`, or the text `ip:port`.
-fn peer(stack: Stack, index: i32) -> Result<Peer, String> {
-    let (ip, port, id) = match stack.kind(index) {
-        LuaType::String => {
-            let text = stack.text(index).unwrap_or_default();
-            let (ip, port) = text.rsplit_once(':').ok_or(format!("{text:?} is not `ip:port`"))?;
-            (ip.to_owned(), port.parse().ok(), None)
-        }
-        _ if stack.has_node_fields(index) => {
-            let top = stack.top();
-            ["ip", "port", "id"].into_iter().for_each(|name| raw_field(stack, index, name));
-            let ip = (stack.kind(top + 1) == LuaType::String).then(|| stack.text(top + 1)).flatten();
-            let port = stack.number(top + 2);
-            let id = ring_id(stack, top + 3).ok();
-            stack.set_top(top);
-            (ip.ok_or("a node needs an `ip`")?, port, id)
-        }
-        _ => return Err(format!("node expected, got {}", stack.type_name(index))),
-    };
-    match port {
-        Some(port) if (1.0..=65535.0).contains(&port) => Ok(Peer { ip, port: port as u16, id }),
-        _ => Err(format!("node {ip} needs a `port`")),
-    }
-}
-
-/// Links in a table's values, and the first fault.
-type Found = (Vec<Link>, Option<String>);
-
-/// Collects the links that `read` finds in the values of a table, in the order of its keys. Keys that are no
-/// numbers come last, in the order of the nodes' addresses, because their own order differs from run to run.
-fn gather(stack: Stack, table: i32, read: &dyn Fn(i32) -> Found) -> Found {
-    let (mut found, mut trouble) = (Vec::new(), None);
-    let key = stack.top() + 1;
-    stack.push_nil();
-    while stack.next(table) {
-        let order = match stack.kind(key) {
-            LuaType::Number => stack.number(key).unwrap_or(f64::INFINITY),
-            _ => f64::INFINITY,
-        };
-        // `nil` and `false` stand for no link, as in `{ successor, predecessor or false }`.
-        if stack.truth(key + 1) {
-            let (links, wrong) = read(key + 1);
-            found.push((order, links));
-            trouble = trouble.or(wrong);
-        }
-        stack.pop(1);
-    }
-    let first = |links: &[Link]| links.first().map(|link| (link.to.ip.clone(), link.to.port));
-    found.sort_by(|(a, one), (b, other)| a.total_cmp(b).then_with(|| first(one).cmp(&first(other))));
-    (found.into_iter().flat_map(|(_, links)| links).collect(), trouble)
-}
-
-/// Links of an entry of `links`: a node, or a table with one node or an array of them in `to`. `{ to = nil,
-/// kind = "finger" }` has none.
-fn links_of(stack: Stack, index: i32) -> Found {
-    let one = |index, label: Option<String>, kind: Option<String>| match peer(stack, index) {
-        Ok(to) => (vec![Link { to, label, kind }], None),
-        Err(message) => (Vec::new(), Some(message)),
-    };
-    if stack.kind(index) != LuaType::Table || has_address(stack, index) {
-        return one(index, None, None);
-    }
-    let top = stack.top();
-    ["to", "label", "kind"].into_iter().for_each(|name| raw_field(stack, index, name));
-    let (target, label, kind) = (top + 1, words(stack, top + 2), words(stack, top + 3));
-    let found = if !stack.truth(target) {
-        let is_unknown = label.is_none() && kind.is_none();
-        (Vec::new(), is_unknown.then(|| "a link is a node, or a table with nodes in `to`".to_owned()))
-    } else if stack.kind(target) == LuaType::Table && !has_address(stack, target) {
-        gather(stack, target, &|index| one(index, label.clone(), kind.clone()))
-    } else {
-        one(target, label, kind)
-    };
-    stack.set_top(top);
-    found
-}
-
 fn is_node(stack: Stack, index: i32) -> bool {
     stack.has_node_fields(index) && has_address(stack, index)
-}
-
-fn has_address(stack: Stack, table: i32) -> bool {
-    raw_field(stack, table, "ip");
-    let has = !stack.is_nil(-1);
-    stack.pop(1);
-    has
 }

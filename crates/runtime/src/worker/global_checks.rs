@@ -61,9 +61,10 @@ impl Worker {
         if self.totals.observations.borrow().is_empty() {
             return;
         }
-        for Observation { observer, thread, call } in self.totals.observations.take() {
+        for Observation { observer, thread, call, encode } in self.totals.observations.take() {
             let live = self.slots.iter().filter(|slot| slot.number != ETCD_INSTANCE);
-            let answers = live.filter_map(|slot| Some((slot.number, slot.instance.as_ref()?.observe(&call))));
+            let answers =
+                live.filter_map(|slot| Some((slot.number, slot.instance.as_ref()?.observe(&call, encode))));
             let answers = answers.collect();
             let Some(&slot) = self.by_number.get(&observer) else { continue };
             if let Some(instance) = &self.slots[slot as usize].instance {

@@ -35,6 +35,15 @@ pub(crate) fn encode_value(stack: Stack, index: i32, out: &mut Vec<u8>) -> Resul
     Encoder { stack, max_bytes: u32::MAX as usize, out }.value(stack.slot(index).unwrap_or(Slot::NIL), 0)
 }
 
+/// Encodes an array of numbers that is in no Lua state.
+pub(crate) fn encode_numbers(numbers: impl ExactSizeIterator<Item = u32>) -> Vec<u8> {
+    const LONG_ARRAY: u8 = 0xdd;
+    const UNSIGNED_32: u8 = 0xce;
+    let header = [(LONG_ARRAY, numbers.len() as u32)];
+    let values = header.into_iter().chain(numbers.map(|number| (UNSIGNED_32, number)));
+    values.flat_map(|(first, number)| [first].into_iter().chain(number.to_be_bytes())).collect()
+}
+
 /// First bytes of a table with up to 15 entries, and of one with a length of two bytes.
 type Headers = (u8, u8);
 const ARRAY: Headers = (0x90, 0xdc);

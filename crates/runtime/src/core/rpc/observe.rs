@@ -9,7 +9,9 @@ use crate::core::function_table;
 use crate::host::InstanceNumber;
 use crate::native;
 use crate::scheduler::threads::ThreadId;
-use crate::vm::{Ctx, DeadlineResult, Instance, LuaType, NativeModule, Request, Stack, node_value};
+use crate::vm::{
+    Ctx, DeadlineResult, Instance, LuaType, NativeModule, NativeResult, Request, Stack, node_value,
+};
 
 /// The module.
 pub const MODULE: NativeModule =
@@ -23,10 +25,14 @@ pub struct Observation {
     pub thread: ThreadId,
     /// As for a remote call.
     pub call: Vec<u8>,
+    pub encode: EncodeAnswer,
 }
 
 /// Encoded answer of an instance, or its error.
 pub type Observed = Result<Vec<u8>, String>;
+
+/// Encodes the value that the call gave in an instance. It is on top of the stack.
+pub type EncodeAnswer = fn(&Ctx, Stack) -> Observed;
 
 struct Looking;
 
@@ -42,30 +48,41 @@ impl Request for Looking {
     fn release(&mut self, _cx: &Ctx, _thread: ThreadId) {}
 }
 
+/// Leaves the call that is the first argument with the worker, and waits for the answers.
+pub(crate) fn begin_observation(cx: &Ctx, stack: Stack, encode: EncodeAnswer) -> NativeResult {
+    if !matches!(stack.kind(1), LuaType::Table | LuaType::String) {
+        return Err(stack.wrong_type(1, "function name or array"));
+    }
+    if !cx.driver().is_virtual() {
+        return nil_error(stack, "only in a simulation");
+    }
+    let (observer, thread, mut call) = (cx.number(), cx.waiter()?, Vec::new());
+    encode_call(stack, 1, &mut call)?;
+    cx.totals.observations.borrow_mut().push(Observation { observer, thread, call, encode });
+    cx.suspend(Box::new(Looking), None)
+}
+
+fn encode_value(_cx: &Ctx, stack: Stack) -> Observed {
+    let mut encoded = Vec::new();
+    message::encode_value(stack, -1, &mut encoded).map_err(|error| error.to_string())?;
+    Ok(encoded)
+}
+
 native! {
     /// `look(call) -> answers by position[, error]`, or nil and the reason outside of a simulation.
     fn look(cx, stack) {
-        if !matches!(stack.kind(1), LuaType::Table | LuaType::String) {
-            return Err(stack.wrong_type(1, "function name or array"));
-        }
-        if !cx.driver().is_virtual() {
-            return nil_error(stack, "only in a simulation");
-        }
-        let (observer, thread, mut call) = (cx.number(), cx.waiter()?, Vec::new());
-        encode_call(stack, 1, &mut call)?;
-        cx.totals.observations.borrow_mut().push(Observation { observer, thread, call });
-        cx.suspend(Box::new(Looking), None)
+        begin_observation(cx, stack, encode_value)
     }
 }
 
 impl Instance {
     /// Answers a call at once, without a thread: a function that waits raises an error.
-    pub fn observe(&self, call: &[u8]) -> Observed {
+    pub fn observe(&self, call: &[u8], encode: EncodeAnswer) -> Observed {
         let cx = self.context();
         let _running = cx.enter();
         let stack = cx.main_stack();
         let top = stack.top();
-        let answer = answer(cx, stack, call);
+        let answer = push_answer(cx, stack, call).and_then(|()| encode(cx, stack));
         stack.set_top(top);
         answer
     }
@@ -79,7 +96,7 @@ impl Instance {
     }
 }
 
-fn answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Observed {
+fn push_answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Result<(), String> {
     if !stack.reserve(32) {
         return Err("no room on the Lua stack".to_owned());
     }
@@ -93,9 +110,7 @@ fn answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Observed {
             return Err(stack.text(-1).unwrap_or_default());
         }
     }
-    let mut encoded = Vec::new();
-    message::encode_value(stack, -1, &mut encoded).map_err(|error| error.to_string())?;
-    Ok(encoded)
+    Ok(())
 }
 
 /// Pushes a table with the answers, and the first error if there is one.
