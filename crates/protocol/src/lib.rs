@@ -5,5 +5,6 @@ pub mod api;
 pub mod instant;
 pub mod join;
 pub mod log_lines;
+pub mod sample_line;
 pub mod session;
 pub mod submission;

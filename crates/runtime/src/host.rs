@@ -393,8 +393,10 @@ pub enum Report {
     ThreadDied {
         instance: InstanceNumber,
         at: Duration,
-        /// Message and traceback naming the program's file and line.
+        /// The line of the log, with the thread's name, the message and the traceback.
         error: String,
+        /// The message alone.
+        message: String,
         /// The thread was cut because it exceeded its slice.
         cut: bool,
         /// It was the thread given to `events.run`, and a server or other threads keep the instance alive.

@@ -12,6 +12,7 @@ use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
 use splay_protocol::log_lines::LineKind;
+use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{Ending, UsageTotals};
 use splay_runtime::host::{
     CheckReport, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
@@ -203,7 +204,7 @@ impl ReportWriter {
                 };
                 self.add_line(micros(at), instance, kind, &line);
             }
-            Report::ThreadDied { instance, at, error, cut, lives_on } => {
+            Report::ThreadDied { instance, at, error, cut, lives_on, .. } => {
                 let at = micros(at);
                 self.add_text(at, instance, &error);
                 if lives_on {
@@ -226,8 +227,8 @@ impl ReportWriter {
             }
             Report::Measured { samples } => {
                 for Sample { instance, at, name, value, key } in samples {
-                    let line = format!("measured {name} {value} {key}");
-                    self.add_line(micros(at), instance, LineKind::Out, line.trim_end().as_bytes());
+                    let line = SampleLine { name, value, key }.to_string();
+                    self.add_line(micros(at), instance, LineKind::Out, line.as_bytes());
                 }
             }
             Report::Limit { instance, at, limit, allowed, reached } => {

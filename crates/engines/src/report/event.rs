@@ -41,6 +41,9 @@ pub enum EventKind {
         instance: InstanceNumber,
         /// Message and traceback.
         error: String,
+        /// First line of the message alone.
+        #[serde(skip)]
+        reason: String,
         /// The watchdog stopped it, because it ran longer than a slice.
         cut: bool,
         /// It was the thread of `events.run`, and the instance continues without it.
@@ -234,8 +237,10 @@ impl Event {
                 let line = format!("[splay] {limit}: {allowed} allowed, {reached} refused").into_bytes();
                 (at, EventKind::Output { instance, stream: OutputStream::Err, line })
             }
-            Report::ThreadDied { instance, at, error, cut, lives_on } => {
-                (at, EventKind::ThreadDied { instance, error: sources.annotate(&error), cut, lives_on })
+            Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
+                let (error, reason) =
+                    (sources.annotate(&error), message.lines().next().unwrap_or_default().to_owned());
+                (at, EventKind::ThreadDied { instance, error, reason, cut, lives_on })
             }
             Report::Check { instance, at, check } => match *check {
                 CheckReport::Violated { name, message, .. } => {

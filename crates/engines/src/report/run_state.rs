@@ -98,12 +98,12 @@ impl RunState {
                 self.entry(*instance).lines += 1;
                 self.lines += 1;
             }
-            EventKind::ThreadDied { instance, error, lives_on, .. } => {
+            EventKind::ThreadDied { instance, reason, lives_on, .. } => {
                 self.thread_errors += 1;
                 let entry = self.entry(*instance);
                 entry.thread_errors += 1;
                 entry.lived_on |= lives_on;
-                entry.first_thread_error.get_or_insert_with(|| reason(error).into());
+                entry.first_thread_error.get_or_insert_with(|| reason.as_str().into());
             }
             EventKind::Ended { instance, ending, usage } => {
                 let entry = self.entry(*instance);
@@ -263,12 +263,6 @@ fn sum(a: &ResourceUsage, b: &ResourceUsage) -> ResourceUsage {
     }
 }
 
-/// Extracts `why` from `[splay.events] E: thread: 0x... DIE (error: why)`.
-pub fn reason(error: &str) -> &str {
-    let line = first_line(error);
-    line.split_once("(error: ").and_then(|(_, why)| why.strip_suffix(')')).unwrap_or(line)
-}
-
 /// The error without its traceback.
 pub fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or("")
@@ -337,10 +331,11 @@ mod tests {
     #[test]
     fn remembers_the_first_thread_error() {
         let mut run_state = RunState::new(1);
-        for error in ["[splay.events] E: thread: 0x1 DIE (error: a.lua:1: one)\nstack ...", "two"] {
+        for reason in ["a.lua:1: one", "two"] {
+            let (error, reason) = (String::new(), reason.to_owned());
             apply(
                 &mut run_state,
-                EventKind::ThreadDied { instance: 1, error: error.into(), cut: false, lives_on: true },
+                EventKind::ThreadDied { instance: 1, error, reason, cut: false, lives_on: true },
             );
         }
         let (_, entry) = run_state.instances().next().unwrap();

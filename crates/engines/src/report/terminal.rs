@@ -15,7 +15,7 @@ use super::summary::short_summary;
 use crate::failure::STATUS_INSTANCE_FAILED;
 use crate::report::event::{Ending, Event, EventKind, StopCause};
 use crate::report::options::Options;
-use crate::report::run_state::{RunState, first_line, reason};
+use crate::report::run_state::{RunState, first_line};
 use crate::shipped::describe;
 
 /// Amount of output.
@@ -352,8 +352,8 @@ impl Reporter for Terminal {
                     self.shared_line(*stream, *instance, at, line, None)?;
                 }
             }
-            EventKind::ThreadDied { instance, error, lives_on, .. }
-                if self.shows(*instance) && self.prints_error(*instance, reason(error)) =>
+            EventKind::ThreadDied { instance, error, reason, lives_on, .. }
+                if self.shows(*instance) && self.prints_error(*instance, reason) =>
             {
                 for line in error.lines() {
                     self.line(OutputStream::Err, *instance, at, line.as_bytes(), Some(AnsiColor::Red))?;

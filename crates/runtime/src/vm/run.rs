@@ -236,7 +236,8 @@ impl Ctx {
         // The main chunk, which waits for the others, does not count.
         let others = self.threads().borrow().live() > 1 || self.activities.get() > 0;
         let lives_on = self.tasks().first_thread.get() == Some(id) && others;
-        self.report(Report::ThreadDied { instance: self.number, at, error, cut, lives_on });
+        let message = message.to_owned();
+        self.report(Report::ThreadDied { instance: self.number, at, error, message, cut, lives_on });
     }
 
     /// Text of the error object on top of a dead coroutine, on which nothing can be called.
