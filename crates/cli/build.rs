@@ -1,12 +1,20 @@
 //! Exports the Lua C API of the linked LuaJIT from the command: C modules that a program loads
-//! find it there. Embeds the commit for `splay --version`.
+//! find it there. Links the hooks of `src/file_hooks.rs`. Embeds the commit for `splay --version`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
+/// Functions of the C library that have a hook.
+const HOOKED: [&str; 9] =
+    ["open", "open64", "fopen", "fopen64", "rename", "unlink", "remove", "system", "popen"];
+
 fn main() {
     println!("cargo:rustc-link-arg-bins=-rdynamic");
+    for name in HOOKED {
+        println!("cargo:rustc-link-arg-bins=-Wl,--defsym={name}=splay_{}", name.trim_end_matches("64"));
+    }
+    println!("cargo:rustc-link-arg-bins=-Wl,--wrap=dlopen");
     println!("cargo:rerun-if-changed=build.rs");
     let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("set by cargo")).join("../..");
     let root = root.canonicalize().expect("the folder of the sources");

@@ -2,10 +2,12 @@
 
 mod command;
 mod diagnostics;
+mod file_hooks;
 mod testbed;
 
 use std::process::ExitCode;
 
+use splay_engines::input::opened_files;
 use splay_runtime::memory::Allocator;
 
 /// Several workers allocate and free thousands of small Lua tables, lines and buffers. mimalloc does that
@@ -14,7 +16,10 @@ use splay_runtime::memory::Allocator;
 static ALLOCATOR: Allocator<mimalloc::MiMalloc> = Allocator(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
+    // SAFETY: the process has no other thread yet.
+    unsafe { opened_files::start_if_requested() };
     splay_services::init();
     diagnostics::start();
-    command::parse().and_then(command::execute).unwrap_or_else(|failure| failure.report())
+    let status = command::parse().and_then(command::execute).unwrap_or_else(|failure| failure.report());
+    opened_files::write().map_or_else(|failure| failure.report(), |()| status)
 }

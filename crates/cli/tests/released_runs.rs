@@ -29,7 +29,24 @@ fn a_changed_run_names_its_release() {
         assert!(outcome.err.contains("release 0.2.0 made this recording; release"), "{outcome:?}");
     }
     assert!(replay("changed", &["--list"]).ended(0).out.contains("300000"));
-    let outcome = verify("changed").ended(1);
+}
+
+#[test]
+fn verify_repeats_the_latency_of_messages_to_oneself() {
+    assert!(verify("changed").ended(0).err.contains("every recording is the same"));
+}
+
+#[test]
+fn an_archived_run_that_differs_names_its_release() {
+    let workspace = Workspace::new();
+    let mut tar = std::process::Command::new("tar");
+    tar.args(["xzf", &format!("{FOLDER}/changed.tar.gz"), "--strip-components=1"]);
+    assert!(tar.current_dir(workspace.path()).status().unwrap().success());
+    let table = workspace.read("results/runs.csv");
+    let recordings = table.lines().skip(1).map(|row| row.split(',').nth(5).unwrap());
+    workspace
+        .write("results/runs.csv", &recordings.fold(table.clone(), |text, hash| text.replace(hash, "0")));
+    let outcome = Outcome::of(workspace.splay(&["experiment", "verify", "."])).ended(1);
     assert!(outcome.err.contains("release 0.2.0 made 2 of the runs above"), "{outcome:?}");
     assert!(outcome.err.ends_with("2 of 2 runs repeated: the corrected model changes 2\n"), "{outcome:?}");
 }

@@ -151,6 +151,52 @@ fn an_experiment_ends_after_its_time() {
 }
 
 #[test]
+fn all_engines_write_the_same_tables() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "app.lua",
+        "require 'splay.base'\nprint 'measured no samples'\n\
+         events.run(function() require 'splay.measure'('round trip', tonumber(io.open('data/size'):read()), 'a\\nb') end)\n",
+    );
+    std::fs::create_dir(workspace.path().join("data")).expect("a folder");
+    workspace.write("data/size", "5");
+    for (name, engine, sent) in [
+        ("sim", "sim", ""),
+        ("run", "run", ""),
+        ("file", "testbed", "file = 'data/size'"),
+        ("folder", "testbed", "file = 'data'"),
+    ] {
+        workspace.write(
+            &format!("{name}.toml"),
+            &format!("app = 'app.lua'\nengine = '{engine}'\ninstances = 2\n{sent}"),
+        );
+    }
+    let script = "for size in 5 7; do echo $size > data/size\n\
+        for name in sim run file folder; do splay experiment run $name.toml || exit; done\ndone\n\
+        gzip -d runs/experiments/*/*.csv.gz\n";
+    inside(&workspace, 2, script).ended(0);
+    let table = |name: &str, table: &str| {
+        let text = workspace.read(&format!("runs/experiments/{name}/{table}.csv"));
+        let mut reader = csv::Reader::from_reader(text.as_bytes());
+        let rows: Vec<BTreeMap<String, String>> =
+            reader.deserialize().map(|row| row.expect("a row")).collect();
+        (text.lines().next().expect("a header").to_owned(), rows)
+    };
+    for (name, engine) in [("sim", "sim"), ("run", "run"), ("file", "testbed"), ("folder", "testbed")] {
+        assert_eq!(table(name, "runs").1[0]["engine"], engine);
+        for other in ["samples", "counters", "instances"] {
+            assert_eq!(table(name, other).0, table("sim", other).0, "{name}");
+        }
+        let (samples, instances) = (table(name, "samples").1, table(name, "instances").1);
+        let samples: Vec<_> =
+            samples.iter().map(|row| ["measure", "value", "key"].map(|column| &row[column])).collect();
+        assert_eq!(samples, [["round trip", "7.0", "a\nb"]; 2], "{name}");
+        let instances: Vec<_> = instances.iter().map(|row| [&row["instance"], &row["calls_made"]]).collect();
+        assert_eq!(instances, [["1", "0"], ["2", "0"]], "{name}");
+    }
+}
+
+#[test]
 fn a_job_of_broken_instances_ends_by_itself() {
     let workspace = Workspace::new();
     workspace.write(

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 pub use splay_runtime::signals::watch;
@@ -29,11 +29,23 @@ impl Interrupt {
     /// Handles signals on an OS thread of its own. The first signal stops the computation. If the process still runs
     /// after `STOP_TIMEOUT`, because native code computes, `conclude` is called repeatedly: it writes the results
     /// and exits, if it can. A second signal ends the process at once.
-    pub fn listen(mut conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+    pub fn listen(conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+        Interrupt::listen_to(&[SIGINT, SIGTERM], conclude)
+    }
+
+    /// As [`Interrupt::listen`]. A closed terminal is an interrupt too, except under `nohup`.
+    pub fn listen_with_hangup(conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+        if is_ignored(SIGHUP) {
+            return Interrupt::listen(conclude);
+        }
+        Interrupt::listen_to(&[SIGINT, SIGTERM, SIGHUP], conclude)
+    }
+
+    fn listen_to(signals: &[i32], mut conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
         let failed = Failure::system("handle signals");
         let listening = Interrupt::default();
         let interrupt = listening.clone();
-        let mut signals = Signals::new([SIGINT, SIGTERM]).map_err(&failed)?;
+        let mut signals = Signals::new(signals).map_err(&failed)?;
         let listen = move || {
             signals.forever().next();
             interrupt.request();
@@ -70,5 +82,14 @@ impl Interrupt {
     /// Whether there was a signal.
     pub fn is_requested(&self) -> bool {
         self.requested.load(Ordering::SeqCst)
+    }
+}
+
+fn is_ignored(signal: i32) -> bool {
+    // SAFETY: zeros are a valid action, and the call only reads the present one into it.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(signal, std::ptr::null(), &raw mut action) == 0
+            && action.sa_sigaction == libc::SIG_IGN
     }
 }

@@ -9,8 +9,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use rustix::io::retry_on_intr;
+use rustix::io::{Errno, retry_on_intr};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
+use rustix::process::{getpid, getppid, set_parent_process_death_signal};
 use rustix::process::{kill_process, kill_process_group, waitid, waitpid};
 use serde::Serialize;
 
@@ -171,9 +172,20 @@ pub fn execute_all(
     }
 }
 
-/// A command that starts this program again.
+/// A command that starts this program again. The process gets SIGTERM when the OS thread that started it ends, so it does not
+/// outlive this one, even after `kill -9`.
 pub fn own_command() -> Result<Command, Failure> {
-    std::env::current_exe().map(Command::new).map_err(Failure::system("find this program"))
+    let mut command = Command::new(std::env::current_exe().map_err(Failure::system("find this program"))?);
+    let parent = getpid();
+    // SAFETY: the function only makes system calls.
+    unsafe { command.pre_exec(move || end_with_parent(parent)) };
+    Ok(command)
+}
+
+/// Asks for SIGTERM at the end of the parent process. Fails if that has ended already.
+pub(crate) fn end_with_parent(parent: Pid) -> io::Result<()> {
+    set_parent_process_death_signal(Some(Signal::TERM))?;
+    if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
 }
 
 /// Number of cores that this process may use.

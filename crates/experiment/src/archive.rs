@@ -1,8 +1,10 @@
 //! `splay experiment pack`: the experiment, its program and its results in one archive for reviewers.
 
+mod sources;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
@@ -10,16 +12,16 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::{ProgramFiles, read_file};
+use splay_engines::input::program_files::read_file;
 
+use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::engine::Engine;
-use crate::file::is_shipped;
 use crate::loaded::Loaded;
 use crate::report::Report;
 use crate::store::DEFINITIONS;
 use crate::table::aligned;
-use crate::{FileArgs, reference};
+use sources::Sources;
 
 /// Folder of the results in the archive.
 pub const RESULTS: &str = "results";
@@ -52,48 +54,9 @@ pub struct Index {
     /// By run: the release that made it. Archives of release 0.2.0 have none.
     #[serde(default)]
     pub releases: BTreeMap<String, String>,
-}
-
-/// Files for an archive, by their absolute paths.
-#[derive(Default)]
-struct Files(BTreeMap<PathBuf, Vec<u8>>);
-
-impl Files {
-    /// Reads a file, unless it is there.
-    fn add(&mut self, path: &Path) -> Result<PathBuf, Failure> {
-        let path = absolute(path)?;
-        if !self.0.contains_key(&path) {
-            self.0.insert(path.clone(), read_file(&path)?);
-        }
-        Ok(path)
-    }
-
-    /// The folder that holds all of them.
-    fn common_folder(&self) -> PathBuf {
-        let mut folders = self.0.keys().filter_map(|path| path.parent());
-        let first = folders.next().unwrap_or(Path::new("/")).to_owned();
-        folders.fold(first, |common, folder| {
-            common.components().zip(folder.components()).take_while(|(a, b)| a == b).map(|(a, _)| a).collect()
-        })
-    }
-}
-
-/// Whether an experiment's file is in the same folder as a program, or below it.
-fn is_within(app: &Path, file: &Path) -> bool {
-    absolute(app).ok().is_some_and(|app| app.parent().is_some_and(|folder| file.starts_with(folder)))
-}
-
-/// The absolute path without `..`.
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
-    let whole =
-        std::path::absolute(path).map_err(|source| Failure::Read { path: path.to_owned(), source })?;
-    Ok(whole.components().fold(PathBuf::new(), |mut path, part| {
-        match part {
-            Component::ParentDir => drop(path.pop()),
-            part => path.push(part),
-        }
-        path
-    }))
+    /// The folder in the archive from which the programs find their files. `None`: they read none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub working_folder: Option<PathBuf>,
 }
 
 /// Puts the experiment, its program and its results into one archive.
@@ -102,6 +65,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
     let report = loaded.report()?;
     let missing = loaded.planned.len() - report.records.len();
     if missing > 0 {
+        loaded.warn_of_changed_files();
         let message =
             format!("{missing} runs are missing: splay experiment run {}", args.file.file.display());
         return Err(Failure::NotFound(message));
@@ -117,59 +81,42 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
 }
 
 /// All files of the archive by their paths in it.
-fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Vec<u8>>, Failure> {
     let experiment = &loaded.experiment;
-    let folder = experiment.path.parent().unwrap_or(Path::new(""));
-    let mut own = Files::default();
-    let file = own.add(&experiment.path)?;
-    for app in experiment.apps() {
-        // The name of an application is enough, unless the experiment comes with it.
-        if !is_shipped(app) || is_within(app, &file) {
-            let below = app.parent().unwrap_or(Path::new(""));
-            for path in ProgramFiles::load(app)?.files.keys() {
-                own.add(&below.join(path))?;
-            }
-        }
-    }
-    let inputs = loaded.inputs.iter().filter_map(|input| input.file.as_deref());
-    for input in inputs.chain(reference::files(&experiment.plots)) {
-        if input.is_absolute() {
-            let message = format!("{}: an absolute path would not be found in the archive", input.display());
-            return Err(Failure::Usage(message));
-        }
-        own.add(&folder.join(input))?;
-    }
-    if let Some(figures) = experiment.metrics_file() {
-        own.add(&figures)?;
-    }
-    let root = own.common_folder();
-    let within = |path: &Path| path.strip_prefix(&root).unwrap_or(path).to_string_lossy().into_owned();
-    let file = within(&file);
-    let mut files: BTreeMap<String, Vec<u8>> =
-        own.0.into_iter().map(|(path, content)| (within(&path), content)).collect();
-
+    let sources = Sources::collect(loaded)?;
+    let mut files = BTreeMap::new();
     let plots = (1..=experiment.plots.len())
         .flat_map(|number| ["svg", "pdf", "csv"].map(|ending| format!("plot-{number}.{ending}")));
     for result in TABLES.map(str::to_owned).into_iter().chain(plots) {
         let path = loaded.store.folder().join(&result);
         if path.is_file() {
-            files.insert(format!("{RESULTS}/{result}"), read_file(&path)?);
+            files.insert(Path::new(RESULTS).join(result), read_file(&path)?);
         }
     }
     let figures = report.metric_names().into_iter().map(str::to_owned).collect();
     let releases = report.records.iter().map(|record| (record.id.clone(), record.version.clone())).collect();
-    let index = Index { experiment: file.clone(), definitions: DEFINITIONS, figures, releases };
+    let (file, working_folder) =
+        (sources.experiment.to_string_lossy().into_owned(), sources.working_folder.clone());
+    let index = Index { experiment: file, definitions: DEFINITIONS, figures, releases, working_folder };
     let versions =
         Vec::from_iter(BTreeSet::from_iter(index.releases.values().map(String::as_str))).join(" and ");
     let index = serde_json::to_vec_pretty(&index).expect("plain data always has a JSON form");
-    files.insert(INDEX.to_owned(), index);
+    files.insert(INDEX.into(), index);
     let is_repeated = experiment.engine == Engine::Sim;
-    let readme = readme(&loaded.store.name(), &file, &versions, is_repeated, &aligned(&report.table()));
-    files.insert("README.md".to_owned(), readme.into_bytes());
+    let readme = readme(&loaded.store.name(), &sources, &versions, is_repeated, &aligned(&report.table()));
+    files.insert("README.md".into(), readme.into_bytes());
+    for (path, content) in sources.files {
+        if files.insert(path.clone(), content).is_some() {
+            let message =
+                format!("{}: the archive has a file of its own with this name: rename it", path.display());
+            return Err(Failure::Usage(message));
+        }
+    }
     Ok(files)
 }
 
-fn readme(name: &str, file: &str, versions: &str, is_repeated: bool, table: &str) -> String {
+fn readme(name: &str, sources: &Sources, versions: &str, is_repeated: bool, table: &str) -> String {
+    let (file, command) = (sources.experiment.display(), sources.command());
     let verify = if is_repeated {
         "
 Repeat ten of the runs, and compare their recordings and metrics with these:
@@ -187,7 +134,7 @@ and the samples and counters of all runs. splay {versions} executed the runs.
 {verify}
 Repeat the whole experiment:
 
-    splay experiment run {file}
+    {command}
 
 ## Results
 
@@ -197,7 +144,7 @@ Repeat the whole experiment:
     )
 }
 
-fn write_archive(output: &Path, name: &str, files: &BTreeMap<String, Vec<u8>>) -> std::io::Result<()> {
+fn write_archive(output: &Path, name: &str, files: &BTreeMap<PathBuf, Vec<u8>>) -> std::io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(File::create(output)?, Compression::default()));
     for (path, content) in files {
         let mut header = tar::Header::new_gnu();
@@ -208,23 +155,4 @@ fn write_archive(output: &Path, name: &str, files: &BTreeMap<String, Vec<u8>>) -
         archive.append_data(&mut header, Path::new(name).join(path), &content[..])?;
     }
     archive.into_inner()?.finish()?.sync_all()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn relative_paths_hold_in_the_archive() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir_all(folder.path().join("apps/chord")).unwrap();
-        for name in ["apps/chord.lua", "apps/chord/path.toml"] {
-            std::fs::write(folder.path().join(name), "").unwrap();
-        }
-        let mut files = Files::default();
-        files.add(&folder.path().join("apps/chord/path.toml")).unwrap();
-        assert_eq!(files.common_folder(), folder.path().join("apps/chord"));
-        files.add(&folder.path().join("apps/chord/../chord.lua")).unwrap();
-        assert_eq!((files.common_folder(), files.0.len()), (folder.path().join("apps"), 2));
-    }
 }

@@ -135,11 +135,9 @@ impl Experiment {
         paths
     }
 
-    /// The file that defines the user's metrics, if there is one: that of the key `figures`, or figures.lua beside the program.
-    pub fn metrics_file(&self) -> Option<PathBuf> {
-        let beside =
-            || self.apps().first().map(|app| app.with_file_name("figures.lua")).filter(|file| file.is_file());
-        self.figures.clone().or_else(beside)
+    /// The file that defines the user's metrics for the runs of a program: that of the key `figures`, or figures.lua beside it.
+    pub fn metrics_file(&self, app: &Path) -> Option<PathBuf> {
+        self.figures.clone().or_else(|| Some(app.with_file_name("figures.lua")).filter(|file| file.is_file()))
     }
 
     /// Each key has one meaning, and every run a program.

@@ -16,6 +16,8 @@ mod parts;
 mod plan;
 mod plot;
 mod preflight;
+mod progress;
+mod read_files;
 mod record;
 mod reference;
 mod report;
@@ -145,7 +147,7 @@ struct RunOptions {
     /// Simulate every run from its start, without sharing common prefixes. The results are the same.
     #[arg(long)]
     from_start: bool,
-    /// Hide the progress line, which appears only if standard error is a terminal.
+    /// Hide the progress: a line on a terminal, or a line every minute in a log.
     #[arg(long)]
     no_progress: bool,
 }
@@ -255,6 +257,7 @@ fn execute_missing(
 ) -> Result<Executed, Failure> {
     let missing = loaded.missing(own, options);
     print_status(&format!("{} runs, {} of them missing", own.len(), missing.len()));
+    loaded.warn_of_changed_files();
     loaded.warn_of_earlier_model();
     if options.again {
         missing.iter().try_for_each(|run| loaded.store.remove(run))?;
@@ -299,11 +302,14 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
         Some(time) => format!("about {}", estimate::short(time)),
         None => "no estimate before the first run has finished".to_owned(),
     };
+    loaded.warn_of_changed_files();
     print_status(&format!("{} runs are missing: {estimate}", missing.len()));
     Ok(ExitCode::SUCCESS)
 }
 
 fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
+    loaded.warn_of_changed_files();
+    loaded.warn_of_programs_without_metrics();
     let report = loaded.report()?;
     if report.records.is_empty() {
         let message =

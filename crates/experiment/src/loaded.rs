@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::ProgramFiles;
+use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
 use splay_engines::sim::release;
@@ -25,6 +25,12 @@ use crate::{FileArgs, check, user_metrics};
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
 
+/// Most changed files that a warning names.
+const MAX_NAMED_FILES: usize = 5;
+
+/// The option of a testbed that sends a file or a folder with the program.
+const SENT_FILE: &str = "file";
+
 /// See the module.
 pub struct Loaded {
     pub experiment: Experiment,
@@ -39,7 +45,7 @@ pub struct Loaded {
 pub struct Input {
     /// Name of the copy, relative to the folder of the experiment's results.
     pub name: String,
-    /// The file, relative to the folder of the experiment's file; `None`: a script.
+    /// The file or folder, relative to the folder of the experiment's file; `None`: a script.
     pub file: Option<PathBuf>,
 }
 
@@ -107,7 +113,7 @@ impl Loaded {
     ) -> Result<Loaded, Failure> {
         check::check_keys(&experiment, cli)?;
         let inputs = keep_inputs(&mut experiment, &store)?;
-        let planned = all_runs(&experiment, &programs(&experiment)?);
+        let planned = plan(&experiment)?;
         Ok(Loaded { experiment, store, planned, inputs, cli })
     }
 
@@ -126,7 +132,7 @@ impl Loaded {
             replace(factor);
             factor.levels.iter_mut().flat_map(|level| &mut level.sets).for_each(replace);
         }
-        self.planned = all_runs(&self.experiment, &programs(&self.experiment)?);
+        self.planned = plan(&self.experiment)?;
         Ok(())
     }
 
@@ -157,14 +163,55 @@ impl Loaded {
     /// Options with the paths of the files that they name.
     pub fn with_inputs(&self, mut words: Vec<String>) -> Vec<String> {
         let folder = format!("={}/{INPUTS}", self.store.folder().display());
-        words.iter_mut().for_each(|word| *word = word.replace(&format!("={INPUTS}"), &folder));
+        for word in &mut words {
+            // The program opens a sent file by its own name, which the copy lacks.
+            let name = word.strip_prefix(&format!("--{SENT_FILE}="));
+            let sent = self.inputs.iter().find(|input| Some(&input.name[..]) == name);
+            *word = match sent.and_then(|input| input.file.as_ref()) {
+                Some(file) => {
+                    format!("--{SENT_FILE}={}", self.experiment.path.with_file_name(file).display())
+                }
+                None => word.replace(&format!("={INPUTS}"), &folder),
+            };
+        }
         words
     }
 
-    /// The runs that are whole.
-    pub fn records(&self) -> Vec<RunRecord> {
+    /// The runs that are whole and up to date.
+    pub fn finished(&self) -> impl Iterator<Item = (&PlannedRun, RunRecord)> {
         self.store.refresh();
-        self.planned.iter().filter_map(|run| self.store.read(run)).collect()
+        self.planned.iter().filter_map(|run| Some((run, self.store.read(run)?)))
+    }
+
+    /// The records of [`Loaded::finished`].
+    pub fn records(&self) -> Vec<RunRecord> {
+        self.finished().map(|(_, record)| record).collect()
+    }
+
+    /// Names the files that have made stored runs out of date.
+    pub fn warn_of_changed_files(&self) {
+        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
+        for change in self.planned.iter().filter_map(|run| self.store.changed_file(run)) {
+            *runs.entry(change).or_default() += 1;
+        }
+        for (change, runs) in runs.iter().take(MAX_NAMED_FILES) {
+            print_status(&format!("{runs} stored runs are out of date and count as missing: {change}"));
+        }
+        if runs.len() > MAX_NAMED_FILES {
+            print_status(&format!("{} more files make runs out of date", runs.len() - MAX_NAMED_FILES));
+        }
+    }
+
+    /// Names the programs without a figures.lua, if others have one.
+    pub fn warn_of_programs_without_metrics(&self) {
+        let (with, without): (Vec<&Path>, Vec<&Path>) =
+            self.experiment.apps().into_iter().partition(|app| self.experiment.metrics_file(app).is_some());
+        for app in without.into_iter().filter(|_| !with.is_empty()) {
+            print_status(&format!(
+                "{} has no figures.lua beside it; the key `figures` names one file for all programs",
+                shipped::argument_of(app)
+            ));
+        }
     }
 
     /// Warns of stored runs that an earlier release has made: they count beside new runs.
@@ -183,10 +230,14 @@ impl Loaded {
     }
 
     pub fn report(&self) -> Result<Report<'_>, Failure> {
-        let mut records = self.records();
-        let figures = self.experiment.metrics_file();
+        let (runs, mut records): (Vec<_>, Vec<_>) = self.finished().unzip();
         complete_kinds(&mut records);
-        let undefined = user_metrics::add(figures.as_deref(), &self.store, &mut records)?;
+        let mut undefined = BTreeSet::new();
+        for app in self.experiment.apps() {
+            let Some(file) = self.experiment.metrics_file(app) else { continue };
+            let own = runs.iter().zip(&mut records).filter(|(run, _)| run.app == app);
+            undefined.extend(user_metrics::add(&file, &self.store, own.map(|(_, record)| record))?);
+        }
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined })
     }
@@ -224,9 +275,30 @@ fn find(file: &Path) -> Result<(PathBuf, String), Failure> {
     }
 }
 
-fn programs(experiment: &Experiment) -> Result<Programs, Failure> {
-    let hash = |app: &Path| Ok((app.to_owned(), ProgramFiles::load(app)?.hash()));
-    experiment.apps().into_iter().map(hash).collect()
+/// All runs of an experiment.
+fn plan(experiment: &Experiment) -> Result<Vec<PlannedRun>, Failure> {
+    let apps = experiment.apps();
+    let hash = |app: &&Path| Ok((app.to_path_buf(), ProgramFiles::load(app)?.hash()));
+    let programs: Programs = apps.iter().map(hash).collect::<Result<_, Failure>>()?;
+    let mut runs = all_runs(experiment, &programs);
+    for run in &mut runs {
+        // Copies of a program in other folders can find other files there, so they share no runs.
+        let earlier = apps.iter().take_while(|app| **app != run.app);
+        let copies = earlier.filter(|app| programs[**app] == run.program).count();
+        if copies > 0 {
+            run.id = hex::encode(Sha256::digest(format!("{} {copies}", run.id)))[..run.id.len()].to_owned();
+        }
+    }
+    Ok(runs)
+}
+
+/// A line with the hash and the name of each file below a folder.
+fn checksums(folder: &Path) -> Result<Vec<u8>, Failure> {
+    let line = |path: PathBuf| {
+        let name = path.strip_prefix(folder).unwrap_or(&path).display();
+        Ok(format!("{}  {name}\n", hex::encode(Sha256::digest(read_file(&path)?))))
+    };
+    files_below(folder)?.into_iter().map(line).collect::<Result<String, Failure>>().map(String::into_bytes)
 }
 
 /// Keeps every file that an option names, and scripts of churn and faults that stand in the experiment's file,
@@ -268,6 +340,8 @@ fn keep_input(
         let content = std::fs::read(&file).map_err(|source| Failure::Read { path: file.clone(), source })?;
         let ending = file.extension().map(|ending| ending.to_string_lossy().into_owned());
         (content, ending, Some(PathBuf::from(&level.value)))
+    } else if option == SENT_FILE && file.is_dir() {
+        (checksums(&file)?, Some("sha256".to_owned()), Some(PathBuf::from(&level.value)))
     } else if is_script && level.value.contains(char::is_whitespace) {
         (format!("{}\n", level.value.trim()).into_bytes(), Some(option.to_owned()), None)
     } else if is_script {

@@ -22,15 +22,15 @@ pub const TABLES: [(&str, &str); 3] = [
     (INSTANCES, "instance,starts,cpu_seconds,memory_bytes,sent_bytes,received_bytes,calls_made,calls_served"),
 ];
 
-/// Writes the table of the instances.
+/// Writes the table of the instances. A cell is empty if the engine does not know its value.
 fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
     let summary = read_json(&results.join("summary.json"));
     let Some(instances) = summary["per_instance"].as_array() else { return Ok(()) };
     let mut text = format!("{columns}\n");
     for instance in instances {
-        let value = |column: &str| match &instance[column] {
-            Value::Null => instance["usage"][column].to_string(),
-            value => value.to_string(),
+        let value = |column: &str| {
+            let value = instance.get(column).or(instance["usage"].get(column));
+            value.map(Value::to_string).unwrap_or_default()
         };
         text += &columns.split(',').map(value).collect::<Vec<_>>().join(",");
         text.push('\n');

@@ -1,19 +1,46 @@
 //! Checks the levels and arguments of a loaded experiment as its runs will use them.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use serde::Deserialize;
 use splay_engines::failure::Failure;
 use splay_engines::pool::own_command;
-use splay_engines::report::summary::first_error;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
 use crate::factor::{Factor, Level, Role};
 use crate::loaded::Loaded;
-use crate::plan::option_word;
-use crate::record::{RESULTS, results_in};
+use crate::plan::{PlannedRun, option_word};
+
+/// The program that runs the user's, and writes a [`Refusal`].
+const CHECKER: &str = include_str!("check_parameters.lua");
+
+/// An argument that `splay.cli` has refused.
+#[derive(Deserialize)]
+struct Refusal {
+    argument: String,
+    message: String,
+}
+
+/// Simulates the first instant of a run in a temporary folder, which takes whatever the program writes.
+fn refusal(run: &PlannedRun, folder: &Path) -> Result<Option<Refusal>, Failure> {
+    let app =
+        std::path::absolute(&run.app).map_err(|source| Failure::Read { path: run.app.clone(), source })?;
+    let (checker, report) = (folder.join("check_parameters.lua"), folder.join("refusal.json"));
+    for (path, content) in [(&checker, CHECKER), (&report, "")] {
+        fs::write(path, content).map_err(|source| Failure::Write { path: path.clone(), source })?;
+    }
+    let mut command = own_command()?;
+    command.arg("sim").arg(checker).args(["--for=1us", "--quiet", "--no-progress", "--"]);
+    command.args([&app, app.parent().unwrap_or(&app), &report]).args(&run.arguments);
+    let output = command.current_dir(folder).stdin(Stdio::null()).output();
+    // A program can catch the error. Other failures say nothing: it may need more instances or time.
+    let has_failed = !output.map_err(Failure::system("start a process"))?.status.success();
+    Ok(serde_json::from_slice(&fs::read(report).unwrap_or_default()).ok().filter(|_| has_failed))
+}
 
 impl Loaded {
     /// Checks each level as the engine's command does, and the files that it names.
@@ -60,25 +87,10 @@ impl Loaded {
             if new.count() == 0 {
                 continue;
             }
-            let app = std::path::absolute(&run.app)
-                .map_err(|source| Failure::Read { path: run.app.clone(), source })?;
-            let mut command = own_command()?;
-            command.arg("sim").arg(app).args([
-                "--for=1us",
-                "--quiet",
-                "--no-progress",
-                "--runs",
-                RESULTS,
-                "--",
-            ]);
-            // Whatever the program writes is removed with this folder.
-            command.args(&run.arguments).current_dir(temporary.path()).stdin(Stdio::null());
-            command.output().map_err(Failure::system("start a process"))?;
-            let Some(message) = first_error(&results_in(temporary.path(), &run.app)) else { continue };
-            // `splay.cli` names a refused parameter. Other errors say nothing: the program may need more instances or time.
-            let is_refused = |factor: &&Factor| {
-                factor.role == Role::Argument && message.contains(&format!("parameter `{}`", factor.name))
-            };
+            let Some(Refusal { argument, message }) = refusal(run, temporary.path())? else { continue };
+            let name = argument.split_once('=').map(|(name, _)| name);
+            let is_refused =
+                |factor: &&Factor| factor.role == Role::Argument && Some(&factor.name[..]) == name;
             let factors = &self.experiment.factors;
             let sets = factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
             if let Some(factor) = factors.iter().chain(sets).find(is_refused) {

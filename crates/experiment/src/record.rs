@@ -14,6 +14,7 @@ use splay_engines::report::summary::first_error;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
+use crate::read_files::{OPENED_FILES, ReadFiles};
 use crate::store::{DEFINITIONS, RunRecord};
 use crate::{metrics, parts, testbed};
 
@@ -64,16 +65,17 @@ pub fn store_run(
     }
     let results = results_in(folder, &run.app);
     parts::keep_parts(&results, &run.id)?;
-    let record = new_record(loaded, run, status, why, time, &results);
+    let read_files = ReadFiles::collect(folder, &run.app, &loaded.store.working_folder);
+    let record = RunRecord { read_files, ..new_record(loaded, run, status, why, time, &results) };
     if status == 0 {
         // Thousands of files that nobody reads: the command brings them back.
         let _ = fs::remove_dir_all(results.join("instances"));
         let _ = fs::remove_dir_all(results.join("program"));
-        for file in ["events.jsonl", ERRORS, testbed::OUTPUT] {
+        for file in ["events.jsonl", ERRORS, OPENED_FILES, testbed::OUTPUT] {
             let _ = fs::remove_file(results.join(file));
         }
     }
-    loaded.store.keep(&record, &results)?;
+    loaded.store.keep(run, &record, &results)?;
     Ok(record)
 }
 
@@ -82,7 +84,7 @@ pub fn store_lost_run(loaded: &Loaded, run: &PlannedRun, deaths: u32) -> Result<
     let why = format!("{deaths} processes were killed while they executed it: out of memory?");
     let folder = loaded.store.aside(&run.id)?;
     let record = new_record(loaded, run, (SIGNAL_STATUS + SIGKILL) as u8, Some(why), Duration::ZERO, &folder);
-    loaded.store.keep(&record, &folder)?;
+    loaded.store.keep(run, &record, &folder)?;
     Ok(record)
 }
 
@@ -109,6 +111,7 @@ fn new_record(
         command: loaded.words(run),
         figures: metrics::of_run(results),
         definitions: DEFINITIONS,
+        read_files: ReadFiles::default(),
     }
 }
 

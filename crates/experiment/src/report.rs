@@ -190,6 +190,7 @@ impl Report<'_> {
                 text(&record.recording),
                 record.real_seconds.to_string(),
                 text(&record.results),
+                self.experiment.engine.name().to_owned(),
             ];
             let levels = factors.iter().map(|name| record.levels[*name].clone());
             let values =
@@ -216,8 +217,8 @@ impl Report<'_> {
 }
 
 /// Columns of `runs.csv` before the factors.
-pub const FIXED_COLUMNS: [&str; 8] =
-    ["id", "seed", "status", "reason", "program", "recording", "real_seconds", "results"];
+pub const FIXED_COLUMNS: [&str; 9] =
+    ["id", "seed", "status", "reason", "program", "recording", "real_seconds", "results", "engine"];
 
 /// Names of all columns of `runs.csv`. No two are the same: pandas would rename one, and other readers lose it. A factor keeps
 /// its name before a metric, whose name gets `.mean`.
@@ -245,7 +246,7 @@ mod tests {
         let columns = columns(&["latency", "messages", "id"], &figures);
         let names =
             ["latency", "messages", "id.level", "Latency.mean", "hops", "latency.mean.mean", "messages.mean"];
-        assert_eq!(columns[8..15], names);
+        assert_eq!(columns[9..16], names);
         let different: BTreeSet<String> = columns.iter().map(|column| column.to_lowercase()).collect();
         assert_eq!(different.len(), columns.len());
     }

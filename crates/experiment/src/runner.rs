@@ -11,13 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use indicatif::ProgressBar;
 use rustix::process::Pid;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
-use splay_engines::pool::{ChildEvent, Pool, cores, own_command};
+use splay_engines::pool::{ChildEvent, Pool, cores};
 use splay_engines::report::options::shell_line;
-use splay_engines::report::progress;
 use splay_engines::sim::fork::{adopt_orphans, available_memory};
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 
@@ -26,6 +24,8 @@ use crate::estimate::{RunTimes, short};
 use crate::families::{Family, families};
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
+use crate::progress::Progress;
+use crate::read_files::OPENED_FILES;
 use crate::record::{ERRORS, RESULTS, store_lost_run, store_run};
 use crate::scheduler::{Action, Event, Limits, Process, Scheduler};
 use crate::session::Claim;
@@ -53,7 +53,7 @@ pub struct Runner<'a> {
     pub check_first: fn(&Loaded) -> Result<Vec<String>, Failure>,
 }
 
-/// Ctrl-C and SIGTERM end the runs in flight. While there are none, they end the process.
+/// Ctrl-C, SIGTERM and SIGHUP end the runs in flight. While there are none, they end the process.
 pub struct Signals {
     interrupt: Interrupt,
     has_runs: Arc<AtomicBool>,
@@ -63,7 +63,7 @@ impl Signals {
     pub fn listen() -> Result<Signals, Failure> {
         let has_runs = Arc::<AtomicBool>::default();
         let watched = has_runs.clone();
-        let interrupt = Interrupt::listen(move || {
+        let interrupt = Interrupt::listen_with_hangup(move || {
             if !watched.load(Ordering::SeqCst) {
                 std::process::exit(STATUS_INTERRUPTED.into());
             }
@@ -96,7 +96,7 @@ struct Execution<'a> {
     scheduler: Scheduler,
     pool: Pool<Process>,
     in_flight: BTreeMap<usize, InFlight>,
-    bar: Option<ProgressBar>,
+    progress: Progress,
     times: RunTimes,
     executed: Executed,
 }
@@ -119,12 +119,12 @@ impl Runner<'_> {
             scheduler: Scheduler::new(runs.len(), &forks, limits),
             pool: Pool::default(),
             in_flight: BTreeMap::new(),
-            bar: if self.show_progress { progress::bar() } else { None },
+            progress: Progress::new(self.show_progress),
             times: RunTimes::default(),
             executed: Executed::default(),
         };
         execution.run()?;
-        execution.bar.iter().for_each(ProgressBar::finish_and_clear);
+        execution.progress.finish();
         if let prefixes @ [_, _, ..] = execution.scheduler.prefixes() {
             let mean = prefixes.iter().sum::<Duration>().as_secs() / prefixes.len() as u64;
             print_status(&format!(
@@ -217,10 +217,8 @@ impl Execution<'_> {
             Action::Fork { family, run, at } => {
                 let folder = self.begin(run)?;
                 let words = self.arguments(run, &folder).split_off(1);
-                self.pool.send(
-                    Process::Parent(family),
-                    &ForkRequest { at, words, errors: folder.join(ERRORS).into() },
-                );
+                let [errors, opened_files] = [ERRORS, OPENED_FILES].map(|name| folder.join(name).into());
+                self.pool.send(Process::Parent(family), &ForkRequest { at, words, errors, opened_files });
             }
             Action::Stop(process) => self.pool.stop(process),
             Action::Store(run) => {
@@ -236,11 +234,11 @@ impl Execution<'_> {
             }
             Action::Discard(run) => self.release(run)?,
             Action::NameHolder(holder) => {
-                self.print(&format!("{holder} executes some of the runs; this one does the others"))
+                self.progress.print(&format!("{holder} executes some of the runs; this one does the others"))
             }
             Action::CheckFirst => {
                 signals.has_runs.store(false, Ordering::SeqCst);
-                check_first(loaded)?.iter().for_each(|line| self.print(line));
+                check_first(loaded)?.iter().for_each(|line| self.progress.print(line));
                 signals.has_runs.store(true, Ordering::SeqCst);
             }
         }
@@ -295,7 +293,7 @@ impl Execution<'_> {
             let path = folder.join(name);
             File::create(&path).map_err(|source| Failure::Write { path, source })
         };
-        let mut command = own_command()?;
+        let mut command = self.runner.loaded.store.working_folder.command(&folder)?;
         command.args(self.arguments(run, &folder));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(ERRORS)?);
         if self.runner.loaded.experiment.engine == Engine::Testbed {
@@ -307,7 +305,7 @@ impl Execution<'_> {
     fn start_parent(&mut self, family: usize) -> Result<(), Failure> {
         let (loaded, run) = (self.runner.loaded, self.runs[self.families[family].parent]);
         let folder = loaded.store.aside(&parent_folder(family))?;
-        let mut command = own_command()?;
+        let mut command = self.runner.loaded.store.working_folder.command(&folder)?;
         command.args(loaded.arguments(run, ["--trunk".into(), "--runs".into(), folder.into()]));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         self.pool.start(Process::Parent(family), command)
@@ -319,29 +317,23 @@ impl Execution<'_> {
         self.times.add(record.levels.get("instances"), record.real_seconds);
         if let Some(reason) = &record.reason {
             self.executed.failed += 1;
-            self.print(&format!("failed: {reason}\n  repeat it with: {}", shell_line(&record.command)));
+            self.progress
+                .print(&format!("failed: {reason}\n  repeat it with: {}", shell_line(&record.command)));
         }
     }
 
-    fn print(&self, line: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| print_status(line)),
-            None => print_status(line),
-        }
-    }
-
-    fn show_progress(&self) {
-        let Some(bar) = &self.bar else { return };
-        let mut line = format!("{} of {} runs", self.scheduler.finished(), self.runs.len());
-        if self.executed.failed > 0 {
-            line += &format!(", {} failed", self.executed.failed);
-        }
-        let remaining = self.scheduler.remaining().map(|run| self.runs[run]);
-        if let Some(left) = self.times.estimate(remaining, self.runner.jobs) {
-            line += &format!(", about {} left", short(left));
-        }
-        bar.set_message(line);
-        bar.tick();
+    fn show_progress(&mut self) {
+        self.progress.update(|| {
+            let mut line = format!("{} of {} runs", self.scheduler.finished(), self.runs.len());
+            if self.executed.failed > 0 {
+                line += &format!(", {} failed", self.executed.failed);
+            }
+            let remaining = self.scheduler.remaining().map(|run| self.runs[run]);
+            if let Some(left) = self.times.estimate(remaining, self.runner.jobs) {
+                line += &format!(", about {} left", short(left));
+            }
+            line
+        });
     }
 }
 

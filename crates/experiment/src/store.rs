@@ -10,6 +10,7 @@ use splay_engines::failure::Failure;
 
 use crate::metrics;
 use crate::plan::PlannedRun;
+use crate::read_files::{ReadFiles, WorkingFolder};
 use crate::session::Session;
 
 /// The row of a run, kept as `run.json` in its folder.
@@ -40,6 +41,9 @@ pub struct RunRecord {
     /// See [`DEFINITIONS`].
     #[serde(default)]
     pub definitions: u32,
+    /// Releases up to 0.3.0 list none.
+    #[serde(default, skip_serializing_if = "ReadFiles::is_empty")]
+    pub read_files: ReadFiles,
 }
 
 /// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
@@ -56,12 +60,14 @@ impl RunRecord {
 pub struct Store {
     folder: PathBuf,
     session: OnceLock<Session>,
+    pub working_folder: WorkingFolder,
 }
 
 impl Store {
     /// The folder beside others' results: `RUNS/experiments/NAME`.
     pub fn new(runs: &Path, name: &str) -> Store {
-        Store { folder: runs.join("experiments").join(name), session: OnceLock::new() }
+        let folder = runs.join("experiments").join(name);
+        Store { folder, session: OnceLock::new(), working_folder: WorkingFolder::default() }
     }
 
     /// Name of the experiment.
@@ -93,15 +99,15 @@ impl Store {
         Ok(path)
     }
 
-    /// Puts a whole run in its place.
-    pub fn keep(&self, record: &RunRecord, results: &Path) -> Result<(), Failure> {
+    /// Puts a whole run in its place, also instead of one that is out of date.
+    pub fn keep(&self, run: &PlannedRun, record: &RunRecord, results: &Path) -> Result<(), Failure> {
         let text = serde_json::to_vec_pretty(record).expect("plain data always has a JSON form");
         self.write(&results.join("run.json"), &text)?;
         let place = self.run(&record.id);
         let failed = |source| Failure::Write { path: place.clone(), source };
         fs::create_dir_all(self.folder.join("runs")).map_err(failed)?;
         let Err(error) = fs::rename(results, &place) else { return Ok(()) };
-        if place.join("run.json").is_file() {
+        if self.read(run).is_some() {
             // Another process was faster: its run is whole too.
             return Ok(());
         }
@@ -128,11 +134,23 @@ impl Store {
         }
     }
 
-    /// The record of a run that is whole. See [`Store::refresh`].
+    fn stored(&self, run: &PlannedRun) -> Option<RunRecord> {
+        serde_json::from_slice(&fs::read(self.run(&run.id).join("run.json")).ok()?).ok()
+    }
+
+    /// Names the file that has made a stored run out of date.
+    pub fn changed_file(&self, run: &PlannedRun) -> Option<String> {
+        self.stored(run)?.read_files.first_change(&run.app, &self.working_folder)
+    }
+
+    /// The record of a run that is whole, and whose files have not changed. See [`Store::refresh`].
     pub fn read(&self, run: &PlannedRun) -> Option<RunRecord> {
         let folder = self.run(&run.id);
         let path = folder.join("run.json");
-        let mut record: RunRecord = serde_json::from_slice(&fs::read(&path).ok()?).ok()?;
+        let mut record = self.stored(run)?;
+        if record.read_files.first_change(&run.app, &self.working_folder).is_some() {
+            return None;
+        }
         if record.definitions < DEFINITIONS {
             record.definitions = DEFINITIONS;
             record.figures = metrics::of_run(&folder);
@@ -171,7 +189,7 @@ mod tests {
                 "figures": {}, "definitions": DEFINITIONS });
             let aside = store.aside("r").unwrap();
             fs::write(aside.join("samples"), seconds.to_string()).unwrap();
-            store.keep(&serde_json::from_value(record).unwrap(), &aside).unwrap();
+            store.keep(&run, &serde_json::from_value(record).unwrap(), &aside).unwrap();
         }
         assert_eq!(stores[1].read(&run).unwrap().real_seconds, 1.0);
         assert_eq!(fs::read_to_string(stores[0].run("r").join("samples")).unwrap(), "1");

@@ -32,7 +32,7 @@ pub fn divide(table: impl Read, name: &str, store: &Store) -> std::io::Result<()
     Ok(())
 }
 
-/// Writes the tables of all these runs.
+/// Writes the tables of all these runs, also those without a row.
 pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
     for (name, columns) in TABLES {
         let path = store.folder().join(format!("{name}.gz"));
@@ -49,9 +49,6 @@ pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
                 bytes = compressed(&rows).map_err(|source| Failure::Write { path: part, source })?;
             }
             all.push(bytes);
-        }
-        if all.is_empty() {
-            continue;
         }
         let header = compressed(format!("run,{columns}\n").as_bytes());
         all.insert(0, header.map_err(|source| Failure::Write { path: path.clone(), source })?);

@@ -12,13 +12,12 @@ use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
 use splay_plot::Overlay;
-use splay_protocol::api::{Job, JobCounters, JobState, JobSummary, LogLine};
+use splay_protocol::api::{Instance, Job, JobCounters, JobState, JobSummary, LogLine};
+use splay_protocol::sample_line::SampleLine;
+use splay_protocol::session::UsageTotals;
 
 /// File with the output of the command.
 pub const OUTPUT: &str = "output.jsonl";
-
-/// How splayd writes a sample of `splay.measure` into the log.
-const SAMPLE_PREFIX: &str = "measured ";
 
 /// How the controller begins the reason of a job that it has stopped after `max_time`.
 const TIME_LIMIT: &str = "it reached its time limit";
@@ -37,7 +36,7 @@ pub struct Collected {
 /// Writes samples.csv, counters.csv, view.json and summary.json of the job whose output is in `folder`.
 pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let failed = |source: std::io::Error| Failure::Read { path: folder.join(OUTPUT), source };
-    let mut samples: Vec<(u64, u32, String)> = Vec::new();
+    let mut samples: Vec<(u64, u32, SampleLine)> = Vec::new();
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
     let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
     let mut job = None;
@@ -48,9 +47,9 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
             let (highest, count) = lines.entry(line.position).or_default();
             (*highest, *count) = (line.number.max(*highest), *count + 1);
             if line.kind == "out"
-                && let Some(sample) = line.text.strip_prefix(SAMPLE_PREFIX)
+                && let Some(sample) = SampleLine::parse(&line.text)
             {
-                samples.push((line.at_us, line.position, sample.to_owned()));
+                samples.push((line.at_us, line.position, sample));
             }
         } else if let Some(ended) = entry.remove("job") {
             job = serde_json::from_value::<JobSummary>(ended).ok();
@@ -69,14 +68,15 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     }
     let details: Option<Job> = ask(&job.id, "--instances");
     let messages = details.as_ref().map(|job| job.messages.clone());
-    let usages = details.into_iter().flat_map(|job| job.members).filter_map(|member| member.usage);
-    let usage: Vec<(u64, u64)> = usages.map(|usage| (usage.sent_bytes, usage.calls_made)).collect();
-    let sum = |of: fn(&(u64, u64)) -> u64| usage.iter().map(of).sum::<u64>();
+    let members = details.map(|job| job.members).unwrap_or_default();
+    let sum =
+        |of: fn(&UsageTotals) -> u64| members.iter().flat_map(|member| &member.usage).map(of).sum::<u64>();
     let summary = json!({
         "instances": job.instances,
         "messages": messages,
         "duration_seconds": job.ended_at.map(|ended| ended - started),
-        "usage": { "sent_bytes": sum(|one| one.0), "calls_made": sum(|one| one.1) },
+        "usage": { "sent_bytes": sum(|usage| usage.sent_bytes), "calls_made": sum(|usage| usage.calls_made) },
+        "per_instance": members.iter().map(instance_row).collect::<Vec<_>>(),
     });
     let path = folder.join("summary.json");
     fs::write(&path, summary.to_string()).map_err(|source| Failure::Write { path, source })?;
@@ -90,7 +90,22 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     Ok(Collected { lost, why, reached_its_time: was_stopped && !broken })
 }
 
-fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, String)]) -> Result<(), Failure> {
+/// An entry of `per_instance` in summary.json. The controller does not report how often an instance has started.
+fn instance_row(instance: &Instance) -> Value {
+    let usage = instance.usage.as_ref().map(|usage| {
+        json!({
+            "cpu_seconds": usage.cpu_us as f64 / 1e6,
+            "memory_bytes": usage.memory_bytes,
+            "sent_bytes": usage.sent_bytes,
+            "received_bytes": usage.received_bytes,
+            "calls_made": usage.calls_made,
+            "calls_served": usage.calls_served,
+        })
+    });
+    json!({ "instance": instance.position, "usage": usage })
+}
+
+fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, SampleLine)]) -> Result<(), Failure> {
     if samples.is_empty() {
         return Ok(());
     }
@@ -98,11 +113,9 @@ fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, String)]) ->
     let write = || -> Result<(), csv::Error> {
         let mut table = csv::Writer::from_path(&path)?;
         table.write_record(["seconds", "instance", "measure", "value", "key"])?;
-        for (at_us, instance, sample) in samples {
-            let mut words = sample.splitn(3, ' ');
-            let mut next = || words.next().unwrap_or_default();
-            let seconds = *at_us as f64 / 1e6 - started;
-            table.write_record([&format!("{seconds:.6}"), &instance.to_string(), next(), next(), next()])?;
+        for (at_us, instance, SampleLine { name, value, key }) in samples {
+            let seconds = (*at_us as f64 - (started * 1e6).round()) / 1e6;
+            table.serialize((seconds, instance, name, value, key))?;
         }
         Ok(table.flush()?)
     };
@@ -165,10 +178,7 @@ mod tests {
             Collected { lost: 1, why: "done".into(), reached_its_time: false }
         );
         let table = fs::read_to_string(folder.path().join("samples.csv")).unwrap();
-        assert_eq!(
-            table,
-            "seconds,instance,measure,value,key\n2.500000,3,hops,2,a key\n2.500000,3,hops,4,\n"
-        );
+        assert_eq!(table, "seconds,instance,measure,value,key\n2.5,3,hops,2.0,a key\n2.5,3,hops,4.0,\n");
         let summary: Value =
             serde_json::from_slice(&fs::read(folder.path().join("summary.json")).unwrap()).unwrap();
         assert_eq!((&summary["instances"], &summary["duration_seconds"]), (&json!(3), &json!(4.0)));

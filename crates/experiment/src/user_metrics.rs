@@ -1,17 +1,17 @@
 //! Metrics that the user defines in `figures.lua` beside the program. They are computed from the files of the runs, so
-//! a new metric needs no new run. Each run keeps its metrics until `figures.lua` changes.
+//! a new metric needs no new run. Each run keeps its metrics until `figures.lua` changes, or a file that it reads.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
 use splay_engines::input::program_files::read_file;
-use splay_engines::pool::own_command;
 
 use crate::metrics::{self, Sample};
+use crate::read_files::ReadFiles;
 use crate::store::{RunRecord, Store};
 
 /// The program that calls the user's function.
@@ -33,8 +33,25 @@ struct Run<'a> {
 #[derive(Serialize, Deserialize)]
 struct Kept {
     definition: String,
+    #[serde(default, skip_serializing_if = "ReadFiles::is_empty")]
+    read_files: ReadFiles,
     #[serde(flatten)]
     values: Values,
+}
+
+impl Kept {
+    fn path(store: &Store, record: &RunRecord) -> PathBuf {
+        store.run(&record.id).join("figures.json")
+    }
+
+    fn read(store: &Store, record: &RunRecord) -> Option<Kept> {
+        serde_json::from_slice(&std::fs::read(Kept::path(store, record)).ok()?).ok()
+    }
+}
+
+/// The files that the user's function has read for a run.
+pub fn read_files(store: &Store, record: &RunRecord) -> ReadFiles {
+    Kept::read(store, record).map(|kept| kept.read_files).unwrap_or_default()
 }
 
 /// What the user's function returned for a run.
@@ -67,21 +84,20 @@ fn list_or_empty_object<'de, D: serde::Deserializer<'de>, T: DeserializeOwned>(
 }
 
 /// Adds the user's metrics to the runs that succeeded. Returns the names of those that are no number in some run.
-pub fn add(
-    file: Option<&Path>,
+pub fn add<'a>(
+    file: &Path,
     store: &Store,
-    records: &mut [RunRecord],
+    records: impl Iterator<Item = &'a mut RunRecord>,
 ) -> Result<BTreeSet<String>, Failure> {
     let mut undefined = BTreeSet::new();
-    let Some(file) = file else { return Ok(undefined) };
     let definition = read_file(file)?;
     let definition = hex::encode(Sha256::digest([RUNNER.as_bytes(), &definition].concat()));
-    let kept = |record: &RunRecord| store.run(&record.id).join("figures.json");
+    let is_current = |kept: &Kept| {
+        kept.definition == definition && kept.read_files.first_change(file, &store.working_folder).is_none()
+    };
     let mut missing = Vec::new();
-    for record in records.iter_mut().filter(|record| record.succeeded()) {
-        let known =
-            std::fs::read(kept(record)).ok().and_then(|text| serde_json::from_slice::<Kept>(&text).ok());
-        match known.filter(|known| known.definition == definition) {
+    for record in records.filter(|record| record.succeeded()) {
+        match Kept::read(store, record).filter(is_current) {
             Some(known) => {
                 record.figures.extend(known.values.figures);
                 undefined.extend(known.values.undefined);
@@ -108,8 +124,10 @@ pub fn add(
         lines.push(b'\n');
     }
     store.write(&input, &lines)?;
-    let output = own_command()?.arg("lua").arg(&runner).arg(file).arg(&input).output();
+    let mut command = store.working_folder.command(&folder)?;
+    let output = command.arg("lua").arg(&runner).arg(file).arg(&input).output();
     let output = output.map_err(Failure::system("start a process"))?;
+    let read_files = ReadFiles::collect(&folder, file, &store.working_folder);
     // Made anew each time.
     let _ = std::fs::remove_dir_all(&folder);
     if !output.status.success() {
@@ -123,8 +141,10 @@ pub fn add(
         .collect();
     for record in missing {
         let values = computed.get(&record.id).cloned().unwrap_or_default();
-        let text = serde_json::to_vec(&Kept { definition: definition.clone(), values: values.clone() });
-        store.write(&kept(record), &text.expect("plain data always has a JSON form"))?;
+        let kept =
+            Kept { definition: definition.clone(), read_files: read_files.clone(), values: values.clone() };
+        let text = serde_json::to_vec(&kept).expect("plain data always has a JSON form");
+        store.write(&Kept::path(store, record), &text)?;
         record.figures.extend(values.figures);
         undefined.extend(values.undefined);
     }

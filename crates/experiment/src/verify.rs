@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
@@ -23,7 +23,8 @@ use crate::loaded::Loaded;
 use crate::metrics::OF_ENGINE;
 use crate::parts;
 use crate::plan::PlannedRun;
-use crate::report::{FIXED_COLUMNS, Report};
+use crate::read_files::ReadFiles;
+use crate::report::Report;
 use crate::runner::{Runner, Signals, default_jobs};
 use crate::store::{DEFINITIONS, RunRecord, Store};
 use crate::table::aligned;
@@ -37,13 +38,16 @@ pub struct VerifyArgs {
     /// Repeat N random runs.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// Hide the progress line, which appears only if standard error is a terminal.
+    /// Hide the progress: a line on a terminal, or a line every minute in a log.
     #[arg(long)]
     no_progress: bool,
 }
 
 /// Greatest relative difference between two computations of a metric.
 const TOLERANCE: f64 = 1e-9;
+
+/// Columns before the factors in the runs.csv of release 0.1.0.
+const FIRST_RELEASE_COLUMNS: usize = 7;
 
 pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     let temporary = TemporaryFolder::create("verify")?;
@@ -54,18 +58,23 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     };
     let archived = Archived::open(&folder)?;
     let runs = temporary.path().join("runs");
-    let file = folder.join(&archived.experiment);
+    let mut store = Store::new(&runs, "repeated");
+    store.working_folder.path = archived.working_folder()?;
+    let mut file = folder.join(&archived.experiment);
+    if store.working_folder.path.is_some() {
+        file = std::path::absolute(&file).map_err(|source| Failure::Read { path: file, source })?;
+    }
     let experiment = match archived.index {
         Some(_) => Experiment::load(&file)?,
         None => Experiment::load_without_plots(&file)?,
     };
-    let mut loaded = Loaded::of(experiment, Store::new(&runs, "repeated"), cli)?;
+    let mut loaded = Loaded::of(experiment, store, cli)?;
     if loaded.experiment.engine != Engine::Sim {
         let message = "only simulations repeat exactly: these runs used real sockets";
         return Err(Failure::Usage(message.to_owned()));
     }
     for run in loaded.planned.iter_mut().filter(|run| archived.earlier_release(&run.id).is_some()) {
-        run.options.push(release::EARLIER_TCP.to_owned());
+        run.options.push(release::EARLIER_NETWORK.to_owned());
     }
     let known = loaded.planned.iter().filter(|run| archived.rows.contains_key(&run.id));
     let chosen: Vec<&PlannedRun> = known.sample(&mut rand::rng(), verify.runs as usize);
@@ -169,6 +178,20 @@ impl Archived {
         Ok(Archived { folder: folder.to_owned(), experiment, index, columns, rows })
     }
 
+    /// The folder in which programs find the files of the archive.
+    fn working_folder(&self) -> Result<Option<PathBuf>, Failure> {
+        let Some(within) = self.index.as_ref().and_then(|index| index.working_folder.as_ref()) else {
+            return Ok(None);
+        };
+        if !within.components().all(|part| matches!(part, Component::Normal(_))) {
+            return Err(Failure::Usage(format!("{INDEX}: `working_folder` leads out of the archive")));
+        }
+        let path = self.folder.join(within);
+        // An archive has no empty folders.
+        fs::create_dir_all(&path).map_err(|source| Failure::Write { path: path.clone(), source })?;
+        Ok(Some(path))
+    }
+
     /// The release that made a run, if it had another model.
     fn earlier_release(&self, run: &str) -> Option<&str> {
         let version = match &self.index {
@@ -178,6 +201,11 @@ impl Archived {
         release::has_earlier_model(version).then_some(version)
     }
 
+    /// Whether its metrics, tables and plots are those that this version computes.
+    fn has_present_definitions(&self) -> bool {
+        self.index.as_ref().is_some_and(|index| index.definitions == DEFINITIONS)
+    }
+
     fn cell(&self, run: &str, column: &str) -> Option<&str> {
         let at = self.columns.iter().position(|name| name == column)?;
         self.rows.get(run)?.get(at).map(String::as_str)
@@ -185,8 +213,11 @@ impl Archived {
 
     /// The metrics of a run by their names.
     fn figures(&self, loaded: &Loaded, run: &str) -> BTreeMap<&str, f64> {
-        let fixed = FIXED_COLUMNS.len() - usize::from(self.index.is_none());
-        let first = fixed + loaded.experiment.names().len();
+        // Metrics are the last columns.
+        let first = match &self.index {
+            Some(index) => self.columns.len().saturating_sub(index.figures.len()),
+            None => FIRST_RELEASE_COLUMNS + loaded.experiment.names().len(),
+        };
         let names: Vec<&str> = match &self.index {
             Some(index) => index.figures.iter().map(String::as_str).collect(),
             None => self.columns.iter().skip(first).map(String::as_str).collect(),
@@ -212,7 +243,11 @@ impl Archived {
     fn difference(&self, now: Option<&RunRecord>, loaded: &Loaded, parts: &Store) -> Option<String> {
         let Some(now) = now else { return Some("the run has no result now".to_owned()) };
         for (column, value) in [("recording", &now.recording), ("results", &now.results)] {
-            let then = self.cell(&now.id, column);
+            // Runs of release 0.1.0 have no hash of their results, whichever release has packed them.
+            let is_unknown = |cell: &str| {
+                column == "results" && cell.is_empty() && self.earlier_release(&now.id).is_some()
+            };
+            let then = self.cell(&now.id, column).filter(|cell| !is_unknown(cell));
             if then.is_some() && then != Some(value.as_deref().unwrap_or_default()) {
                 let what =
                     if column == "results" { "other samples or random numbers" } else { "another recording" };
@@ -225,10 +260,15 @@ impl Archived {
         let then = self.figures(loaded, &now.id);
         let names: BTreeSet<&str> =
             then.keys().copied().chain(now.figures.keys().map(String::as_str)).collect();
-        // Release 0.1.0 computed other medians, and could mistake a measure for a metric of the engine.
+        let is_of_kind = |name: &str| name.contains("messages:") || name.contains("bytes:");
         let is_comparable = |name: &&str| {
-            let is_ambiguous = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.mean"));
-            self.index.is_some() || !(name.ends_with(".median") || name.ends_with(".mean") || is_ambiguous)
+            // Releases with the earlier model did not count messages by kind.
+            let is_uncounted = self.earlier_release(&now.id).is_some() && is_of_kind(name);
+            // Earlier definitions have fewer metrics, and give a shared name to that of the engine.
+            let is_shared = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.count"));
+            // Release 0.1.0 computed other medians.
+            let is_redefined = is_shared || (self.index.is_none() && name.ends_with(".median"));
+            !is_uncounted && (self.has_present_definitions() || (then.contains_key(name) && !is_redefined))
         };
         for name in names.into_iter().filter(is_comparable) {
             let (then, now) = (then.get(name).copied(), now.figures.get(name).copied());
@@ -246,7 +286,13 @@ impl Archived {
 
     /// Plots and tables that do not follow from the archive's own rows and samples.
     fn wrong_results(&self, loaded: &Loaded, parts: &Store) -> Result<Vec<String>, Failure> {
-        let (Some(index), mut wrong) = (&self.index, Vec::new()) else { return Ok(Vec::new()) };
+        if !self.has_present_definitions() {
+            print_status(
+                "an earlier release has written the tables and plots of the archive, so only its runs are checked",
+            );
+            return Ok(Vec::new());
+        }
+        let mut wrong = Vec::new();
         let record = |run: &PlannedRun| {
             let text = |column: &str| self.cell(&run.id, column).unwrap_or_default().to_owned();
             let figures =
@@ -264,7 +310,8 @@ impl Archived {
                 version: String::new(),
                 command: Vec::new(),
                 figures: figures.collect(),
-                definitions: index.definitions,
+                definitions: DEFINITIONS,
+                read_files: ReadFiles::default(),
             })
         };
         let report = Report {

@@ -10,6 +10,7 @@ pub mod emulation;
 pub mod fork;
 pub mod host;
 pub mod memory;
+pub mod opened_files;
 pub mod program;
 pub mod real;
 pub mod registry;

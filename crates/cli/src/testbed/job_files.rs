@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{ProgramFiles, read_file};
+use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use splay_protocol::api::SubmitFile;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,20 +25,14 @@ pub fn collect(app: &Path, source: Vec<u8>, extra: &[PathBuf]) -> Result<JobFile
     let folder = app.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let ProgramFiles { app, files: mut found } = ProgramFiles::collect(app, source)?;
     for path in extra {
-        add(path, folder, &mut found)?;
+        files_below(path)?.iter().try_for_each(|file| add(file, folder, &mut found))?;
     }
     let bytes = found.values().map(|bytes| bytes.len() as u64).sum();
     let encoded = |(path, bytes): (String, Vec<u8>)| SubmitFile { path, base64: STANDARD.encode(bytes) };
     Ok(JobFiles { app, files: found.into_iter().map(encoded).collect(), bytes })
 }
 
-/// Adds a file, or all files below a folder.
 fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Result<(), Failure> {
-    if path.is_dir() {
-        let entries = std::fs::read_dir(path).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
-        let entries = entries.map_err(|source| Failure::Folder { path: path.to_owned(), source })?;
-        return entries.iter().try_for_each(|entry| add(&entry.path(), folder, found));
-    }
     let bytes = read_file(path)?;
     let name = path_in_job(path, folder).ok_or_else(|| {
         Failure::Usage(format!("--file {}: the path is not UTF-8 or leads upwards", path.display()))

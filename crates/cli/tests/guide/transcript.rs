@@ -1,8 +1,8 @@
 //! Compares the output of a command with the output on a page.
 //!
 //! Parts that differ between runs are ignored: times before lines, names of results folders, ports,
-//! durations, and warnings of the scheduler that a machine is too busy for a periodic function. `...` matches
-//! any text within a line; alone on a line, it matches any lines. Several blanks equal one.
+//! durations, the progress of experiments, and warnings of the scheduler that a machine is too busy for a periodic function.
+//! `...` matches any text within a line; alone on a line, it matches any lines. Several blanks equal one.
 
 /// Compares line by line.
 pub fn same(shown: &str, printed: &str) -> bool {
@@ -72,8 +72,13 @@ fn line_matches(shown: &str, printed: &str) -> bool {
 }
 
 fn lines(text: &str) -> Vec<String> {
-    let late = |line: &&str| !line.contains("[splay.events] W: Periodic: ");
-    text.lines().filter(late).map(comparable).filter(|line| !line.is_empty()).collect()
+    let depends_on_load =
+        |line: &str| line.contains("[splay.events] W: Periodic: ") || line.starts_with("splay: after ");
+    text.lines()
+        .filter(|line| !depends_on_load(line))
+        .map(comparable)
+        .filter(|line| !line.is_empty())
+        .collect()
 }
 
 /// Replaces the parts of a line that differ between runs.

@@ -4,6 +4,7 @@ pub mod churn;
 pub mod inline_code;
 pub mod instance_set;
 pub mod network_options;
+pub mod opened_files;
 pub mod password;
 pub mod program_files;
 pub(crate) mod run_args;

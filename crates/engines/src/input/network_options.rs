@@ -28,6 +28,9 @@ enum Tcp {
     Linux,
     /// A fair share from the first byte, and a fixed window of 256 KiB
     Ideal,
+    /// Repeats releases 0.1.0 and 0.2.0: ideal connections, and a constant latency also for packets within a host
+    #[value(hide = true)]
+    Earlier,
 }
 
 /// A value with its text on the command line, for options.json and the repeated command.
@@ -169,13 +172,14 @@ impl NetworkOptions {
         let (duplicate, bandwidth) = (value(&self.duplicate), value(&self.bandwidth));
         let tcp = match self.tcp {
             None | Some(Tcp::Linux) => TcpModel::Linux,
-            Some(Tcp::Ideal) => TcpModel::Ideal,
+            Some(Tcp::Ideal | Tcp::Earlier) => TcpModel::Ideal,
         };
         let more = (jitter, loss, duplicate, bandwidth, self.queue);
         if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None)) =
             (&base, more)
         {
-            return Ok(NetworkConfig { latency: *latency, tcp, ..NetworkConfig::default() });
+            let loopback = if self.tcp == Some(Tcp::Earlier) { *latency } else { LOOPBACK_LATENCY };
+            return Ok(NetworkConfig { latency: *latency, loopback, tcp, ..NetworkConfig::default() });
         }
         if let DelaySource::Topology(topology) = &base {
             check_places(self.topology.as_deref().unwrap_or_default(), topology, instances)?;

@@ -1,7 +1,7 @@
 //! The files that make a program: its own, and the modules that it requires from its folder.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 use splay_runtime::requires::required;
@@ -65,6 +65,20 @@ impl ProgramFiles {
 
 pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(|source| Failure::Read { path: path.to_owned(), source })
+}
+
+/// All files below a folder, in the order of their names. Any other path stands for itself.
+pub fn files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let entries = std::fs::read_dir(path).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
+    let mut files = Vec::new();
+    for entry in entries.map_err(|source| Failure::Folder { path: path.to_owned(), source })? {
+        files.extend(files_below(&entry.path())?);
+    }
+    files.sort();
+    Ok(files)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use rustix::process::{Signal, WaitOptions, set_parent_process_death_signal, setpgid, waitpid};
+use rustix::process::{Pid, WaitOptions, getpid, getppid, setpgid, waitpid};
 use serde::{Deserialize, Serialize};
 use splay_model::scenario::{FaultPlan, ScenarioReport};
 use splay_runtime::fork::descriptors::replace_descriptor;
@@ -28,11 +28,15 @@ use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
 use crate::failure::Failure;
-use crate::pool::write_line;
+use crate::input::opened_files;
+use crate::pool::{end_with_parent, write_line};
 use crate::report::options::Options;
 
 /// A prefix with more lines and samples is not shared: they wait in memory for the forks.
 const MAX_REPORTS: usize = 4_000_000;
+
+/// Interval at which a fork checks whether the experiment has adopted it.
+const ADOPTION_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ForkRequest {
@@ -42,6 +46,8 @@ pub struct ForkRequest {
     pub words: Vec<OsString>,
     /// File for standard error.
     pub errors: OsString,
+    /// File for the list of [`opened_files`].
+    pub opened_files: OsString,
 }
 
 /// A forked run. A parent process that cannot fork ends without an answer.
@@ -72,8 +78,7 @@ pub struct ForkedRun {
 
 /// Serves requests until standard input ends. In a fork, returns the status of its run.
 pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
-    set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(Failure::system("watch the parent process"))?;
+    let experiment = getppid().ok_or_else(|| Failure::Usage("--trunk needs a parent process".to_owned()))?;
     let (requests, answers) =
         take_standard_files().map_err(Failure::system("redirect standard input and output"))?;
     let mut prefix = Prefix::new(args)?;
@@ -84,11 +89,12 @@ pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
         let (mut waiting, started) = io::pipe().map_err(Failure::system("create a pipe"))?;
         if prefix
             .simulation
-            .with_single_thread(fork_orphan)
+            .with_single_thread(|single_thread| fork_orphan(single_thread, experiment))
             .flatten()
             .map_err(Failure::system("fork a run"))?
         {
             drop((answers, waiting));
+            opened_files::set_destination(request.opened_files.into());
             detach(&PathBuf::from(request.errors)).map_err(Failure::system("detach a run"))?;
             let args =
                 SimArgs::from_words(&request.words).map_err(|error| Failure::Usage(error.to_string()))?;
@@ -104,13 +110,23 @@ pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
     leave(0)
 }
 
-/// Forks a process that the experiment adopts. Returns true in that one.
-fn fork_orphan(single_thread: &SingleThread) -> io::Result<bool> {
-    match fork(single_thread)? {
-        Some(parent) => Ok(waitpid(Some(parent), WaitOptions::empty()).map(|_| false)?),
-        None if matches!(fork(single_thread), Ok(None)) => Ok(true),
-        None => leave(0),
+/// Forks a process that the experiment adopts, and that ends with it. Returns true in that one.
+fn fork_orphan(single_thread: &SingleThread, experiment: Pid) -> io::Result<bool> {
+    if let Some(intermediate) = fork(single_thread)? {
+        return Ok(waitpid(Some(intermediate), WaitOptions::empty()).map(|_| false)?);
     }
+    let intermediate = getpid();
+    if !matches!(fork(single_thread), Ok(None)) {
+        leave(0);
+    }
+    // The end of the intermediate process would send the signal too.
+    while getppid() == Some(intermediate) {
+        std::thread::sleep(ADOPTION_POLL_INTERVAL);
+    }
+    if end_with_parent(experiment).is_err() {
+        leave(0);
+    }
+    Ok(true)
 }
 
 /// Takes standard input and output away from the instances, which find them empty, as in any run of an experiment.

@@ -6,6 +6,9 @@ const FIRST_WITH_PRESENT_MODEL: [u32; 2] = [0, 3];
 /// The option that repeats the connections of those releases.
 pub const EARLIER_TCP: &str = "--tcp=ideal";
 
+/// The option that also repeats their latency of packets within a host.
+pub const EARLIER_NETWORK: &str = "--tcp=earlier";
+
 /// Whether the release with this version had another model.
 pub fn has_earlier_model(version: &str) -> bool {
     let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();

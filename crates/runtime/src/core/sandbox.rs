@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::host::{InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;
+use crate::opened_files::{self, Use};
 use crate::program::Program;
 use crate::vm::{
     Ctx, FileAccess, LuaType, NativeError, NativeModule, Return, Stack, is_library, is_offered, load_source,
@@ -119,6 +120,7 @@ fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
     let base = PathBuf::from(name.replace('.', "/"));
     [base.with_extension("lua"), base.join("init.lua")]
         .into_iter()
+        .inspect(|file| opened_files::note(&directory.join(file), Use::Read))
         .find(|file| directory.join(file).is_file())
 }
 

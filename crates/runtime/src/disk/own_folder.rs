@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use crate::opened_files::{self, Use};
+
 /// Beginning of the names that `os.tmpname` gives in a simulation. They are the same in all simulations.
 const TEMPORARY: &str = "/tmp/splay-sim-";
 
@@ -113,6 +115,10 @@ impl OwnFolder {
         let sees_shared = self.sees_shared(&own);
         if access == Access::Read {
             return Ok(if sees_shared { name.to_owned() } else { own });
+        }
+        if sees_shared && access != Access::Truncate {
+            // The copy below depends on the file, and the simulation may write it back as a result.
+            opened_files::note(name, Use::Update);
         }
         // Devices and pipes are not copied.
         if sees_shared && std::fs::metadata(name).is_ok_and(|metadata| !metadata.is_file()) {

@@ -10,6 +10,7 @@ use super::native::Return;
 use super::shared::LOADED;
 use super::stack::Stack;
 use crate::native;
+use crate::opened_files::{self, Use};
 
 native! {
     /// The first `require` searcher: that of `package.preload`, the first upvalue. If no searcher finds the
@@ -38,6 +39,7 @@ native! {
         let mut tried = String::new();
         for template in path.split(';').filter(|template| !template.is_empty()) {
             let file = template.replace('?', &name.replace('.', "/"));
+            opened_files::note(Path::new(&file), Use::Read);
             if Path::new(&file).is_file() {
                 load_file(stack, Path::new(&file))
                     .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;

@@ -1,0 +1,27 @@
+-- Runs a program, and reports the first argument that its call of `cli.parameters` refuses.
+-- Arguments: the program, its folder, the file for the report, and the program's own arguments.
+local cjson, cli = require "cjson", require "splay.cli"
+local program, folder, report = unpack(arg, 1, 3)
+local parameters = cli.parameters
+
+local function report_refusal(defaults, arguments)
+  -- Wrong defaults are not the fault of an argument.
+  if not pcall(parameters, defaults, {}) then return end
+  for _, argument in ipairs(arguments) do
+    local ok, message = pcall(parameters, defaults, { argument })
+    if not ok then
+      local file = assert(io.open(report, "w"))
+      file:write(cjson.encode { argument = argument, message = message })
+      return file:close()
+    end
+  end
+end
+
+function cli.parameters(defaults, list)
+  report_refusal(defaults, list or arg)
+  return parameters(defaults, list)
+end
+
+arg = { [0] = program, unpack(arg, 4) }
+package.path = ("%s/?.lua;%s/?/init.lua;%s"):format(folder, folder, package.path)
+dofile(program)

@@ -1,0 +1,196 @@
+//! The files that a program has read or looked for, with their content at that time. A stored result is out of date when one of
+//! them differs. A run finds its files only while it executes, so they are no part of its identifier.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use splay_engines::failure::Failure;
+use splay_engines::input::opened_files::{self, OpenedFile, Stamp};
+use splay_engines::pool::own_command;
+
+/// The list that a child process writes, in its folder.
+pub const OPENED_FILES: &str = "opened-files.json";
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ReadFiles {
+    /// Folder of the program at that time. Files below it, such as modules, move with the program.
+    program_folder: PathBuf,
+    files: Vec<ReadFile>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct ReadFile {
+    /// As the program wrote it: absolute, or relative to the working folder.
+    path: FileName,
+    content: Content,
+}
+
+/// JSON has no strings for names that are not UTF-8.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum FileName {
+    Text(String),
+    Bytes(OsString),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Content {
+    Missing,
+    /// A folder, a pipe, a device, or a file that this user cannot read.
+    Unreadable,
+    Sha256(String),
+    /// The file changed during the run.
+    Unknown,
+}
+
+/// The folder in which programs run, and the hashes of its files. A file is hashed again only after a change.
+#[derive(Debug, Default)]
+pub struct WorkingFolder {
+    /// `None`: that of this process.
+    pub path: Option<PathBuf>,
+    hashes: Mutex<BTreeMap<PathBuf, (Stamp, Content)>>,
+}
+
+impl WorkingFolder {
+    /// The command of a process that runs here, and leaves the list for [`ReadFiles::collect`] in `folder`.
+    pub fn command(&self, folder: &Path) -> Result<Command, Failure> {
+        let mut command = own_command()?;
+        opened_files::request(&mut command, &folder.join(OPENED_FILES));
+        if let Some(path) = &self.path {
+            command.current_dir(path);
+        }
+        Ok(command)
+    }
+
+    fn resolve(&self, name: &Path) -> PathBuf {
+        self.path.as_deref().unwrap_or(Path::new("")).join(name)
+    }
+
+    fn look_up(&self, name: &Path) -> (Stamp, Content) {
+        let path = self.resolve(name);
+        let stamp = Stamp::of(&path);
+        let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
+        let content = match (stamp, hashes.get(&path)) {
+            (Stamp::Missing, _) => return (stamp, Content::Missing),
+            (Stamp::Special, _) => return (stamp, Content::Unreadable),
+            (_, Some((known, content))) if *known == stamp => return (stamp, content.clone()),
+            _ => hash(&path).map_or(Content::Unreadable, Content::Sha256),
+        };
+        hashes.insert(path, (stamp, content.clone()));
+        (stamp, content)
+    }
+}
+
+fn hash(path: &Path) -> io::Result<String> {
+    let (mut file, mut hasher) = (BufReader::new(File::open(path)?), Sha256::new());
+    while let part @ [_, ..] = file.fill_buf()? {
+        hasher.update(part);
+        let length = part.len();
+        file.consume(length);
+    }
+    Ok(hex::encode(hasher.finalize()))
+}
+
+/// The folder of a program, as `require` writes it.
+fn folder_of(program: &Path) -> &Path {
+    program.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+impl ReadFiles {
+    /// Reads the list that the process of `program` has left in its `folder`. Files in that folder are no inputs.
+    pub fn collect(folder: &Path, program: &Path, working_folder: &WorkingFolder) -> ReadFiles {
+        let absolute = |path: &Path| std::path::absolute(working_folder.resolve(path)).unwrap_or_default();
+        let own = absolute(folder);
+        let is_input = |file: &OpenedFile| {
+            let path = Path::new(&file.path);
+            path != program && !absolute(path).starts_with(&own)
+        };
+        let with_content = |file: OpenedFile| {
+            let (stamp, content) = working_folder.look_up(Path::new(&file.path));
+            let content = if stamp == file.stamp { content } else { Content::Unknown };
+            ReadFile { path: file.path.into_string().map_or_else(FileName::Bytes, FileName::Text), content }
+        };
+        let files = opened_files::read(&folder.join(OPENED_FILES)).into_iter().filter(is_input);
+        let program_folder = folder_of(program).to_string_lossy().into_owned().into();
+        ReadFiles { program_folder, files: files.map(with_content).collect() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
+    /// The paths under which `program` would open the files now.
+    fn located<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = (PathBuf, &'a Content)> {
+        self.files.iter().map(move |file| {
+            let path = match &file.path {
+                FileName::Text(text) => Path::new(text),
+                FileName::Bytes(bytes) => Path::new(bytes),
+            };
+            let moved = path.strip_prefix(&self.program_folder).map(|rest| folder_of(program).join(rest));
+            (moved.unwrap_or_else(|_| path.to_owned()), &file.content)
+        })
+    }
+
+    /// The files with a content.
+    pub fn existing<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = PathBuf> {
+        let files = self.located(program).filter(|(_, content)| matches!(content, Content::Sha256(_)));
+        files.map(|(path, _)| path)
+    }
+
+    /// Describes the first file that differs now.
+    pub fn first_change(&self, program: &Path, working_folder: &WorkingFolder) -> Option<String> {
+        self.located(program).find_map(|(path, then)| {
+            let change = match (then, &working_folder.look_up(&path).1) {
+                (then, now) if then == now => return None,
+                (Content::Unknown, _) => "changed while they ran",
+                (Content::Missing, _) => "has appeared",
+                (_, Content::Missing) => "is missing",
+                _ => "has changed",
+            };
+            Some(format!("{} {change}", path.display()))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::ffi::OsStringExt;
+
+    use super::*;
+
+    #[test]
+    fn a_result_depends_on_the_content_at_the_first_read() {
+        let [data, run] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (program, working_folder) = (Path::new("app.lua"), WorkingFolder::default());
+        let path = data.path().join(OsString::from_vec(b"caf\xe9".to_vec()));
+        std::fs::write(&path, "abc").unwrap();
+        let list = [OpenedFile { path: path.clone().into(), stamp: Stamp::of(&path) }];
+        std::fs::write(run.path().join(OPENED_FILES), serde_json::to_vec(&list).unwrap()).unwrap();
+        let collect = || {
+            let stored =
+                serde_json::to_vec(&ReadFiles::collect(run.path(), program, &working_folder)).unwrap();
+            serde_json::from_slice::<ReadFiles>(&stored).unwrap()
+        };
+        let in_time = collect();
+        // FIPS 180-2, appendix B.1.
+        let abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(in_time.files[0].content, Content::Sha256(abc.to_owned()));
+        assert_eq!(in_time.first_change(program, &working_folder), None);
+
+        std::fs::write(&path, "abcd").unwrap();
+        assert!(in_time.first_change(program, &working_folder).unwrap().ends_with(" has changed"));
+        let change = collect().first_change(program, &working_folder).unwrap();
+        assert!(change.ends_with(" changed while they ran"), "{change}");
+        std::fs::write(&path, "abc").unwrap();
+        assert_eq!(in_time.first_change(program, &working_folder), None);
+    }
+}
