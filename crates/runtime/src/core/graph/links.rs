@@ -70,12 +70,13 @@ fn read_list(stack: Stack, list: i32) -> Result<Indices, String> {
 
 /// Encodes the links on top of the stack as the positions of instances of the job.
 fn encode_targets(cx: &Ctx, stack: Stack) -> Observed {
-    let lists = &cx.job.as_ref().ok_or("the instance has no job")?.lists;
+    // A test is a single instance without a job.
+    let lists = cx.job.as_ref().map(|job| &job.lists);
     let find = |node: Peer| {
         let address = node.ip.parse().ok().map(|ip| SocketAddr::new(ip, node.port));
-        Ok(address.and_then(|address| lists.position(address)).map(|position| position - 1))
+        Ok(address.and_then(|address| lists?.position(address)).map(|position| position - 1))
     };
-    let targets = read_targets(stack, lists.total() as usize, find)?;
+    let targets = read_targets(stack, lists.map_or(1, |lists| lists.total() as usize), find)?;
     Ok(message::encode_numbers(targets.into_iter().map(|index| index + 1)))
 }
 
