@@ -151,6 +151,18 @@ fn an_experiment_ends_after_its_time() {
 }
 
 #[test]
+fn the_job_of_a_killed_experiment_ends() {
+    let workspace = Workspace::with("require 'splay.base'\nevents.run(function() events.sleep(600) end)\n");
+    workspace.write("e.toml", "app = 'app.lua'\nengine = 'testbed'\ninstances = 2\n");
+    let script = "splay experiment run e.toml & experiment=$!\n\
+        until splay jobs | grep -q running; do sleep 0.1; done\n\
+        kill -9 $experiment\n\
+        for _ in $(seq 200); do splay jobs > jobs; grep -q killed jobs && break; sleep 0.1; done\n";
+    inside(&workspace, 2, script).ended(0);
+    assert!(workspace.read("jobs").contains("killed"), "{}", workspace.read("jobs"));
+}
+
+#[test]
 fn all_engines_write_the_same_tables() {
     let workspace = Workspace::new();
     workspace.write(
