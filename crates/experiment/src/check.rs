@@ -3,7 +3,7 @@
 use splay_engines::failure::Failure;
 
 use crate::engine::Engine;
-use crate::factor::{Factor, Level, Role};
+use crate::factor::{Factor, Setting, Role};
 use crate::file::Experiment;
 use crate::plan::option_word;
 
@@ -44,7 +44,7 @@ pub fn wrong(experiment: &Experiment, factor: &Factor, message: String) -> Failu
 
 /// Options that occur together in some run. One of them is to be checked.
 pub struct Example<'a> {
-    pub options: Vec<(&'a Factor, &'a Level)>,
+    pub options: Vec<(&'a Factor, &'a Setting)>,
     pub checked: usize,
 }
 
@@ -63,7 +63,7 @@ impl Example<'_> {
 /// Each level of each option, beside the first levels of the others.
 pub fn examples(experiment: &Experiment) -> Vec<Example<'_>> {
     let options = || experiment.factors.iter().filter(|factor| factor.role == Role::Option);
-    let first: Vec<(&Factor, &Level)> = options().map(|factor| (factor, &factor.levels[0])).collect();
+    let first: Vec<(&Factor, &Setting)> = options().map(|factor| (factor, &factor.levels[0])).collect();
     let mut examples = Vec::new();
     for (at, factor) in options().enumerate() {
         for level in &factor.levels {

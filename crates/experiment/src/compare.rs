@@ -12,9 +12,9 @@ use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED
 use crate::check::CommandLine;
 use crate::interval::Estimate;
 use crate::loaded::Loaded;
-use crate::loaded::Selection;
 use crate::plan::PlannedRun;
 use crate::runner::Signals;
+use crate::selection::Selection;
 use crate::store::RunRecord;
 use crate::table::aligned;
 use crate::{FileArgs, RunOptions, execute_missing};
@@ -132,7 +132,12 @@ fn table(
         let difference = mean(|(before, after)| after - before);
         let mut row = levels.clone();
         row.extend([figure.clone(), text(mean(|pair| pair.0)), text(mean(|pair| pair.1))]);
-        row.push(difference.map_or("-".to_owned(), |one| one.to_string()));
+        let seeds = old.keys().filter(|(of, _)| of == levels).count();
+        row.push(match difference {
+            Some(difference) if difference.n < seeds => format!("{difference} (n = {})", difference.n),
+            Some(difference) => difference.to_string(),
+            None => "-".to_owned(),
+        });
         table.push(row);
     }
     (table, compared)
@@ -200,6 +205,8 @@ mod tests {
         let (rows, compared) = table(&new);
         assert_eq!(rows[0], ["instances", "metric", "v1", "v2", "difference"]);
         assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "3", "-1 ± 0"])[..], 1));
+        let (rows, _) = table(&[record(1, 1.0), record(3, 5.0)].into());
+        assert_eq!(rows[1][4], "-1 ± 0 (n = 2)");
         let (rows, compared) = table(&old);
         assert_eq!((&rows[1][..], compared), (&texts(&["10", "hops", "4", "4", "0 ± 0"])[..], 0));
     }

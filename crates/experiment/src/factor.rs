@@ -1,12 +1,15 @@
 //! The keys of an experiment's file that decide its runs: each is a factor with one level or several.
 
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use splay_engines::failure::Failure;
 use splay_engines::shipped;
+use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::engine::Engine;
+use crate::level::Level;
 use crate::source::{Key, Lines, Value, in_order, text_of};
 
 /// One key of the file, with one level or several.
@@ -15,7 +18,7 @@ pub struct Factor {
     pub name: String,
     pub line: usize,
     pub role: Role,
-    pub levels: Vec<Level>,
+    pub levels: Vec<Setting>,
 }
 
 /// What the levels of a factor change.
@@ -27,13 +30,13 @@ pub enum Role {
     Argument,
     /// The program itself.
     App,
-    /// Several of these at once ([`Level::sets`]).
+    /// Several of these at once ([`Setting::sets`]).
     Together,
 }
 
-/// A value that a factor takes.
+/// A level of a factor, with the value that it gives the runs. [`Level`] is the meaning of its name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Level {
+pub struct Setting {
     /// Name in tables and plots.
     pub name: String,
     /// The value as text; the path of a program.
@@ -72,11 +75,12 @@ impl Factor {
             let is_boolean = matches!(value, DeValue::Boolean(_));
             let level_name = level_name.unwrap_or_else(|| text.clone());
             let value = if role == Role::App { program(lines, line, &text)? } else { text };
-            Ok::<_, Failure>(Level { name: level_name, value, is_boolean, sets: Vec::new() })
+            Ok::<_, Failure>(Setting { name: level_name, value, is_boolean, sets: Vec::new() })
         };
         let levels = match value.get_ref() {
             DeValue::Array(items) => {
-                items.iter().map(|item| level(None, item.get_ref())).collect::<Result<Vec<_>, _>>()?
+                let different = without_equal_numbers(items, role);
+                different.into_iter().map(|item| level(None, item)).collect::<Result<Vec<_>, _>>()?
             }
             DeValue::Table(named) => in_order(named)
                 .into_iter()
@@ -118,7 +122,7 @@ impl Factor {
                 let message = format!("`{}` has one value in each level of `{name}`", set.name);
                 return Err(lines.error(set.line, message));
             }
-            levels.push(Level { name: key.get_ref().to_string(), sets, ..Level::default() });
+            levels.push(Setting { name: key.get_ref().to_string(), sets, ..Setting::default() });
         }
         Factor { name, line, role: Role::Together, levels }.checked(lines)
     }
@@ -128,7 +132,7 @@ impl Factor {
         if self.levels.is_empty() {
             return Err(lines.error(self.line, format!("`{}` has no level", self.name)));
         }
-        let mut different: Vec<Level> = Vec::new();
+        let mut different: Vec<Setting> = Vec::new();
         for level in std::mem::take(&mut self.levels) {
             if different.contains(&level) {
                 continue;
@@ -142,6 +146,16 @@ impl Factor {
         self.levels = different;
         Ok(self)
     }
+}
+
+/// Keeps the first of equal numbers, such as 1 and 1.0. A program may tell such strings apart, but an engine does not.
+fn without_equal_numbers<'a, 'b>(items: &'a [Spanned<DeValue<'b>>], role: Role) -> Vec<&'a DeValue<'b>> {
+    let mut seen = BTreeSet::new();
+    let is_new = |item: &&DeValue<'_>| {
+        let is_number = role == Role::Option || matches!(item, DeValue::Integer(_) | DeValue::Float(_));
+        text_of(item).filter(|_| is_number).is_none_or(|text| seen.insert(Level::parse(&text)))
+    };
+    items.iter().map(Spanned::get_ref).filter(is_new).collect()
 }
 
 /// The path without `chord/..`, by which an application is not recognized.

@@ -2,16 +2,18 @@
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
 use splay_engines::failure::Failure;
 use splay_engines::input::churn::read_toml_file;
 use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
-use splay_model::similarity::most_similar;
 use toml::de::{DeTable, DeValue};
 
+use crate::design::Design;
 use crate::engine::Engine;
 use crate::factor::{Factor, Role};
+use crate::level::Levels;
 use crate::plot::{Plot, PlotKind};
 use crate::source::{Lines, in_order, text_of};
 
@@ -26,6 +28,9 @@ pub struct Experiment {
     pub seeds: Vec<u64>,
     /// Programs, options of the engine's command and arguments of the program, in the order of the file.
     pub factors: Vec<Factor>,
+    pub design: Design,
+    /// Samples before this time of a run are left out.
+    pub warm_up: Duration,
     pub plots: Vec<Plot>,
     /// File with the user's metrics, if the experiment names one.
     pub figures: Option<PathBuf>,
@@ -67,6 +72,7 @@ impl Experiment {
                         Engine::ALL.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
                 }
                 "seeds" => experiment.seeds = read_seeds(&lines, line, value.get_ref())?,
+                "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
                 "figures" => {
                     let file = path.with_file_name(text()?);
                     if !file.is_file() {
@@ -98,28 +104,24 @@ impl Experiment {
             }
         }
         experiment.check_factors(&lines)?;
+        experiment.design = Design::of(&experiment.factors);
         experiment.check_plots(&lines)?;
         Ok(experiment)
     }
 
-    /// The factor of that name.
-    pub fn factor(&self, name: &str) -> Option<&Factor> {
-        self.factors.iter().find(|factor| factor.name == name)
+    /// The levels of a factor that a plot or table names.
+    pub fn levels(&self, factor: &str) -> &Levels {
+        self.design.levels(factor).expect("checked when the file was read")
+    }
+
+    /// The metrics, measures and counters that the file asks for.
+    pub fn named_metrics(&self) -> impl Iterator<Item = &str> {
+        self.plots.iter().flat_map(Plot::measured)
     }
 
     /// Names of the factors, and of the keys that only change together with others. A single program is none.
     pub fn names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = Vec::new();
-        for factor in &self.factors {
-            let sets = factor.levels.iter().flat_map(|level| &level.sets).map(|set| set.name.as_str());
-            let own = (factor.role != Role::App || factor.levels.len() > 1).then_some(factor.name.as_str());
-            for name in own.into_iter().chain(sets) {
-                if !names.contains(&name) {
-                    names.push(name);
-                }
-            }
-        }
-        names
+        self.design.names().collect()
     }
 
     /// Every program of the runs.
@@ -175,43 +177,16 @@ impl Experiment {
     }
 
     /// Factors and levels that plots name have to exist.
-    fn check_plots(&self, lines: &Lines<'_>) -> Result<(), Failure> {
-        let names = || self.factors.iter().map(|factor| factor.name.as_str());
-        let known = |plot: &Plot, name: &str| {
-            self.factor(name).ok_or_else(|| {
-                let hint = most_similar(name, names())
-                    .map(|near| format!("; did you mean `{near}`?"))
-                    .unwrap_or_default();
-                lines.error(plot.line, format!("the plot names `{name}`, which is no key of this file{hint}"))
-            })
-        };
-        for plot in &self.plots {
+    fn check_plots(&mut self, lines: &Lines<'_>) -> Result<(), Failure> {
+        for plot in &mut self.plots {
             if let PlotKind::Metric { x, .. } = &plot.kind {
-                known(plot, x)?;
+                let advice = |why| lines.error(plot.line, format!("{why} (a metric as `x` needs `along`)"));
+                self.design.require(x).map_err(advice)?;
             }
-            for name in [&plot.by, &plot.panels].into_iter().flatten() {
-                known(plot, name)?;
-            }
-            for (name, level) in &plot.only {
-                let factor = known(plot, name)?;
-                if !factor.levels.iter().any(|known| known.name == *level) {
-                    let levels: Vec<&str> = factor.levels.iter().map(|level| level.name.as_str()).collect();
-                    let message =
-                        format!("`only` selects nothing: {name} is never {level}, but {}", levels.join(", "));
-                    return Err(lines.error(plot.line, message));
-                }
-            }
-            // The spread between levels would look like that between seeds.
-            let is_mixed = |factor: &&Factor| factor.levels.len() > 1 && !plot.names(&factor.name);
-            if let Some(mixed) = self.factors.iter().find(is_mixed) {
-                let levels: Vec<&str> = mixed.levels.iter().map(|level| level.name.as_str()).collect();
-                let message = format!(
-                    "the plot mixes the levels of `{0}` ({1}): write `{0}` in `by`, `panels` or `only`",
-                    mixed.name,
-                    levels.join(", ")
-                );
-                return Err(lines.error(plot.line, message));
-            }
+            let mut only = plot.only.clone();
+            let checked = self.design.check_view(&plot.factors(), &mut only, "`by`, `panels` or `only`");
+            checked.map_err(|why| lines.error(plot.line, why))?;
+            plot.only = only;
         }
         Ok(())
     }
@@ -302,8 +277,28 @@ only = { instances = 20, churn = "none" }
     }
 
     #[test]
+    fn a_plot_can_name_a_key_that_changes_with_others() {
+        let plot = |keys: &str| {
+            let levels = "a = { instances = 2 }\nb = { instances = 8, for = \"1m\" }\nc = { instances = 8.0, loss = 0 }";
+            parse(&format!("app = \"a.lua\"\nfor = \"60s\"\n[together.size]\n{levels}\n[[plot]]\ny = \"hops\"\n{keys}"))
+        };
+        let experiment = plot("x = \"size\"\nonly = { instances = 8.0, for = \"1m\" }").unwrap();
+        assert_eq!(experiment.levels("instances").to_string(), "2, 8");
+        assert_eq!(experiment.plots[0].only.values().collect::<Vec<_>>(), ["60s", "8"]);
+        assert!(plot("x = \"instances\"\nonly = { loss = \"0%\" }").is_ok());
+        for (keys, error) in [
+            ("x = \"instances\"", "7: the levels of `size` (b, c) are mixed"),
+            ("x = \"loss\"", "7: `loss` has no value in the level `a` of `size`"),
+            ("x = \"size\"\nonly = { instances = 2, loss = 0 }", "7: `only` selects nothing"),
+        ] {
+            let failure = plot(keys).unwrap_err();
+            assert!(failure.starts_with(error), "{failure}");
+        }
+    }
+
+    #[test]
     fn a_level_or_seed_counts_once() {
-        let text = WHOLE.replace("\"1-3\"", "[3, \"1-2\", 3]").replace("[10, 20]", "[10, 20, 10]");
+        let text = WHOLE.replace("\"1-3\"", "[3, \"1-2\", 3]").replace("[10, 20]", "[10, 20, 10, 20.0]");
         let experiment = parse(&text).unwrap();
         assert_eq!((&experiment.seeds[..], experiment.factors[1].levels.len()), (&[3, 1, 2][..], 2));
     }
@@ -319,12 +314,12 @@ only = { instances = 20, churn = "none" }
             (
                 "by = \"protocol\"",
                 "by = \"protocoll\"",
-                "11: the plot names `protocoll`, which is no key of this file; did you mean `protocol`?",
+                "11: `protocoll` is no factor of this file; did you mean `protocol`?",
             ),
             (
                 "only = { instances = 20, churn = \"none\" }",
                 "only = { churn = \"none\" }",
-                "17: the plot mixes the levels of `instances` (10, 20): write `instances` in `by`, `panels` or `only`",
+                "17: the levels of `instances` (10, 20) are mixed: write `instances` in `by`, `panels` or `only`",
             ),
             (
                 "protocol = [\"push\", \"pull\"]",
@@ -348,6 +343,11 @@ only = { instances = 20, churn = "none" }
             ("cdf = ", "bin = 2\ncdf = ", "18: `bin` needs `histogram`"),
             ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),
             ("cdf = ", "x_range = [3, 1]\ncdf = ", "18: `x_range` must be two numbers, the least first"),
+            ("cdf = ", "x_range = [1, \"a\", 3]\ncdf = ", "18: `x_range` must be two numbers"),
+            ("cdf = ", "along = \"instances\"\ncdf = ", "17: `along` needs a metric in `x` and in `y`"),
+            ("cdf = ", "warm_up = \"soon\"\ncdf = ", "18: `warm_up`: `soon` is not a duration"),
+            ("for = \"40s\"", "warm_up = -1", "5: `warm_up`: `-1` is not a duration"),
+            ("x = \"instances\"", "x = \"hops\"", "11: `hops` is no factor of this file (a metric as `x` needs `along`)"),
             ("cdf = ", "tolerance = 1\ncdf = ", "17: `tolerance` needs a `reference`"),
             (
                 "cdf = ",

@@ -1,17 +1,50 @@
--- Computes a formula in x: arg[1] at the other arguments. Prints a line for each: the value, or
--- nothing where it has none.
-local names = setmetatable({}, { __index = math })
-function names.log2(value) return math.log(value) / math.log(2) end
+-- Computes a formula in x. The caller appends `compute(formula, values)`, with a word for each x.
+-- Prints a line for each: the result, or nothing where the formula has none.
+local COMMA_ADVICE = "write decimals with a point"
+local MOST_ARGUMENTS = {
+  atan2 = 2, fmod = 2, ldexp = 2, log = 2, pow = 2, max = math.huge, min = math.huge,
+}
 
-local formula, why = loadstring("return " .. arg[1], "=formula")
-if formula then setfenv(formula, names) else io.stderr:write(why, "\n") os.exit(1) end
+local function fail(message)
+  io.stderr:write(message, "\n")
+  os.exit(1)
+end
 
-for n = 2, #arg do
-  names.x = tonumber(arg[n])
-  local ok, value = pcall(formula)
-  if not ok or type(value) ~= "number" then
-    io.stderr:write(ok and "its value is no number" or value, "\n")
-    os.exit(1)
+-- Lua drops extra arguments, so `sqrt(0,5 * x)` would be 0.
+local function with_checked_arguments(name, f)
+  return function(...)
+    if select("#", ...) > (MOST_ARGUMENTS[name] or 1) then
+      fail(("`%s` has too many arguments: %s"):format(name, COMMA_ADVICE))
+    end
+    return f(...)
   end
-  print(value == value and math.abs(value) < math.huge and ("%.17g"):format(value) or "")
+end
+
+local functions = { pi = math.pi, huge = math.huge }
+for name, f in pairs(math) do
+  if type(f) == "function" then functions[name] = with_checked_arguments(name, f) end
+end
+functions.log2 = with_checked_arguments("log2", function(value) return math.log(value, 2) end)
+functions.math = functions
+
+local function look_up(_, name)
+  if name == "x" then fail("`x` has no number, because the levels on its axis are names") end
+  return functions[name] or fail(("`%s` is neither `x` nor a function of `math`"):format(name))
+end
+
+function compute(text, values)
+  local list, why = loadstring("return " .. text, "=formula")
+  if not list then fail(why) end
+  local formula = loadstring("return (" .. text .. "\n)", "=formula")
+  if not formula then fail("it has to be one expression: " .. COMMA_ADVICE) end
+  local names = setmetatable({}, { __index = look_up })
+  setfenv(formula, names)
+  for word in values:gmatch("%S+") do
+    names.x = tonumber(word)
+    local ok, value = pcall(formula)
+    if not ok then fail(value) end
+    if type(value) ~= "number" then fail("its value is no number") end
+    local is_finite = value == value and math.abs(value) < math.huge
+    print(is_finite and ("%.17g"):format(value) or "")
+  end
 end

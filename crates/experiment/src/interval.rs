@@ -1,6 +1,6 @@
 //! The mean of a metric over the seeds, with its confidence interval.
 
-use splay_chart::number;
+use splay_chart::with_margin;
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
 /// Mean of some runs, and half the width of its 95 % confidence interval.
@@ -9,6 +9,15 @@ pub struct Estimate {
     pub mean: f64,
     /// `None` for a single run.
     pub margin: Option<f64>,
+    /// Number of runs that have a value.
+    pub n: usize,
+}
+
+/// The mean of equal values is that value, which a sum would round. `None`: there is no value.
+pub fn mean(values: &[f64]) -> Option<f64> {
+    let first = *values.first()?;
+    let are_equal = values.iter().all(|value| *value == first);
+    Some(if are_equal { first } else { values.iter().sum::<f64>() / values.len() as f64 })
 }
 
 impl Estimate {
@@ -19,27 +28,20 @@ impl Estimate {
     /// One of several estimates. All of their intervals together have a confidence of 95 % (Bonferroni): of many intervals
     /// of 95 % each, some would be wrong.
     pub fn among(values: &[f64], estimates: usize) -> Option<Estimate> {
-        if values.is_empty() {
-            return None;
-        }
-        let count = values.len() as f64;
-        let mean = values.iter().sum::<f64>() / count;
+        let (mean, count) = (mean(values)?, values.len() as f64);
         let margin = (values.len() > 1).then(|| {
             let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
             let students = StudentsT::new(0.0, 1.0, count - 1.0).expect("one degree of freedom or more");
             students.inverse_cdf(1.0 - 0.025 / estimates.max(1) as f64) * (variance / count).sqrt()
         });
-        Some(Estimate { mean, margin })
+        Some(Estimate { mean, margin, n: values.len() })
     }
 }
 
 impl std::fmt::Display for Estimate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&number(self.mean))?;
-        match self.margin {
-            Some(margin) => write!(f, " ± {}", number(margin)),
-            None => Ok(()),
-        }
+        let (mean, margin) = with_margin(self.mean, self.margin);
+        if self.margin.is_some() { write!(f, "{mean} ± {margin}") } else { f.write_str(&mean) }
     }
 }
 
@@ -51,9 +53,12 @@ mod tests {
     fn interval_is_that_of_students_t() {
         // t = 2.776 for four degrees of freedom; deviation 1.5811.
         let estimate = Estimate::of(&[1.0, 2.0, 3.0, 4.0, 5.0]).unwrap();
-        assert_eq!(estimate.to_string(), "3 ± 1.963");
+        assert_eq!((estimate.to_string().as_str(), estimate.n), ("3.0 ± 2.0", 5));
+        assert!((estimate.margin.unwrap() - 1.963).abs() < 0.0005);
         // One of five: t = 4.604.
-        assert_eq!(Estimate::among(&[1.0, 2.0, 3.0, 4.0, 5.0], 5).unwrap().to_string(), "3 ± 3.256");
+        let margin = Estimate::among(&[1.0, 2.0, 3.0, 4.0, 5.0], 5).unwrap().margin;
+        assert!((margin.unwrap() - 3.256).abs() < 0.0005);
+        assert_eq!(Estimate::of(&[0.1; 3]), Some(Estimate { mean: 0.1, margin: Some(0.0), n: 3 }));
         assert_eq!(Estimate::of(&[7.0]).unwrap().to_string(), "7");
         assert_eq!(Estimate::of(&[]), None);
     }

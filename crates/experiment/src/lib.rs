@@ -4,12 +4,17 @@ mod archive;
 mod check;
 mod clean;
 mod compare;
+mod comparison;
+mod decimal;
+mod design;
 mod engine;
 mod estimate;
+mod evaluation;
 mod factor;
 mod families;
 mod file;
 mod interval;
+mod level;
 mod loaded;
 mod metrics;
 mod parts;
@@ -23,8 +28,10 @@ mod reference;
 mod report;
 mod runner;
 mod scheduler;
+mod selection;
 mod session;
 mod source;
+mod statistic;
 mod store;
 mod table;
 mod tables;
@@ -42,10 +49,12 @@ use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
 
+use comparison::Comparison;
 use estimate::RunTimes;
-use loaded::{Loaded, Selection};
+use loaded::Loaded;
 use plan::{PlannedRun, part_of};
 use runner::{Executed, Runner, Signals};
+use selection::Selection;
 use table::Format;
 
 pub use check::CommandLine;
@@ -286,7 +295,7 @@ fn execute_missing(
 /// Finds mistakes in plots and in figures.lua after one run, not after all.
 fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
     let report = loaded.report()?;
-    let mistakes = report.unmeasured("the first run does not measure").into_iter().chain(report.ambiguous());
+    let mistakes = report.unmeasured("the first run does not measure").into_iter();
     let path = loaded.experiment.path.display();
     Ok(mistakes.map(|(line, message)| format!("{path}:{line}: {message}")).collect())
 }
@@ -319,10 +328,10 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
     let (page, comparisons) = report.write()?;
     let mut text = format.print(&report.table());
     for (plot, compared) in
-        loaded.experiment.plots.iter().zip(&comparisons).filter(|(_, all)| !all.is_empty())
+        loaded.experiment.plots.iter().zip(&comparisons).filter(|(_, all)| !all.rows.is_empty())
     {
         text.push('\n');
-        text += &format.print(&report.comparison(plot, compared));
+        text += &format.print(&report.comparison(plot, &compared.rows));
     }
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
@@ -331,20 +340,12 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
             "{failed} runs failed and are excluded from the means; the report has their commands"
         ));
     }
-    let mut is_far = false;
-    for (at, compared) in comparisons.iter().enumerate().filter(|(_, compared)| !compared.is_empty()) {
-        let Some(tolerance) = loaded.experiment.plots[at].tolerance else { continue };
-        let all = compared.iter().filter(|one| one.own.is_some()).count();
-        let far = compared.iter().filter(|one| !one.is_near).count();
-        is_far |= far > 0 || all == 0;
-        let name = report.name_of(at);
-        print_status(&match (all, far) {
-            (0, _) => format!("{name}: no measured value matches a row of the reference"),
-            (1, 0) => format!("{name}: the value is within {tolerance} of the reference"),
-            (_, 0) => format!("{name}: {all} values are within {tolerance} of the reference"),
-            _ => format!("{name}: {far} of {all} values are further than {tolerance} from the reference"),
-        });
+    for (at, comparison) in comparisons.iter().enumerate() {
+        if let Some(verdict) = comparison.verdict() {
+            print_status(&format!("{}: {verdict}", report.name_of(at)));
+        }
     }
+    let is_far = comparisons.iter().any(Comparison::has_failed);
     print_status(&format!("report in {}", page.display()));
     let unmeasured = report.unmeasured("no run measures");
     if let Some((line, message)) = unmeasured.first().cloned() {

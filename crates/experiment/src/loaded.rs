@@ -1,26 +1,25 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use splay_engines::shipped;
-use splay_engines::sim::args::Seeds;
 use splay_engines::sim::release;
 
 use crate::check::CommandLine;
-use crate::factor::{Factor, Level, Role};
+use crate::evaluation::evaluate;
+use crate::factor::{Factor, Setting, Role};
 use crate::file::Experiment;
 use crate::plan::{PlannedRun, Programs, all_runs};
-use crate::reference::is_same_level;
 use crate::report::Report;
+use crate::selection::Selection;
 use crate::store::{RunRecord, Store};
-use crate::{FileArgs, check, user_metrics};
+use crate::{FileArgs, check};
 
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
@@ -47,45 +46,6 @@ pub struct Input {
     pub name: String,
     /// The file or folder, relative to the folder of the experiment's file; `None`: a script.
     pub file: Option<PathBuf>,
-}
-
-/// A part of an experiment, for a first look.
-#[derive(Debug, Clone, Default, Args)]
-pub struct Selection {
-    /// Use these seeds instead of the file's, such as 1-5 or 3,7.
-    #[arg(long, value_name = "LIST")]
-    seeds: Option<Seeds>,
-    /// Use only these levels of a factor; repeatable.
-    #[arg(long, value_name = "NAME=LEVEL,...", value_parser = chosen_levels)]
-    only: Vec<(String, Vec<String>)>,
-}
-
-fn chosen_levels(text: &str) -> Result<(String, Vec<String>), String> {
-    let (name, levels) = text.split_once('=').ok_or("must be NAME=LEVEL, such as instances=16,64")?;
-    Ok((name.to_owned(), levels.split(',').map(str::to_owned).collect()))
-}
-
-impl Selection {
-    fn apply(&self, experiment: &mut Experiment) -> Result<(), Failure> {
-        if let Some(seeds) = &self.seeds {
-            experiment.seeds = seeds.list().to_vec();
-        }
-        for (name, chosen) in &self.only {
-            let factor = experiment.factors.iter_mut().find(|factor| factor.name == *name);
-            let factor =
-                factor.ok_or_else(|| Failure::Usage(format!("--only: the experiment has no `{name}`")))?;
-            let is_chosen = |level: &Level| chosen.iter().any(|name| is_same_level(name, &level.name));
-            if let Some(strange) =
-                chosen.iter().find(|name| !factor.levels.iter().any(|level| is_same_level(name, &level.name)))
-            {
-                let levels: Vec<&str> = factor.levels.iter().map(|level| level.name.as_str()).collect();
-                let message = format!("--only: {name} is never {strange}, but {}", levels.join(", "));
-                return Err(Failure::Usage(message));
-            }
-            factor.levels.retain(is_chosen);
-        }
-        Ok(())
-    }
 }
 
 impl Loaded {
@@ -230,28 +190,10 @@ impl Loaded {
     }
 
     pub fn report(&self) -> Result<Report<'_>, Failure> {
-        let (runs, mut records): (Vec<_>, Vec<_>) = self.finished().unzip();
-        complete_kinds(&mut records);
-        let mut undefined = BTreeSet::new();
-        for app in self.experiment.apps() {
-            let Some(file) = self.experiment.metrics_file(app) else { continue };
-            let own = runs.iter().zip(&mut records).filter(|(run, _)| run.app == app);
-            undefined.extend(user_metrics::add(&file, &self.store, own.map(|(_, record)| record))?);
-        }
+        let mut records = self.records();
+        let undefined = evaluate(&self.experiment, &self.store, &self.planned, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined })
-    }
-}
-
-/// Gives each run that has succeeded the metrics of all kinds of messages, with 0 for kinds that only other runs have sent.
-fn complete_kinds(records: &mut [RunRecord]) {
-    let names = records.iter().flat_map(|record| record.figures.keys());
-    let of_kinds: BTreeSet<String> =
-        names.filter(|name| name.starts_with("messages:") || name.starts_with("bytes:")).cloned().collect();
-    for record in records.iter_mut().filter(|record| record.succeeded()) {
-        for name in &of_kinds {
-            record.figures.entry(name.clone()).or_default();
-        }
     }
 }
 
@@ -328,7 +270,7 @@ fn keep_input(
     store: &Store,
     option: &str,
     line: usize,
-    level: &mut Level,
+    level: &mut Setting,
     inputs: &mut Vec<Input>,
 ) -> Result<(), Failure> {
     if level.is_boolean || level.value.is_empty() {

@@ -1,13 +1,35 @@
 //! The metrics of a run. Reads what the engine has written; runs nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_engines::report::counters::COLUMNS;
 use splay_engines::report::results::read_json;
-use splay_model::statistics::{median, percentile};
 
 use crate::parts;
+use crate::statistic::Statistic;
+
+/// The metrics of a run by name.
+pub type Metrics = BTreeMap<String, f64>;
+
+/// Prefix of the engine's metrics and counters. They also have the name without it, unless the program measures that.
+pub const ENGINE: &str = "engine.";
+
+/// Metrics that every run has, beside those of the kinds of messages.
+pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
+
+/// The only counter that is a state, and no sum over its interval.
+pub const LIVE: &str = "live";
+
+/// Nanoseconds to which the tables of a run truncate times.
+pub const CLOCK_TICK: i64 = 1000;
+
+/// A time in a table of a run.
+pub fn nanoseconds(seconds: f64) -> i64 {
+    (seconds * 1e6).round() as i64 * CLOCK_TICK
+}
 
 /// A row of samples.csv.
 #[derive(Debug, Clone, PartialEq, Deserialize, Serialize)]
@@ -18,6 +40,18 @@ pub struct Sample {
     pub measure: String,
     pub value: f64,
     pub key: String,
+}
+
+impl Sample {
+    /// Nanoseconds since the start of the run, rounded up: a timer for 0.3 s can have the row 0.299999.
+    pub fn time(&self) -> i64 {
+        nanoseconds(self.seconds) + CLOCK_TICK
+    }
+
+    /// Without a warm-up all samples count, also those before 0 from a splayd whose clock is late.
+    pub fn is_after(&self, warm_up: Duration) -> bool {
+        warm_up.is_zero() || u128::try_from(self.time()).is_ok_and(|time| time >= warm_up.as_nanos())
+    }
 }
 
 /// The samples of a run.
@@ -44,18 +78,14 @@ pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
     counters
 }
 
-/// Metrics that every run has. They keep their names if the program measures something of the same name.
-pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
-
-/// Computes the metrics of a run from its files: the engine's counters for each instance, and count, mean, median and 99th
-/// percentile of each measure. The mean has the measure's name, or `NAME.mean` if another metric has that.
-pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
+/// Computes the metrics of a run from its files: the engine's counters for each instance, and the statistics of each measure.
+pub fn of_run(folder: &Path) -> Metrics {
     let summary = read_json(&folder.join("summary.json"));
     let instances = summary["instances"].as_f64().unwrap_or(1.0).max(1.0);
-    let mut figures = BTreeMap::new();
+    let mut metrics = Metrics::new();
     let mut add = |name: &str, value: Option<f64>| {
         if let Some(value) = value {
-            figures.insert(name.to_owned(), value);
+            metrics.insert(format!("{ENGINE}{name}"), value);
         }
     };
     add("duration", summary["duration_seconds"].as_f64());
@@ -67,22 +97,113 @@ pub fn of_run(folder: &Path) -> BTreeMap<String, f64> {
         add(&format!("messages:{kind}"), counts["sent"].as_f64().map(|all| all / instances));
         add(&format!("bytes:{kind}"), counts["bytes"].as_f64().map(|all| all / instances));
     }
+    with_measures(&metrics, folder, Duration::ZERO)
+}
+
+/// The engine's among these metrics, with the statistics of the run's samples after a warm-up.
+pub fn with_measures(of_run: &Metrics, folder: &Path, warm_up: Duration) -> Metrics {
+    let mut metrics = Metrics::new();
+    for (name, value) in of_run {
+        if let Some(bare) = without_prefix(name) {
+            metrics.extend([(name.clone(), *value), (bare.to_owned(), *value)]);
+        }
+    }
     let mut measures: BTreeMap<String, Vec<f64>> = BTreeMap::new();
     for sample in samples(folder) {
-        measures.entry(sample.measure).or_default().push(sample.value);
+        let value = sample.is_after(warm_up).then_some(sample.value);
+        measures.entry(sample.measure).or_default().extend(value);
     }
-    for (name, values) in &mut measures {
-        values.sort_by(f64::total_cmp);
-        add(&format!("{name}.count"), Some(values.len() as f64));
-        add(&format!("{name}.median"), median(values));
-        add(&format!("{name}.p99"), percentile(values, 0.99));
+    for (measure, mut values) in measures {
+        add_statistics(&mut metrics, &measure, &mut values, warm_up);
     }
-    for (name, values) in measures {
-        let mean = values.iter().sum::<f64>() / values.len() as f64;
-        let is_taken = OF_ENGINE.contains(&name.as_str()) || figures.contains_key(&name);
-        figures.insert(if is_taken { format!("{name}.mean") } else { name }, mean);
+    metrics
+}
+
+/// Adds the statistics of a measure. The mean has the measure's name; if another metric has that too, also `NAME.mean`.
+pub fn add_statistics(metrics: &mut Metrics, measure: &str, values: &mut [f64], warm_up: Duration) {
+    let seconds = seconds_after(metrics, warm_up);
+    let is_shared = metrics.contains_key(measure);
+    // The program's name wins over the engine's, and over the rate of another measure.
+    let is_rate = matches!(Statistic::split(measure), Some((_, Statistic::Rate)));
+    if is_rate || metrics.contains_key(&format!("{ENGINE}{measure}")) {
+        metrics.remove(measure);
     }
-    figures
+    for statistic in Statistic::ALL {
+        let Some(value) = statistic.of(values, seconds) else { continue };
+        if statistic == Statistic::Mean {
+            metrics.entry(measure.to_owned()).or_insert(value);
+        }
+        if statistic != Statistic::Mean || is_shared {
+            metrics.entry(statistic.name(measure)).or_insert(value);
+        }
+    }
+}
+
+/// The seconds from the end of the warm-up to the end of the run; negative if the run ends earlier.
+pub fn seconds_after(metrics: &Metrics, warm_up: Duration) -> f64 {
+    let duration = metrics.get(&format!("{ENGINE}duration"));
+    duration.map_or(0.0, |duration| duration - warm_up.as_secs_f64())
+}
+
+/// `messages` for `engine.messages`. `None`: that is no name of the engine's.
+pub fn without_prefix(name: &str) -> Option<&str> {
+    let is_known = |bare: &&str| {
+        OF_ENGINE.contains(bare) || bare.starts_with("messages:") || bare.starts_with("bytes:")
+    };
+    name.strip_prefix(ENGINE).filter(is_known)
+}
+
+/// Whether a name means a metric of the engine, given the names of all metrics.
+pub fn is_of_engine(name: &str, names: &BTreeSet<&str>) -> bool {
+    without_prefix(name).is_some() || names.contains(format!("{ENGINE}{name}").as_str()) && !is_measure(name, names)
+}
+
+/// The measures whose statistics are among these metrics.
+pub fn measures_in<'a>(names: &BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+    let counted = names.iter().filter_map(|name| Statistic::split(name));
+    counted.map(|(measure, _)| measure).filter(|measure| is_measure(measure, names)).collect()
+}
+
+fn is_measure(name: &str, names: &BTreeSet<&str>) -> bool {
+    // `retry.count` can be the mean of a measure with that whole name.
+    let count = Statistic::Count.name(name);
+    names.contains(count.as_str())
+        && (!is_measure(&count, names) || names.contains(Statistic::Mean.name(&count).as_str()))
+}
+
+/// Whether a table without chosen columns has a metric. It has the mean of each measure, the engine's metrics and the
+/// user's, each under one name.
+pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
+    if let Some(bare) = without_prefix(name) {
+        return is_measure(bare, names);
+    }
+    match Statistic::split(name).filter(|(measure, _)| is_measure(measure, names)) {
+        Some((measure, Statistic::Mean)) => !is_in_summary(measure, names),
+        Some((_, Statistic::Rate)) => is_measure(name, names),
+        Some(_) => false,
+        None => true,
+    }
+}
+
+/// Data that vary within a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Series<'a> {
+    /// A statistic of the samples of a measure.
+    Samples(&'a str, Statistic),
+    /// A column of counters.csv.
+    Counter(&'a str),
+}
+
+impl<'a> Series<'a> {
+    /// The meaning of a name. The program's measures come before the engine's counters.
+    pub fn named(name: &'a str, measures: &BTreeSet<&str>) -> Option<Series<'a>> {
+        let mut readings = std::iter::once((name, Statistic::Mean)).chain(Statistic::split(name));
+        if let Some((measure, statistic)) = readings.find(|(measure, _)| measures.contains(measure)) {
+            return Some(Series::Samples(measure, statistic));
+        }
+        let counter = name.strip_prefix(ENGINE).unwrap_or(name);
+        COLUMNS.split(',').skip(1).find(|column| *column == counter).map(Series::Counter)
+    }
 }
 
 #[cfg(test)]
@@ -95,13 +216,18 @@ mod tests {
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
         write("summary.json", r#"{"instances": 1, "duration_seconds": 2.5}"#);
         let samples =
-            ["duration,10", "duration,20", "hops,1", "hops.count,7"].map(|sample| format!("1,1,{sample},\n"));
+            ["duration,10", "duration,20", "hops,1", "hops.count,7", "hops.rate,9", "retry.count,3"].map(|sample| format!("1,1,{sample},\n"));
         write("samples.csv", &format!("seconds,instance,measure,value,key\n{}", samples.concat()));
         parts::keep_parts(folder.path(), "r1").unwrap();
         let figures = of_run(folder.path());
         let value = |name: &str| figures[name];
-        assert_eq!([value("duration"), value("duration.mean"), value("duration.median")], [2.5, 15.0, 15.0]);
+        assert_eq!([value("engine.duration"), value("duration"), value("duration.mean")], [2.5, 15.0, 15.0]);
+        assert_eq!([value("duration.rate"), value("hops.rate")], [0.8, 9.0]);
         assert_eq!([value("hops"), value("hops.count"), value("hops.count.mean")], [1.0, 1.0, 7.0]);
+        let names: BTreeSet<&str> = figures.keys().map(String::as_str).collect();
+        let summary: Vec<&str> = names.iter().copied().filter(|name| is_in_summary(name, &names)).collect();
+        assert_eq!(summary, ["duration", "engine.duration", "hops", "hops.count.mean", "hops.rate", "retry.count"]);
+        assert_eq!(measures_in(&names), ["duration", "hops", "hops.count", "hops.rate", "retry.count"].into());
     }
 
     #[test]

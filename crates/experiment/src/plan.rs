@@ -7,8 +7,9 @@ use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
 
+use crate::design::Combination;
 use crate::engine::Engine;
-use crate::factor::{Factor, Level, Role};
+use crate::factor::{Factor, Setting, Role};
 use crate::file::Experiment;
 
 /// Hashes of the programs.
@@ -20,8 +21,8 @@ pub struct PlannedRun {
     /// Name of its folder: a hash of the program and everything that decides the run.
     pub id: String,
     pub seed: u64,
-    /// Name of each factor's level. A key that other levels of a factor change has an empty name.
-    pub levels: BTreeMap<String, String>,
+    /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
+    pub levels: Combination,
     pub app: PathBuf,
     /// Hash of the program.
     pub program: String,
@@ -33,14 +34,14 @@ pub struct PlannedRun {
 
 /// All runs. The first seed of every combination comes first, so that a first answer comes early.
 pub fn all_runs(experiment: &Experiment, programs: &Programs) -> Vec<PlannedRun> {
-    let mut combinations: Vec<Vec<&Level>> = vec![Vec::new()];
+    let mut combinations: Vec<Vec<&Setting>> = vec![Vec::new()];
     for factor in &experiment.factors {
         combinations = combinations
             .into_iter()
             .flat_map(|before| factor.levels.iter().map(move |level| [before.clone(), vec![level]].concat()))
             .collect();
     }
-    let planned = |levels: &Vec<&Level>| planned(experiment, programs, levels);
+    let planned = |levels: &Vec<&Setting>| planned(experiment, programs, levels);
     let mut combinations: Vec<PlannedRun> = combinations.iter().map(planned).collect();
     combinations.sort_by_key(PlannedRun::instances);
     let with_seed = |seed: u64| combinations.iter().map(move |run| run.with_seed(experiment.engine, seed));
@@ -48,7 +49,7 @@ pub fn all_runs(experiment: &Experiment, programs: &Programs) -> Vec<PlannedRun>
 }
 
 /// The word for a level on the command line of the engine. A level without a value leaves the option out.
-pub fn option_word(engine: Engine, factor: &Factor, level: &Level) -> Option<String> {
+pub fn option_word(engine: Engine, factor: &Factor, level: &Setting) -> Option<String> {
     let flag = factor.option(engine);
     match level.value.as_str() {
         "" => None,
@@ -58,12 +59,12 @@ pub fn option_word(engine: Engine, factor: &Factor, level: &Level) -> Option<Str
     }
 }
 
-fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Level]) -> PlannedRun {
+fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Setting]) -> PlannedRun {
     let mut run = PlannedRun::default();
     run.levels.extend(experiment.names().into_iter().map(|name| (name.to_owned(), String::new())));
     // Keys of their own come first. Levels that change several keys replace them, or add to them.
     let factors = || experiment.factors.iter().zip(chosen.iter().copied());
-    let mut settings: Vec<(&Factor, &Level)> =
+    let mut settings: Vec<(&Factor, &Setting)> =
         factors().filter(|(factor, _)| factor.role != Role::Together).collect();
     for (factor, level) in factors().filter(|(factor, _)| factor.role == Role::Together) {
         run.levels.insert(factor.name.clone(), level.name.clone());
@@ -76,8 +77,8 @@ fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Level]) -> P
         }
     }
     for (factor, level) in settings {
-        if let Some(name) = run.levels.get_mut(&factor.name) {
-            name.clone_from(&level.name);
+        if let Some(level) = experiment.design.levels(&factor.name).and_then(|all| all.find(&level.name)) {
+            run.levels.insert(factor.name.clone(), level.to_string());
         }
         match factor.role {
             Role::Argument => run.arguments.push(format!("{}={}", factor.name, level.value)),
@@ -122,6 +123,7 @@ pub fn part_of(all: &[PlannedRun], number: usize, parts: usize) -> Vec<&PlannedR
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::design::Design;
 
     fn runs(sizes: &[u64], seeds: u64) -> Vec<PlannedRun> {
         let run = |(seed, size): (u64, &u64)| {
@@ -134,12 +136,12 @@ mod tests {
     #[test]
     fn levels_that_change_together_replace_single_values() {
         let factor =
-            |name: &str, role, levels: Vec<Level>| Factor { name: name.into(), line: 1, role, levels };
-        let level = |name: &str| Level { name: name.into(), value: name.into(), ..Level::default() };
-        let sets = |sets: Vec<Factor>, name: &str| Level { name: name.into(), sets, ..Level::default() };
+            |name: &str, role, levels: Vec<Setting>| Factor { name: name.into(), line: 1, role, levels };
+        let level = |name: &str| Setting { name: name.into(), value: name.into(), ..Setting::default() };
+        let sets = |sets: Vec<Factor>, name: &str| Setting { name: name.into(), sets, ..Setting::default() };
         let size = |size: &str| factor("instances", Role::Option, vec![level(size)]);
         let rounds = factor("rounds", Role::Argument, vec![level("3")]);
-        let experiment = Experiment {
+        let mut experiment = Experiment {
             factors: vec![
                 factor("app", Role::App, vec![level("a.lua")]),
                 factor("for", Role::Option, vec![level("40s")]),
@@ -153,6 +155,7 @@ mod tests {
             seeds: vec![1],
             ..Experiment::default()
         };
+        experiment.design = Design::of(&experiment.factors);
         let runs = all_runs(&experiment, &Programs::new());
         let plain = |run: &PlannedRun| {
             (run.options.join(" "), run.arguments.join(" "), run.levels["instances"].clone())

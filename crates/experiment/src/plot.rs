@@ -1,12 +1,15 @@
 //! The plots of an experiment's file.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use splay_engines::failure::Failure;
 use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::DeValue;
 
+use crate::decimal::ROUNDING_ERROR;
+use crate::design::Combination;
 use crate::source::{Lines, in_order, text_of};
 
 /// A plot of the report.
@@ -19,7 +22,9 @@ pub struct Plot {
     /// Factor with a panel for each of its levels.
     pub panels: Option<String>,
     /// Level of a factor to which the plot is restricted.
-    pub only: BTreeMap<String, String>,
+    pub only: Combination,
+    /// Replaces that of the file.
+    pub warm_up: Option<Duration>,
     pub title: Option<String>,
     pub x: Axis,
     pub y: Axis,
@@ -33,8 +38,10 @@ pub struct Plot {
 pub enum PlotKind {
     /// A metric of each run over the levels of a factor: mean and confidence interval over the seeds.
     Metric { x: String, y: String },
-    /// A counter of the engine or a measure over time, in intervals of N seconds.
-    Time { y: String, every: f64 },
+    /// One metric against another, with a point for each level of a factor.
+    Versus { x: String, y: String, along: String },
+    /// A counter of the engine or a measure over time, in intervals of this length.
+    Time { y: String, every: Duration },
     /// A measure over its key.
     Key { measure: String },
     /// Distribution of the samples of a measure, all seeds together.
@@ -72,13 +79,13 @@ pub struct Reference {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReferenceSource {
-    /// A CSV file beside the experiment's.
+    /// A table beside the experiment's.
     File(String),
     /// A Lua expression in `x`.
     Formula(String),
 }
 
-/// How far an measured value may be from the reference.
+/// How far a measured value may be from the reference.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Tolerance {
     Absolute(f64),
@@ -86,14 +93,17 @@ pub enum Tolerance {
     Relative(f64),
 }
 
+/// Relative error of a sum of floating-point numbers.
+const LAST_BITS: f64 = 1e-12;
+
 impl Tolerance {
-    pub fn allows(self, reference: f64, own: f64) -> bool {
-        // The last bit of a difference is no difference.
+    pub fn allows(self, reference: f64, measured: f64) -> bool {
         let allowed = match self {
             Tolerance::Absolute(most) => most,
             Tolerance::Relative(share) => share * reference.abs(),
         };
-        (own - reference).abs() <= allowed * (1.0 + 1e-9)
+        // The last bits of a mean are no difference.
+        (measured - reference).abs() <= allowed * (1.0 + ROUNDING_ERROR) + reference.abs() * LAST_BITS
     }
 }
 
@@ -107,14 +117,16 @@ impl std::fmt::Display for Tolerance {
 }
 
 /// All keys of a plot.
-const KEYS: [&str; 22] = [
+const KEYS: [&str; 24] = [
     "x",
     "y",
+    "along",
     "cdf",
     "histogram",
     "by",
     "panels",
     "only",
+    "warm_up",
     "title",
     "x_label",
     "y_label",
@@ -136,18 +148,36 @@ impl Plot {
     /// Names of x and y in the data of the plot, and in files with references.
     pub fn columns(&self) -> [&str; 2] {
         match &self.kind {
-            PlotKind::Metric { x, y } => [x, y],
+            PlotKind::Metric { x, y } | PlotKind::Versus { x, y, .. } => [x, y],
             PlotKind::Time { y, .. } => ["seconds", y],
             PlotKind::Key { measure } => ["key", measure],
             PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => [measure, "share"],
         }
     }
 
-    /// Whether the plot tells the levels of a factor apart, or has only one of them.
-    pub fn names(&self, factor: &str) -> bool {
-        let is_x = matches!(&self.kind, PlotKind::Metric { x, .. } if x == factor);
-        let lines = [&self.by, &self.panels];
-        is_x || lines.into_iter().flatten().any(|name| name == factor) || self.only.contains_key(factor)
+    /// The factors whose levels the plot tells apart.
+    pub fn factors(&self) -> Vec<&str> {
+        let along = match &self.kind {
+            PlotKind::Metric { x: factor, .. } | PlotKind::Versus { along: factor, .. } => Some(factor),
+            _ => None,
+        };
+        along.into_iter().chain(&self.by).chain(&self.panels).map(String::as_str).collect()
+    }
+
+    /// The metrics, measures or counters that the plot shows.
+    pub fn measured(&self) -> Vec<&str> {
+        let [x, y] = self.columns();
+        match self.kind {
+            PlotKind::Versus { .. } => vec![x, y],
+            PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![x],
+            PlotKind::Metric { .. } | PlotKind::Time { .. } | PlotKind::Key { .. } => vec![y],
+        }
+    }
+
+    /// The metrics among them, which have one value for each run.
+    pub fn metrics(&self) -> Vec<&str> {
+        let has_metrics = matches!(self.kind, PlotKind::Metric { .. } | PlotKind::Versus { .. });
+        if has_metrics { self.measured() } else { Vec::new() }
     }
 
     pub fn read(lines: &Lines<'_>, item: &Spanned<DeValue<'_>>) -> Result<Plot, Failure> {
@@ -173,8 +203,9 @@ impl Plot {
                 ("reference", DeValue::Table(named)) => {
                     for (name, value) in in_order(named) {
                         let text = text_of(value.get_ref())
-                            .ok_or_else(|| lines.error(at, "a reference is a CSV file or a formula"))?;
-                        references.push(Reference::of(name.get_ref(), text));
+                            .ok_or_else(|| lines.error(at, "a reference is a file or a formula"))?;
+                        let source = ReferenceSource::of(lines, text);
+ references.push(Reference { name: name.get_ref().to_string(), source });
                     }
                 }
                 (name @ ("x_range" | "y_range"), value) => {
@@ -201,17 +232,23 @@ impl Plot {
             }
         }
         if let Some((_, text)) = texts.remove("reference") {
-            let name = if text.ends_with(".csv") { "reference".to_owned() } else { text.clone() };
-            references.push(Reference::of(&name, text));
+            let source = ReferenceSource::of(lines, text.clone());
+            let name = if matches!(source, ReferenceSource::File(_)) { "reference".to_owned() } else { text };
+            references.push(Reference { name, source });
         }
         let widths = [texts.get("every").map(|every| every.0), texts.get("bin").map(|bin| bin.0)];
+        let mut time = |name: &str| texts.remove(name).map(|(at, text)| lines.duration(at, name, &text)).transpose();
+        let (warm_up, every) = (time("warm_up")?, time("every")?.unwrap_or(Duration::from_secs(1)));
+        if every.is_zero() {
+            return Err(lines.error(widths[0].unwrap_or(line), "`every` must be a time above 0"));
+        }
         let mut number = |name: &str, default: f64| match texts.remove(name) {
             None => Ok(default),
             Some((at, text)) => positive(&text)
                 .ok_or_else(|| lines.error(at, format!("`{name}` must be a number above 0, not `{text}`"))),
         };
         let [x_times, y_times] = [number("x_times", 1.0)?, number("y_times", 1.0)?];
-        let (every, bin) = (number("every", 1.0)?, number("bin", 1.0)?);
+        let bin = number("bin", 1.0)?;
         let mut choice = |name: &str, known: &[&str]| match texts.remove(name) {
             None => Ok(String::new()),
             Some((_, text)) if known.contains(&text.as_str()) => Ok(text),
@@ -251,6 +288,11 @@ impl Plot {
             (Some(x), Some(y), None, None) => PlotKind::Metric { x, y },
             _ => return Err(lines.error(line, "a plot has either `x` and `y`, or `cdf`, or `histogram`")),
         };
+        let kind = match (kind, text("along")) {
+            (kind, None) => kind,
+            (PlotKind::Metric { x, y }, Some(along)) => PlotKind::Versus { x, y, along },
+            _ => return Err(lines.error(line, "`along` needs a metric in `x` and in `y`")),
+        };
         let needs = [matches!(kind, PlotKind::Time { .. }), matches!(kind, PlotKind::Histogram { .. })];
         for ((at, needed), message) in
             widths.into_iter().zip(needs).zip(["`every` needs x = \"time\"", "`bin` needs `histogram`"])
@@ -261,15 +303,18 @@ impl Plot {
         }
         let by = text("by");
         let (panels, title) = (text("panels"), text("title"));
-        Ok(Plot { line, kind, by, panels, only, title, x: x_axis, y: y_axis, size, references, tolerance })
+        Ok(Plot { line, kind, by, panels, only, warm_up, title, x: x_axis, y: y_axis, size, references, tolerance })
     }
 }
 
-impl Reference {
-    fn of(name: &str, text: String) -> Reference {
-        let is_file = text.ends_with(".csv");
-        let source = if is_file { ReferenceSource::File(text) } else { ReferenceSource::Formula(text) };
-        Reference { name: name.to_owned(), source }
+impl ReferenceSource {
+    /// A text is a file if that exists, or if it has an ending such as `.csv`. The ending of `2 * math.pi` is none.
+    fn of(lines: &Lines<'_>, text: String) -> ReferenceSource {
+        let has_ending = text.rsplit_once('.').is_some_and(|(_, ending)| {
+            !ending.is_empty() && ending.chars().all(char::is_alphabetic) && !["pi", "huge"].contains(&ending)
+        });
+        let is_file = has_ending || lines.path.with_file_name(&text).is_file();
+        if is_file { ReferenceSource::File(text) } else { ReferenceSource::Formula(text) }
     }
 }
 
@@ -289,7 +334,7 @@ fn tolerance(text: &str) -> Option<Tolerance> {
 
 fn range(value: &DeValue<'_>) -> Option<(f64, f64)> {
     let DeValue::Array(ends) = value else { return None };
-    let ends: Vec<f64> = ends.iter().filter_map(|end| text_of(end.get_ref())?.parse().ok()).collect();
+    let ends: Vec<f64> = ends.iter().map(|end| text_of(end.get_ref())?.parse().ok()).collect::<Option<_>>()?;
     match ends[..] {
         [first, last] if first < last && (last - first).is_finite() => Some((first, last)),
         _ => None,

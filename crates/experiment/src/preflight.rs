@@ -11,7 +11,7 @@ use splay_engines::pool::own_command;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
-use crate::factor::{Factor, Level, Role};
+use crate::factor::{Factor, Setting, Role};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
 
@@ -47,12 +47,12 @@ impl Loaded {
     pub fn check_levels(&self) -> Result<(), Failure> {
         let (experiment, engine) = (&self.experiment, self.experiment.engine);
         let examples = examples(experiment);
-        let all: Vec<&Level> = examples
+        let all: Vec<&Setting> = examples
             .iter()
             .filter(|example| example.factor().name == "instances")
             .map(|example| example.options[example.checked].1)
             .collect();
-        let size = |level: &&&Level| level.value.parse::<u64>().unwrap_or_default();
+        let size = |level: &&&Setting| level.value.parse::<u64>().unwrap_or_default();
         let (least, most) = (all.iter().min_by_key(size), all.iter().max_by_key(size));
         for example in &examples {
             let (factor, level) = example.options[example.checked];

@@ -1,21 +1,25 @@
 //! The report of an experiment: a table for the terminal, plots, and one page that holds all of it.
 
+mod mistakes;
 mod page;
+mod points;
+mod references;
 mod series;
+mod view;
+mod x_axis;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use splay_chart::number;
 use splay_engines::failure::Failure;
-use splay_model::similarity::most_similar;
 
+use crate::comparison::{Compared, Comparison};
 use crate::file::Experiment;
 use crate::interval::Estimate;
 use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
-use crate::reference::Compared;
 use crate::store::{RunRecord, Store};
 use crate::table::Rows;
 use crate::tables;
@@ -38,39 +42,6 @@ impl Report<'_> {
         self.records.iter().flat_map(|record| record.figures.keys().map(String::as_str)).collect()
     }
 
-    /// Plots of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
-    pub fn unmeasured(&self, who: &str) -> Vec<(usize, String)> {
-        let succeeded = || self.records.iter().filter(|record| record.succeeded());
-        let Some(first) = succeeded().next() else { return Vec::new() };
-        let counters = metrics::counters(&self.store.run(&first.id));
-        let figures = self.metric_names();
-        let mut wrong = Vec::new();
-        let measures: Vec<&str> = figures.iter().filter_map(|name| name.strip_suffix(".count")).collect();
-        for plot in &self.experiment.plots {
-            let (name, known): (&str, Vec<&str>) = match &plot.kind {
-                PlotKind::Metric { y, .. } => (y, figures.iter().copied().collect()),
-                PlotKind::Time { y, .. } => {
-                    (y, counters.keys().map(String::as_str).chain(measures.iter().copied()).collect())
-                }
-                PlotKind::Key { measure }
-                | PlotKind::Distribution { measure }
-                | PlotKind::Histogram { measure, .. } => (measure, measures.clone()),
-            };
-            if !known.contains(&name) && figures.contains(name) {
-                wrong.push((
-                    plot.line,
-                    format!("`{name}` is a metric with one value for each run, and this plot needs samples or a counter"),
-                ));
-            } else if !known.contains(&name) && !self.undefined.contains(name) {
-                let near = most_similar(name, known.iter().copied());
-                let hint = near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default();
-                let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };
-                wrong.push((plot.line, format!("{who} `{name}`{hint} (there is {known})")));
-            }
-        }
-        wrong
-    }
-
     /// Factors with several levels.
     pub fn varied(&self) -> Vec<&str> {
         let factors = self.experiment.factors.iter().filter(|factor| factor.levels.len() > 1);
@@ -80,20 +51,15 @@ impl Report<'_> {
     /// Metrics that the plots show; without plots, the mean of each measure and the counters.
     pub fn shown_metrics(&self) -> Vec<&str> {
         let mut shown: Vec<&str> = Vec::new();
-        for plot in &self.experiment.plots {
-            let name = match &plot.kind {
-                PlotKind::Metric { y, .. } => y,
-                PlotKind::Key { measure }
-                | PlotKind::Distribution { measure }
-                | PlotKind::Histogram { measure, .. } => measure,
-                PlotKind::Time { .. } => continue,
-            };
-            if !shown.contains(&name.as_str()) {
+        let plots = self.experiment.plots.iter().filter(|plot| !matches!(plot.kind, PlotKind::Time { .. }));
+        for name in plots.flat_map(Plot::measured) {
+            if !shown.contains(&name) {
                 shown.push(name);
             }
         }
         if shown.is_empty() {
-            shown = self.metric_names().into_iter().filter(|name| !name.contains('.')).collect();
+            let names = self.metric_names();
+            shown.extend(names.iter().filter(|name| metrics::is_in_summary(name, &names)));
         }
         shown
     }
@@ -134,7 +100,7 @@ impl Report<'_> {
         let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.clone().unwrap_or_default());
         let [x, _] = plot.columns();
         let row = |one: &Compared| {
-            let own = one.own.map_or("-".to_owned(), number);
+            let own = one.measured.map_or("-".to_owned(), number);
             let far = if one.is_near { "" } else { " !" };
             [one.panel.clone(), one.line.clone(), one.x.clone(), number(one.reference), own + far]
         };
@@ -154,7 +120,7 @@ impl Report<'_> {
 
     /// Writes plots with their data, `runs.csv` and the page. Returns the page's file, and the comparisons of each plot
     /// with its references.
-    pub fn write(&self) -> Result<(PathBuf, Vec<Vec<Compared>>), Failure> {
+    pub fn write(&self) -> Result<(PathBuf, Vec<Comparison>), Failure> {
         let folder = self.store.folder();
         let (mut pictures, mut comparisons) = (Vec::new(), Vec::new());
         for (at, plot) in self.experiment.plots.iter().enumerate() {
@@ -200,19 +166,6 @@ impl Report<'_> {
                 .expect("writing into memory does not fail");
         }
         writer.into_inner().expect("writing into memory does not fail")
-    }
-
-    /// Plots that show a metric of the engine while the program measures something of the same name.
-    pub fn ambiguous(&self) -> Vec<(usize, String)> {
-        let names = self.metric_names();
-        let ambiguous = self.experiment.plots.iter().filter_map(|plot| {
-            let PlotKind::Metric { y, .. } = &plot.kind else { return None };
-            let is_both =
-                metrics::OF_ENGINE.contains(&y.as_str()) && names.contains(format!("{y}.count").as_str());
-            let message = format!("`{y}` is the metric of the engine; that of the program is `{y}.mean`");
-            is_both.then_some((plot.line, message))
-        });
-        ambiguous.collect()
     }
 }
 

@@ -2,8 +2,10 @@
 
 use std::borrow::Cow;
 use std::path::Path;
+use std::time::Duration;
 
 use splay_engines::failure::Failure;
+use splay_model::quantity::duration;
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -20,6 +22,11 @@ impl Lines<'_> {
 
     pub fn at(&self, offset: usize) -> usize {
         self.text.as_bytes()[..offset.min(self.text.len())].iter().filter(|&&byte| byte == b'\n').count() + 1
+    }
+
+    /// Parses the text of a key as a time.
+    pub fn duration(&self, line: usize, key: &str, text: &str) -> Result<Duration, Failure> {
+        duration(text).map_err(|why| self.error(line, format!("`{key}`: {why}")))
     }
 
     pub fn error(&self, line: usize, message: impl Into<String>) -> Failure {

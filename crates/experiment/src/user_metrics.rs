@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ use splay_engines::input::program_files::read_file;
 
 use crate::metrics::{self, Sample};
 use crate::read_files::ReadFiles;
-use crate::store::{RunRecord, Store};
+use crate::store::{DEFINITIONS, RunRecord, Store};
 
 /// The program that calls the user's function.
 const RUNNER: &str = include_str!("figures.lua");
@@ -88,10 +89,13 @@ pub fn add<'a>(
     file: &Path,
     store: &Store,
     records: impl Iterator<Item = &'a mut RunRecord>,
+    warm_up: Duration,
 ) -> Result<BTreeSet<String>, Failure> {
     let mut undefined = BTreeSet::new();
     let definition = read_file(file)?;
-    let definition = hex::encode(Sha256::digest([RUNNER.as_bytes(), &definition].concat()));
+    // These decide the argument of the function.
+    let settings = format!("{DEFINITIONS} {warm_up:?}");
+    let definition = hex::encode(Sha256::digest([RUNNER.as_bytes(), settings.as_bytes(), &definition].concat()));
     let is_current = |kept: &Kept| {
         kept.definition == definition && kept.read_files.first_change(file, &store.working_folder).is_none()
     };
@@ -115,7 +119,7 @@ pub fn add<'a>(
     for record in &missing {
         let results = store.run(&record.id);
         let mut samples: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
-        for sample in metrics::samples(&results) {
+        for sample in metrics::samples(&results).into_iter().filter(|sample| sample.is_after(warm_up)) {
             samples.entry(sample.measure.clone()).or_default().push(sample);
         }
         let RunRecord { id, seed, levels, figures, .. } = &**record;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::table::cell::{is_missing, number};
 use crate::table::{Column, Table, TableError, counted};
+use crate::text::composed;
 
 /// A row of reference data. Its numbers have a decimal point.
 #[derive(Debug, Clone, PartialEq)]
@@ -14,45 +15,67 @@ pub struct ReferenceRow {
     pub x: String,
     /// The value.
     pub y: f64,
-    /// The factors that have a column, and their levels.
+    /// The factors that have a column, and their levels. An empty cell gives none.
     pub levels: BTreeMap<String, String>,
 }
 
 /// Reads the rows that have a value. The note says in one line how the table was understood.
 ///
-/// `factor` returns the factor that a header names.
+/// A value can be followed by `y_unit`. `factor` returns the factor that a header names.
 pub fn read(
     text: &str,
     [x, y]: [&str; 2],
+    y_unit: Option<&str>,
     factor: impl Fn(&str) -> Option<String>,
 ) -> Result<(Vec<ReferenceRow>, String), TableError> {
     let table = Table::read(text, Some(true))?;
     let columns = table.columns()?;
     let (x, y) = (table.column(&columns, x)?, table.column(&columns, y)?);
-    let others = columns.iter().filter(|column| ![x.index, y.index].contains(&column.index));
-    let factors: Vec<(String, &Column<'_>)> =
-        others.filter_map(|column| Some((factor(column.name)?, column))).collect();
+    let (mut factors, mut unused) = (Vec::new(), Vec::new());
+    for column in columns.iter().filter(|column| ![x.index, y.index].contains(&column.index)) {
+        match factor(column.name) {
+            Some(name) if factors.iter().any(|(other, _)| *other == name) => {
+                return Err(table.rows[0].error("columns", format!("several are called `{name}`")));
+            }
+            Some(name) => factors.push((name, column)),
+            None if column.values().next().is_some() => unused.push(column.to_string()),
+            None => {}
+        }
+    }
     for column in factors.iter().map(|(_, column)| *column).chain([x, y]) {
         Column::check_decimal_marks(&[column], table.separator, false)?;
     }
-    let plain =
-        |cell: &str| if number(cell).is_some() { cell.replace(',', ".") } else { cell.replace("\"\"", "\"") };
     let mut rows = Vec::new();
     for row in table.body().iter().filter(|row| !is_missing(y.cell(row))) {
-        let value = number(y.cell(row)).filter(|value| value.is_finite());
+        let cell = y.cell(row);
+        let digits = y_unit.and_then(|unit| cell.strip_suffix(unit)).map_or(cell, str::trim_end);
+        let value = number(digits).filter(|value| value.is_finite());
+        let levels = factors.iter().map(|(name, column)| (name.clone(), level_text(column.cell(row))));
         rows.push(ReferenceRow {
             line: row.line,
-            x: plain(x.cell(row)),
-            y: value.ok_or_else(|| y.error(row, format!("`{}` is not a number", y.cell(row))))?,
-            levels: factors.iter().map(|(name, column)| (name.clone(), plain(column.cell(row)))).collect(),
+            x: level_text(x.cell(row)),
+            y: value.ok_or_else(|| y.error(row, format!("`{cell}` is not a number")))?,
+            levels: levels.filter(|(_, level)| !level.is_empty()).collect(),
         });
     }
     if rows.is_empty() {
         return Err(y.error(&table.rows[0], "has no value"));
     }
     let by: String = factors.iter().map(|(_, column)| format!(" and {column}")).collect();
-    let note = format!("{y} by {x}{by}; {}{}", counted(rows.len(), "value"), table.skipped());
+    let mut note = format!("{y} by {x}{by}; {}{}", counted(rows.len(), "value"), table.skipped());
+    if rows.len() < table.body().len() {
+        note += &format!("; {} without a value", counted(table.body().len() - rows.len(), "row"));
+    }
+    if !unused.is_empty() {
+        note += &format!("; not used: {}", unused.join(", "));
+    }
     Ok((rows, note))
+}
+
+/// The text of a cell as an experiment's file would have it: `2,5 ms` becomes `2.5 ms`.
+fn level_text(cell: &str) -> String {
+    let digits = &cell[..cell.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1)];
+    if number(digits).is_some() { cell.replacen(',', ".", digits.matches(',').count()) } else { composed(cell).replace("\"\"", "\"") }
 }
 
 #[cfg(test)]
@@ -60,7 +83,7 @@ mod tests {
     use super::*;
 
     fn hops(text: &str) -> Result<Vec<(String, f64)>, String> {
-        let (rows, _) = read(text, ["n", "hops"], |_| None).map_err(|error| error.to_string())?;
+        let (rows, _) = read(text, ["n", "hops"], Some("%"), |_| None).map_err(|error| error.to_string())?;
         Ok(rows.into_iter().map(|row| (row.x, row.y)).collect())
     }
 
@@ -70,6 +93,7 @@ mod tests {
             "# a source; with, marks\nn,hops\n16,2.5\n  \n64,\n",
             "sep=;\r\nN;Hops\r\n16;2,5\r\n64;\r\n;\r\n",
             "Figure 10,\nn,hops,\n16,2.5,\n64,n/a,\n",
+            "n,hops\n16,2.5 %\n",
             "n\thops\n16\t2.5\n64\t\n",
             "\"n\", \"hops\"\n16, \"2,5\"\n64,\"\"",
         ] {
@@ -95,8 +119,8 @@ mod tests {
     #[test]
     fn the_note_names_the_columns_that_count() {
         let factor = |name: &str| (name == "app").then(|| name.to_owned());
-        let (rows, note) = read("app,n,source,hops\nchord,16,paper,2\n", ["n", "hops"], factor).unwrap();
+        let (rows, note) = read("app,n,source,hops\nchord,16,paper,2\nchord,64,,NA\n", ["n", "hops"], None, factor).unwrap();
         assert_eq!(rows[0].levels, [("app".to_owned(), "chord".to_owned())].into());
-        assert_eq!(note, "`hops` by `n` and `app`; 1 value");
+        assert_eq!(note, "`hops` by `n` and `app`; 1 value; 1 row without a value; not used: `source`");
     }
 }

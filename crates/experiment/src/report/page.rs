@@ -9,7 +9,7 @@ use splay_engines::shipped;
 use splay_plot::svg::escape;
 
 use super::Report;
-use crate::reference::Compared;
+use crate::comparison::Comparison;
 use crate::store::RunRecord;
 use crate::table::Rows;
 
@@ -26,7 +26,7 @@ impl Report<'_> {
         rows_in_html(&self.table())
     }
 
-    pub(super) fn page(&self, pictures: &[String], comparisons: &[Vec<Compared>]) -> String {
+    pub(super) fn page(&self, pictures: &[String], comparisons: &[Comparison]) -> String {
         let name = self.experiment.title.clone().unwrap_or_else(|| self.store.name());
         let mut page = format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{}</title>\n{STYLE}\n<h1>{}</h1>\n",
@@ -44,8 +44,8 @@ impl Report<'_> {
         );
         for (at, picture) in pictures.iter().enumerate() {
             let _ = writeln!(page, "<figure>{picture}</figure>");
-            if !comparisons[at].is_empty() {
-                let rows = self.comparison(&self.experiment.plots[at], &comparisons[at]);
+            if !comparisons[at].rows.is_empty() {
+                let rows = self.comparison(&self.experiment.plots[at], &comparisons[at].rows);
                 let _ = writeln!(page, "<table>\n{}</table>", rows_in_html(&rows));
             }
         }

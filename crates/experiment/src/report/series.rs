@@ -1,315 +1,141 @@
-//! The data of a plot: computes its lines from the runs, and adds the references.
+//! Assembles the chart of a plot from its lines and references, and says which data it cannot show.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 
-use splay_chart::{Chart, ChartAxis, Line, Panel, Point, Source, Style};
-use splay_engines::failure::Failure;
+use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style};
+use splay_engines::failure::{Failure, print_status};
 
-use super::Report;
-use crate::factor::{Factor, Level, Role};
-use crate::interval::Estimate;
-use crate::metrics::{self, Sample};
-use crate::plot::{Axis, Plot, PlotKind, ReferenceSource, Size};
-use crate::reference::{Compared, add_reference};
-use crate::store::RunRecord;
-
-/// Points of one run by place. The lines show their means over the runs.
-type Places = BTreeMap<u64, f64>;
-
-/// A number as a key that has the order of numbers.
-fn key_of(number: f64) -> u64 {
-    let bits = (number + 0.0).to_bits();
-    if number.is_sign_negative() && number != 0.0 { !bits } else { bits | 1 << 63 }
-}
-
-fn number_of(key: u64) -> f64 {
-    f64::from_bits(if key >> 63 == 1 { key & !(1 << 63) } else { !key })
-}
+use super::view::{View, level_in};
+use super::{Report, references};
+use crate::comparison::Comparison;
+use crate::decimal::product;
+use crate::evaluation::evaluate_again;
+use crate::metrics::{self, LIVE, Series};
+use crate::plot::{Axis, Plot, PlotKind, Size};
 
 impl Report<'_> {
-    /// The chart of a plot with its references, and the measured values beside those.
-    pub fn picture(&self, plot: &Plot) -> Result<(Chart, Vec<Compared>), Failure> {
-        let mut chart = self.chart(plot);
-        let is_file = |source: &ReferenceSource| matches!(source, ReferenceSource::File(_));
-        // A formula beside values is only a line for the eye.
-        let has_file = plot.references.iter().any(|reference| is_file(&reference.source));
-        let mut compared = Vec::new();
-        for reference in &plot.references {
-            let compares = is_file(&reference.source) || !has_file;
-            compared.extend(add_reference(&mut chart, self.experiment, plot, reference, compares)?);
+    /// The chart of a plot with its references, and the comparison with them.
+    pub fn picture(&self, plot: &Plot) -> Result<(Chart, Comparison), Failure> {
+        let mut records = Cow::Borrowed(&self.records[..]);
+        if let Some(warm_up) = plot.warm_up.filter(|own| *own != self.experiment.warm_up) {
+            evaluate_again(self.experiment, self.store, self.planned, records.to_mut(), warm_up)?;
         }
-        // Others may have measured more than this experiment asks for.
-        if compared.iter().any(|one| one.own.is_some()) {
-            compared.retain(|one| one.own.is_some());
+        let view = View::new(self, plot, &records);
+        let mut chart = view.chart()?;
+        for warning in view.warnings(&chart) {
+            print_status(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
         }
-        for one in &mut compared {
-            one.is_near =
-                one.own.zip(plot.tolerance).is_none_or(|(own, allowed)| allowed.allows(one.reference, own));
-        }
-        Ok((chart, compared))
+        let comparison = references::add(&view, &mut chart)?;
+        Ok((chart, comparison))
     }
+}
 
-    /// The own data of a plot.
-    pub fn chart(&self, plot: &Plot) -> Chart {
-        let chosen: Vec<&RunRecord> = self
-            .records
-            .iter()
-            .filter(|record| {
-                record.succeeded() && plot.only.iter().all(|(name, level)| record.levels[name] == *level)
-            })
-            .collect();
-        let (mut axes, style) = self.axes(plot);
-        let mut places = Vec::new();
-        if let PlotKind::Metric { x, .. } = &plot.kind {
-            places = places_of(self.experiment.factor(x).expect("checked when the file was read"));
-        }
-        if let PlotKind::Key { measure } = &plot.kind {
-            let all = chosen.iter().flat_map(|record| self.samples(record, measure));
-            let mut keys: Vec<String> = all.map(|sample| sample.key).collect();
-            keys.sort_unstable();
-            keys.dedup();
-            if keys.iter().any(|key| key.parse::<f64>().is_err()) {
-                places = keys;
+impl View<'_> {
+    /// The chart of the measured values. It has every planned line, also one without data.
+    fn chart(&self) -> Result<Chart, Failure> {
+        let plot = self.plot;
+        let mut panels = Vec::new();
+        for panel in self.planned_levels(&plot.panels, |_| true) {
+            let mut lines = Vec::new();
+            for line in self.planned_levels(&plot.by, |levels| level_in(levels, &plot.panels) == panel) {
+                let points = self.points(&self.records_of(panel, line))?;
+                lines.push(Line { name: line.to_owned(), points, source: Source::Measured, follows: None });
             }
+            panels.push(Panel { name: panel.to_owned(), lines });
         }
-        let panels = self.groups(&plot.panels, &chosen).into_iter().map(|(name, records)| {
-            let lines = self.groups(&plot.by, &records).into_iter().map(|(name, records)| {
-                let scaled = |point: Point| Point {
-                    x: if places.is_empty() { point.x * plot.x.times } else { point.x },
-                    y: point.y * plot.y.times,
-                    margin: point.margin.map(|margin| margin * plot.y.times),
-                    ..point
-                };
-                let points = self.points(plot, &places, &records).into_iter().map(scaled).collect();
-                Line { name, points, source: Source::Measured, follows: None }
-            });
-            Panel { name, lines: lines.collect() }
-        });
-        let mut panels: Vec<Panel> = panels.collect();
         if panels.is_empty() {
             panels.push(Panel::default());
         }
-        let only =
-            plot.only.iter().map(|(name, level)| format!("{name} {level}")).collect::<Vec<_>>().join(", ");
-        if !places.is_empty() {
-            axes[0].is_log = false;
-        }
-        let style = if let Style::Bars(width) = style { Style::Bars(width * plot.x.times) } else { style };
-        let [x, y] = axes;
-        Chart {
-            title: plot.title.clone().unwrap_or(only),
+        let only: Vec<String> = plot.only.iter().map(|(name, level)| format!("{name} {level}")).collect();
+        let [x, y] = self.axes();
+        Ok(Chart {
+            title: plot.title.clone().unwrap_or_else(|| only.join(", ")),
             x,
             y,
-            categories: places,
-            along: String::new(),
+            categories: self.x_axis.categories(),
+            along: if let PlotKind::Versus { along, .. } = &plot.kind { along.clone() } else { String::new() },
             legend: plot.by.clone().unwrap_or_default(),
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
-            style,
+            style: match plot.kind {
+                PlotKind::Metric { .. } | PlotKind::Versus { .. } | PlotKind::Key { .. } => Style::Points,
+                PlotKind::Time { .. } => Style::Curve,
+                PlotKind::Distribution { .. } => Style::Steps,
+                PlotKind::Histogram { bin, .. } => Style::Bars(product(bin, plot.x.times)),
+            },
             is_narrow: plot.size == Size::Column,
+        })
+    }
+
+    fn axes(&self) -> [ChartAxis; 2] {
+        let [x, y] = self.plot.columns();
+        let y_label = match (&self.plot.kind, self.series) {
+            (PlotKind::Distribution { .. } | PlotKind::Histogram { .. }, _) => "fraction of samples".to_owned(),
+            (PlotKind::Time { .. }, Some(Series::Counter(name))) if name != LIVE => format!("{y} per second"),
+            _ => y.to_owned(),
+        };
+        let mut x = chart_axis(x, x, &self.plot.x, self.x_axis.symbol());
+        x.is_log &= !self.x_axis.has_names();
+        [x, chart_axis(y, &y_label, &self.plot.y, None)]
+    }
+
+    /// Keys of the plot that have no effect, and data that the chart hides.
+    fn warnings(&self, chart: &Chart) -> Vec<String> {
+        let (plot, mut warnings) = (self.plot, Vec::new());
+        let numeric_keys = [("log", plot.x.is_log), ("x_times", plot.x.times != 1.0), ("x_range", plot.x.range.is_some())];
+        for (key, _) in numeric_keys.iter().filter(|(_, is_set)| *is_set && self.x_axis.has_names()) {
+            warnings.push(format!("`{key}` does not apply to x, whose levels are not all numbers of one kind"));
         }
-    }
-
-    /// The runs of each level of a factor; without one, all of them. Levels without a run are left out.
-    fn groups<'r>(
-        &self,
-        factor: &Option<String>,
-        records: &[&'r RunRecord],
-    ) -> Vec<(String, Vec<&'r RunRecord>)> {
-        let Some(factor) = factor.as_ref().and_then(|name| self.experiment.factor(name)) else {
-            return vec![(String::new(), records.to_vec())];
-        };
-        let of = |level: &str| {
-            records.iter().copied().filter(|record| record.levels[&factor.name] == level).collect::<Vec<_>>()
-        };
-        let groups = factor.levels.iter().map(|level| (level.name.clone(), of(&level.name)));
-        groups.filter(|(_, records)| !records.is_empty()).collect()
-    }
-
-    fn axes(&self, plot: &Plot) -> ([ChartAxis; 2], Style) {
-        let share = "fraction of samples";
-        let [x, y] = plot.columns();
-        let (y_label, style) = match &plot.kind {
-            PlotKind::Metric { .. } | PlotKind::Key { .. } => (None, Style::Points),
-            PlotKind::Time { y, .. } => (self.is_counter(y).then(|| format!("{y} per second")), Style::Curve),
-            PlotKind::Distribution { .. } => (Some(share.to_owned()), Style::Steps),
-            PlotKind::Histogram { bin, .. } => (Some(share.to_owned()), Style::Bars(*bin)),
-        };
-        let axis = |name: &str, label: Option<String>, axis: &Axis| {
-            let label = axis.label.clone().or(label).unwrap_or_else(|| name.to_owned());
-            let unit = axis.unit.as_ref().map(|unit| format!(" ({unit})")).unwrap_or_default();
-            ChartAxis { name: name.to_owned(), label: label + &unit, is_log: axis.is_log, range: axis.range }
-        };
-        ([axis(x, None, &plot.x), axis(y, y_label, &plot.y)], style)
-    }
-
-    fn is_counter(&self, name: &str) -> bool {
-        let first = self.records.iter().find(|record| record.succeeded());
-        first.is_some_and(|record| metrics::counters(&self.store.run(&record.id)).contains_key(name))
-    }
-
-    fn samples(&self, record: &RunRecord, measure: &str) -> impl Iterator<Item = Sample> {
-        let measure = measure.to_owned();
-        metrics::samples(&self.store.run(&record.id))
-            .into_iter()
-            .filter(move |sample| sample.measure == measure)
-    }
-
-    /// The points of a line, before they are scaled.
-    fn points(&self, plot: &Plot, places: &[String], records: &[&RunRecord]) -> Vec<Point> {
-        let all = |measure: &str| -> Vec<f64> {
-            records
-                .iter()
-                .flat_map(|record| self.samples(record, measure))
-                .map(|sample| sample.value)
-                .collect()
-        };
-        match &plot.kind {
-            PlotKind::Metric { x, y } => {
-                let factor = self.experiment.factor(x).expect("checked when the file was read");
-                let levels = factor.levels.iter().enumerate();
-                let point = |(place, level): (usize, &Level)| {
-                    let here = records.iter().filter(|record| record.levels[x] == level.name);
-                    let values: Vec<f64> = here.filter_map(|record| record.figures.get(y).copied()).collect();
-                    let estimate = Estimate::of(&values)?;
-                    let x = if places.is_empty() { level.name.parse().ok()? } else { place as f64 };
-                    Some(Point { x, y: estimate.mean, margin: estimate.margin, ..Point::default() })
-                };
-                let mut points: Vec<Point> = levels.filter_map(point).collect();
-                points.sort_by(|one, other| one.x.total_cmp(&other.x));
-                points
+        let points = chart.panels.iter().flat_map(|panel| &panel.lines).flat_map(|line| &line.points);
+        let hidden = points.filter(|point| chart.x.is_log && point.x <= 0.0 || chart.y.is_log && point.y <= 0.0).count();
+        if hidden > 0 {
+            warnings.push(format!("a logarithmic axis cannot show 0 or less, which hides {hidden} of the points"));
+        }
+        let names = self.report.metric_names();
+        for metric in plot.metrics().into_iter().filter(|metric| metrics::is_of_engine(metric, &names)) {
+            if !self.warm_up.is_zero() {
+                warnings.push(format!("`{metric}` covers the whole run: `warm_up` leaves out only samples"));
             }
-            PlotKind::Time { y, every } => {
-                let is_counter = self.is_counter(y);
-                let runs = records.iter().map(|record| {
-                    let rows: Vec<(f64, f64)> = if is_counter {
-                        metrics::counters(&self.store.run(&record.id)).remove(y).unwrap_or_default()
-                    } else {
-                        self.samples(record, y).map(|sample| (sample.seconds, sample.value)).collect()
-                    };
-                    let interval = |seconds: f64| {
-                        if *every == 1.0 && is_counter { seconds } else { (seconds / every).floor() * every }
-                    };
-                    means(rows.into_iter().map(|(seconds, value)| (interval(seconds), value)))
-                });
-                let mut points = over_runs(runs);
-                // Runs of different length: later times have fewer runs, and each counts those that it has.
-                points.iter_mut().for_each(|point| point.margin = None);
-                points
-            }
-            PlotKind::Key { measure } => {
-                let place = |key: &str| {
-                    if places.is_empty() {
-                        key.parse().ok()
-                    } else {
-                        places.binary_search_by(|place| place.as_str().cmp(key)).ok().map(|at| at as f64)
+        }
+        warnings.extend(self.incomplete_means(chart));
+        warnings
+    }
+
+    /// Names the first mean over a factor that lacks some of its runs, and counts the others.
+    fn incomplete_means(&self, chart: &Chart) -> Option<String> {
+        let (PlotKind::Metric { x: factor, .. } | PlotKind::Versus { along: factor, .. }) = &self.plot.kind else {
+            return None;
+        };
+        let (metrics, mut incomplete) = (self.plot.metrics(), Vec::new());
+        for panel in &chart.panels {
+            for line in &panel.lines {
+                let records = self.records_of(&panel.name, &line.name);
+                for level in self.report.experiment.levels(factor).iter() {
+                    let runs = || records.iter().filter(|record| record.levels[factor] == level.text());
+                    let n = runs().filter(|run| metrics.iter().all(|name| run.figures.contains_key(*name))).count();
+                    if n < runs().count() {
+                        let line = [&panel.name, &line.name].map(String::as_str).join(" ");
+                        let point = format!("{factor} {level} {}", line.trim());
+                        incomplete.push(format!("{n} of {} runs at {}", runs().count(), point.trim_end()));
                     }
-                };
-                over_runs(records.iter().map(|record| {
-                    let samples = self.samples(record, measure);
-                    means(samples.filter_map(|sample| Some((place(&sample.key)?, sample.value))))
-                }))
+                }
             }
-            PlotKind::Distribution { measure } => distribution(all(measure)),
-            PlotKind::Histogram { measure, bin } => histogram(&all(measure), *bin),
         }
+        let others = match incomplete.len() {
+            0 | 1 => String::new(),
+            count => format!("; {count} points lack runs"),
+        };
+        Some(format!("`{}` has a value in only {}{others}", metrics.join("` with `"), incomplete.first()?))
     }
 }
 
-/// Names of the places on the x axis, unless all levels are numbers.
-fn places_of(factor: &Factor) -> Vec<String> {
-    let is_number =
-        factor.role != Role::App && factor.levels.iter().all(|level| level.name.parse::<f64>().is_ok());
-    if is_number { Vec::new() } else { factor.levels.iter().map(|level| level.name.clone()).collect() }
-}
-
-/// The mean of the values at each place.
-fn means(values: impl Iterator<Item = (f64, f64)>) -> Places {
-    let mut sums: BTreeMap<u64, (f64, f64)> = BTreeMap::new();
-    for (place, value) in values {
-        let sum = sums.entry(key_of(place)).or_default();
-        *sum = (sum.0 + value, sum.1 + 1.0);
-    }
-    sums.into_iter().map(|(place, (sum, count))| (place, sum / count)).collect()
-}
-
-/// Several runs as one line: their mean at each place.
-fn over_runs(runs: impl Iterator<Item = Places>) -> Vec<Point> {
-    let mut values: BTreeMap<u64, Vec<f64>> = BTreeMap::new();
-    for (place, value) in runs.flatten() {
-        values.entry(place).or_default().push(value);
-    }
-    let point = |(place, values): (u64, Vec<f64>)| {
-        let estimate = Estimate::of(&values).expect("there is a value");
-        Point { x: number_of(place), y: estimate.mean, margin: estimate.margin, ..Point::default() }
+/// `unit` is that of the levels on the axis.
+fn chart_axis(name: &str, default_label: &str, axis: &Axis, unit: Option<&str>) -> ChartAxis {
+    let label = axis.label.as_deref().unwrap_or(default_label);
+    let is_named = |unit: &&str| label.split([' ', '(', ')', '[', ']', '/']).any(|word| word == *unit);
+    let label = match axis.unit.as_deref().or(unit.filter(|unit| !is_named(unit))) {
+        Some(unit) => format!("{label} ({unit})"),
+        None => label.to_owned(),
     };
-    values.into_iter().map(point).collect()
-}
-
-/// The distribution of values: at each of them, the share of values up to it. At most about 400 steps.
-fn distribution(mut values: Vec<f64>) -> Vec<Point> {
-    const STEPS: usize = 400;
-    values.sort_by(f64::total_cmp);
-    let count = values.len();
-    let (mut steps, mut next) = (Vec::new(), 0);
-    for (rank, &x) in values.iter().enumerate() {
-        let is_last_of_value = values.get(rank + 1) != Some(&x);
-        if is_last_of_value && (rank >= next || rank + 1 == count) {
-            steps.push(Point::new(x, (rank + 1) as f64 / count as f64));
-            next = rank + count.div_ceil(STEPS);
-        }
-    }
-    steps
-}
-
-/// The share of the values in each interval of this width around its multiples.
-fn histogram(values: &[f64], bin: f64) -> Vec<Point> {
-    let mut counts: BTreeMap<u64, f64> = BTreeMap::new();
-    for value in values {
-        *counts.entry(key_of((value / bin).round() * bin)).or_default() += 1.0;
-    }
-    let share = |count: f64| count / values.len() as f64;
-    counts.into_iter().map(|(x, count)| Point::new(number_of(x), share(count))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn places(points: &[Point]) -> Vec<(f64, f64)> {
-        points.iter().map(|point| (point.x, point.y)).collect()
-    }
-
-    #[test]
-    fn keys_have_the_order_of_numbers() {
-        let numbers = [f64::MIN, -2.5, -1.0, 0.0, 1e-300, 1.0, 7.0, f64::MAX];
-        let keys = numbers.map(key_of);
-        assert!(keys.is_sorted());
-        assert_eq!(keys.map(number_of), numbers);
-        assert_eq!(key_of(-0.0), key_of(0.0));
-    }
-
-    #[test]
-    fn distribution_ends_at_one() {
-        let points = distribution((0..10_000).rev().map(f64::from).collect());
-        assert!(points.len() <= 402);
-        assert_eq!((points[0].x, points.last().unwrap().x, points.last().unwrap().y), (0.0, 9999.0, 1.0));
-        // No sample is between 2 and 4.
-        assert_eq!(places(&distribution(vec![2.0, 1.0, 2.0, 4.0])), [(1.0, 0.25), (2.0, 0.75), (4.0, 1.0)]);
-    }
-
-    #[test]
-    fn intervals_of_a_histogram_are_around_their_places() {
-        assert_eq!(places(&histogram(&[3.0, 3.0, 4.0, 7.0], 1.0)), [(3.0, 0.5), (4.0, 0.25), (7.0, 0.25)]);
-        assert_eq!(places(&histogram(&[-0.4, 0.4, 0.6, 4.9], 5.0)), [(0.0, 0.75), (5.0, 0.25)]);
-    }
-
-    #[test]
-    fn runs_are_averaged_at_each_place() {
-        let run = |values: &[(f64, f64)]| means(values.iter().copied());
-        let runs = [run(&[(0.0, 1.0), (1.0, 2.0), (1.0, 4.0)]), run(&[(0.0, 3.0)])];
-        let points = over_runs(runs.into_iter());
-        assert_eq!(places(&points), [(0.0, 2.0), (1.0, 3.0)]);
-        assert_eq!(points[1].margin, None);
-    }
+    ChartAxis { name: name.to_owned(), label, is_log: axis.is_log, range: axis.range }
 }

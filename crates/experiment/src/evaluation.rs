@@ -1,0 +1,103 @@
+//! Turns the stored metrics of runs into those of a report: without the warm-up, with a count of 0 for what only other runs
+//! have, and with the user's metrics.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_engines::input::program_files::ProgramFiles;
+
+use crate::file::Experiment;
+use crate::metrics::{self, ENGINE};
+use crate::plan::PlannedRun;
+use crate::statistic::Statistic;
+use crate::store::{RunRecord, Store};
+use crate::user_metrics;
+
+/// Evaluates records as the store has them. Returns the names of the user's metrics that are no number in some run.
+pub fn evaluate(
+    experiment: &Experiment,
+    store: &Store,
+    planned: &[PlannedRun],
+    records: &mut [RunRecord],
+) -> Result<BTreeSet<String>, Failure> {
+    if !experiment.warm_up.is_zero() {
+        return evaluate_again(experiment, store, planned, records, experiment.warm_up);
+    }
+    complete(experiment, records, Duration::ZERO)?;
+    add_user_metrics(experiment, store, planned, records, Duration::ZERO)
+}
+
+/// Evaluates records from their samples after a warm-up.
+pub fn evaluate_again(
+    experiment: &Experiment,
+    store: &Store,
+    planned: &[PlannedRun],
+    records: &mut [RunRecord],
+    warm_up: Duration,
+) -> Result<BTreeSet<String>, Failure> {
+    for record in records.iter_mut() {
+        record.figures = metrics::with_measures(&record.figures, &store.run(&record.id), warm_up);
+    }
+    complete(experiment, records, warm_up)?;
+    add_user_metrics(experiment, store, planned, records, warm_up)
+}
+
+/// Each program can have a file of metrics.
+fn add_user_metrics(
+    experiment: &Experiment,
+    store: &Store,
+    planned: &[PlannedRun],
+    records: &mut [RunRecord],
+    warm_up: Duration,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut undefined = BTreeSet::new();
+    for app in experiment.apps() {
+        let Some(file) = experiment.metrics_file(app) else { continue };
+        let levels: BTreeSet<_> = planned.iter().filter(|run| run.app == app).map(|run| &run.levels).collect();
+        let own = records.iter_mut().filter(|record| levels.contains(&record.levels));
+        undefined.extend(user_metrics::add(&file, store, own, warm_up)?);
+    }
+    Ok(undefined)
+}
+
+/// Gives each name the same meaning in all runs that have succeeded, and gives all of them every count.
+fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duration) -> Result<(), Failure> {
+    let names: BTreeSet<&str> = records.iter().flat_map(|run| run.figures.keys()).map(String::as_str).collect();
+    let kinds = names.iter().filter_map(|name| metrics::without_prefix(name)).filter(|name| name.contains(':'));
+    let kinds: Vec<String> = kinds.map(str::to_owned).collect();
+    let mut measures: BTreeSet<String> = metrics::measures_in(&names).into_iter().map(str::to_owned).collect();
+    for name in experiment.named_metrics().filter(|name| !names.contains(name)) {
+        if let Some((measure, statistic)) = Statistic::split(name)
+            && statistic.counts()
+            && is_in_a_program(experiment, measure)?
+        {
+            measures.insert(measure.to_owned());
+        }
+    }
+    for RunRecord { figures, .. } in records.iter_mut().filter(|record| record.succeeded()) {
+        for kind in &kinds {
+            figures.entry(format!("{ENGINE}{kind}")).or_default();
+            figures.entry(kind.clone()).or_default();
+        }
+        for measure in &measures {
+            if !figures.contains_key(&Statistic::Count.name(measure)) {
+                metrics::add_statistics(figures, measure, &mut [], warm_up);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether the source of a program has this name as a string. A measure without any sample leaves no other trace.
+fn is_in_a_program(experiment: &Experiment, name: &str) -> Result<bool, Failure> {
+    let literals = [format!("\"{name}\""), format!("'{name}'")];
+    for app in experiment.apps() {
+        let files = ProgramFiles::load(app)?.files;
+        let mut sources = files.values().map(|source| String::from_utf8_lossy(source));
+        if sources.any(|source| literals.iter().any(|literal| source.contains(literal))) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,76 @@
+//! Finds the names in plots that no run measures. Only finished runs can show them.
+
+use splay_model::similarity::most_similar;
+
+use super::Report;
+use crate::metrics::{self, Series};
+use crate::plot::{Plot, PlotKind};
+use crate::statistic::Statistic;
+
+impl Report<'_> {
+    /// Plots of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
+    pub fn unmeasured(&self, who: &str) -> Vec<(usize, String)> {
+        let Some(first) = self.records.iter().find(|record| record.succeeded()) else { return Vec::new() };
+        let counters = metrics::counters(&self.store.run(&first.id));
+        let counters: Vec<&str> = counters.keys().map(String::as_str).collect();
+        let plots = self.experiment.plots.iter();
+        plots.filter_map(|plot| Some((plot.line, self.check_plot(plot, &counters, who).err()?))).collect()
+    }
+
+    fn check_plot(&self, plot: &Plot, counters: &[&str], who: &str) -> Result<(), String> {
+        let warm_up = plot.warm_up.unwrap_or(self.experiment.warm_up);
+        let outlasts = |figures| metrics::seconds_after(figures, warm_up) > 0.0;
+        if !warm_up.is_zero() && !self.records.iter().any(|record| outlasts(&record.figures)) {
+            return Err(format!("`warm_up` leaves nothing: no run takes longer than {} s", warm_up.as_secs_f64()));
+        }
+        let names = self.metric_names();
+        let measures = metrics::measures_in(&names);
+        let (name, counters) = match &plot.kind {
+            PlotKind::Metric { .. } | PlotKind::Versus { .. } => {
+                // Another warm-up can leave samples where that of the file leaves none.
+                let is_of_measure = |name: &str| {
+                    warm_up < self.experiment.warm_up && matches!(Series::named(name, &measures), Some(Series::Samples(..)))
+                };
+                let mut metrics = plot.metrics().into_iter().filter(|name| !is_of_measure(name));
+                return metrics.try_for_each(|name| self.check_metric(name, who));
+            }
+            PlotKind::Time { y, .. } => (y.as_str(), counters),
+            PlotKind::Key { measure } | PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => {
+                (measure.as_str(), &[][..])
+            }
+        };
+        match (&plot.kind, Series::named(name, &measures)) {
+            _ if measures.contains(name) => Ok(()),
+            (PlotKind::Time { .. } | PlotKind::Key { .. }, Some(Series::Samples(..))) => Ok(()),
+            (PlotKind::Time { every, .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => {
+                let is_whole = every.subsec_nanos() == 0;
+                is_whole.then_some(()).ok_or(format!("`every` must be whole seconds for the counter `{name}`"))
+            }
+            _ if names.contains(name) || self.undefined.contains(name) => Err(format!(
+                "`{name}` is a metric with one value for each run, and this plot needs samples or a counter"
+            )),
+            _ => Err(unknown(who, name, &counters.iter().copied().chain(measures).collect::<Vec<_>>())),
+        }
+    }
+
+    /// Checks that some run has a metric.
+    pub fn check_metric(&self, name: &str, who: &str) -> Result<(), String> {
+        let names = self.metric_names();
+        if names.contains(name) || self.undefined.contains(name) {
+            return Ok(());
+        }
+        let measure = Statistic::split(name).map_or(name, |(measure, _)| measure);
+        let is_empty = metrics::measures_in(&names).contains(measure) && !names.contains(measure);
+        if is_empty && !self.experiment.warm_up.is_zero() {
+            return Err(format!("{who} `{measure}` after the warm-up"));
+        }
+        let is_listed = |known: &&str| name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none();
+        Err(unknown(who, name, &names.into_iter().filter(is_listed).collect::<Vec<_>>()))
+    }
+}
+
+fn unknown(who: &str, name: &str, known: &[&str]) -> String {
+    let hint = most_similar(name, known.iter().copied()).map(|near| format!("; did you mean `{near}`?"));
+    let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };
+    format!("{who} `{name}`{} (there is {known})", hint.unwrap_or_default())
+}

@@ -1,0 +1,211 @@
+//! The points of a line from the samples and counters of its runs, before the axes scale them. Pure.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use splay_chart::Point;
+
+use crate::decimal::{floor, product};
+use crate::interval::{Estimate, mean};
+use crate::metrics::{CLOCK_TICK, Sample, nanoseconds};
+use crate::statistic::Statistic;
+
+/// The values of one run, by the number of their interval or key.
+pub type Values = BTreeMap<i64, f64>;
+
+/// A point that is a mean over runs.
+pub fn mean_point(x: f64, y: Estimate) -> Point {
+    Point { margin: y.margin, n: Some(y.n), ..Point::new(x, y.mean) }
+}
+
+/// The mean over the runs that have a value, for each number. `x` gives its position.
+pub fn over_runs(runs: impl Iterator<Item = Values>, x: impl Fn(i64) -> f64) -> Vec<Point> {
+    let point = |(number, values): (i64, Vec<f64>)| Some(mean_point(x(number), Estimate::of(&values)?));
+    grouped(runs.flatten()).into_iter().filter_map(point).collect()
+}
+
+fn grouped(values: impl Iterator<Item = (i64, f64)>) -> BTreeMap<i64, Vec<f64>> {
+    let mut groups: BTreeMap<i64, Vec<f64>> = BTreeMap::new();
+    for (number, value) in values {
+        groups.entry(number).or_default().push(value);
+    }
+    groups
+}
+
+/// A statistic of each group of values, which took `seconds`. A count exists for exactly the groups `counted`.
+pub fn statistics(
+    values: impl Iterator<Item = (i64, f64)>,
+    statistic: Statistic,
+    counted: Range<i64>,
+    seconds: f64,
+) -> Values {
+    let mut groups = grouped(values);
+    if statistic.counts() {
+        groups = counted.map(|number| (number, groups.remove(&number).unwrap_or_default())).collect();
+    }
+    let value = |(number, mut values): (i64, Vec<f64>)| Some((number, statistic.of(&mut values, seconds)?));
+    groups.into_iter().filter_map(value).collect()
+}
+
+/// Intervals of time from the start of a run. Their bounds are whole nanoseconds, so no rounding moves a sample.
+#[derive(Debug, Clone, Copy)]
+pub struct Intervals {
+    length: i64,
+    warm_up: i64,
+}
+
+impl Intervals {
+    pub fn new(every: Duration, warm_up: Duration) -> Intervals {
+        let [length, warm_up] = [every, warm_up].map(|time| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+        Intervals { length, warm_up }
+    }
+
+    /// The seconds of N intervals.
+    pub fn seconds(self, count: i64) -> f64 {
+        count as f64 * self.length as f64 / 1e9
+    }
+
+    fn count_up(self, time: i64) -> i64 {
+        -(-time).div_euclid(self.length)
+    }
+
+    /// The intervals that lie wholly between the warm-up and the end of a run.
+    pub fn whole(self, duration: f64) -> Range<i64> {
+        self.count_up(self.warm_up)..(nanoseconds(duration) + CLOCK_TICK) / self.length
+    }
+
+    /// A statistic of the samples in each interval, by the number of intervals before it.
+    pub fn of_samples(self, samples: &[Sample], statistic: Statistic, duration: f64) -> Values {
+        let values = samples.iter().map(|sample| (sample.time().div_euclid(self.length), sample.value));
+        statistics(values, statistic, self.whole(duration), self.seconds(1))
+    }
+
+    /// A counter per second in each interval, by the number of intervals up to its end. A row has the end of its time and
+    /// the count since the row before.
+    pub fn of_counter(self, rows: &[(f64, f64)]) -> Values {
+        let rate = |rows: Vec<(i64, f64)>| {
+            let time: i64 = rows.iter().map(|row| row.0).sum();
+            (time > 0).then(|| rows.iter().map(|row| row.1).sum::<f64>() / (time as f64 / 1e9))
+        };
+        self.rows_by_interval(rows).into_iter().filter_map(|(number, rows)| Some((number, rate(rows)?))).collect()
+    }
+
+    /// The same for the mean of the live instances. The last row counts them after they have been stopped.
+    pub fn of_live_instances(self, rows: &[(f64, f64)]) -> Values {
+        let mut intervals = self.rows_by_interval(rows);
+        if let Some(last) = rows.last().and_then(|row| intervals.get_mut(&self.count_up(nanoseconds(row.0)))) {
+            last.pop();
+        }
+        let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
+        intervals.into_iter().filter_map(|(number, rows)| Some((number, live(rows)?))).collect()
+    }
+
+    /// The length and the value of each row after the warm-up.
+    fn rows_by_interval(self, rows: &[(f64, f64)]) -> BTreeMap<i64, Vec<(i64, f64)>> {
+        let mut intervals: BTreeMap<i64, Vec<(i64, f64)>> = BTreeMap::new();
+        let mut end = 0;
+        for &(seconds, value) in rows {
+            let start = std::mem::replace(&mut end, nanoseconds(seconds));
+            if start >= self.warm_up {
+                intervals.entry(self.count_up(end)).or_default().push((end - start, value));
+            }
+        }
+        // A rate from the last instants of a run would be a spike.
+        if intervals.len() > 1 {
+            intervals.retain(|number, _| *number <= (end + CLOCK_TICK) / self.length);
+        }
+        intervals
+    }
+}
+
+/// The fraction of the values up to each of them.
+pub fn distribution(mut values: Vec<f64>) -> Vec<Point> {
+    values.sort_by(f64::total_cmp);
+    let ranked = values.iter().enumerate();
+    let last_of_each = ranked.filter(|(rank, value)| values.get(rank + 1) != Some(value));
+    last_of_each.map(|(rank, &x)| Point::new(x, (rank + 1) as f64 / values.len() as f64)).collect()
+}
+
+/// The centre of the bar that contains a value. A bar includes its left edge.
+pub fn bar_of(value: f64, bin: f64) -> f64 {
+    product(floor(value / bin + 0.5), bin) + 0.0
+}
+
+/// The fraction of the values in each bar of this width.
+pub fn histogram(mut values: Vec<f64>, bin: f64) -> Vec<Point> {
+    values.sort_by(f64::total_cmp);
+    let bars = values.chunk_by(|one, next| floor(one / bin + 0.5) == floor(next / bin + 0.5));
+    bars.map(|bar| Point::new(bar_of(bar[0], bin), bar.len() as f64 / values.len() as f64)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(points: &[Point]) -> Vec<(f64, f64)> {
+        points.iter().map(|point| (point.x, point.y)).collect()
+    }
+
+    fn intervals(every_ms: u64, warm_up_ms: u64) -> Intervals {
+        Intervals::new(Duration::from_millis(every_ms), Duration::from_millis(warm_up_ms))
+    }
+
+    fn samples(times: &[f64]) -> Vec<Sample> {
+        let sample = |(value, &seconds): (u32, &f64)| Sample {
+            seconds,
+            instance: 1,
+            measure: String::new(),
+            value: f64::from(value),
+            key: String::new(),
+        };
+        (1..).zip(times).map(sample).collect()
+    }
+
+    #[test]
+    fn a_distribution_has_every_value() {
+        assert_eq!(distribution((0..10_000).rev().map(f64::from).collect()).len(), 10_000);
+        assert_eq!(pairs(&distribution(vec![2.0, 1.0, 2.0, 4.0])), [(1.0, 0.25), (2.0, 0.75), (4.0, 1.0)]);
+    }
+
+    #[test]
+    fn a_bar_includes_its_left_edge() {
+        assert_eq!(pairs(&histogram(vec![7.0, 3.0, 4.0, 3.0], 1.0)), [(3.0, 0.5), (4.0, 0.25), (7.0, 0.25)]);
+        let edges = histogram(vec![-0.05, 0.15, 0.25, 0.35], 0.1);
+        assert_eq!(pairs(&edges), [(0.0, 0.25), (0.2, 0.25), (0.3, 0.25), (0.4, 0.25)]);
+    }
+
+    #[test]
+    fn each_round_has_its_own_interval() {
+        let tenths = intervals(100, 0);
+        let rounds = tenths.of_samples(&samples(&[0.1, 0.2, 0.299_999, 0.4, 0.6, 0.7]), Statistic::Mean, 1.0);
+        let points = over_runs([rounds].into_iter(), |number| tenths.seconds(number));
+        assert_eq!(pairs(&points), [(0.1, 1.0), (0.2, 2.0), (0.3, 3.0), (0.4, 4.0), (0.6, 5.0), (0.7, 6.0)]);
+    }
+
+    #[test]
+    fn a_rate_exists_for_each_whole_interval() {
+        let rates = intervals(2000, 1000).of_samples(&samples(&[1.5, 2.0, 2.5, 3.9, 6.5]), Statistic::Rate, 7.0);
+        assert_eq!(rates, [(1, 1.5), (2, 0.0)].into());
+    }
+
+    #[test]
+    fn counters_are_rates_in_whole_intervals() {
+        let rows = [(1.0, 10.0), (2.0, 20.0), (3.0, 30.0), (4.0, 50.0), (4.2, 2.0)];
+        assert_eq!(intervals(1000, 2000).of_counter(&rows), [(3, 30.0), (4, 50.0)].into());
+        assert_eq!(intervals(2000, 0).of_counter(&rows), [(1, 15.0), (2, 40.0)].into());
+        assert_eq!(intervals(1000, 0).of_counter(&[(0.25, 5.0)]), [(1, 20.0)].into());
+        // After an hour, a row of a testbed covers a minute.
+        assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
+        let live = [(1.0, 4.0), (2.0, 6.0), (3.0, 8.0), (4.0, 0.0)];
+        assert_eq!(intervals(2000, 0).of_live_instances(&live), [(1, 5.0), (2, 8.0)].into());
+    }
+
+    #[test]
+    fn a_mean_knows_its_runs() {
+        let runs = [Values::from([(0, 1.0), (1, 3.0)]), Values::from([(0, 3.0)])];
+        let points = over_runs(runs.into_iter(), |number| number as f64);
+        assert_eq!(pairs(&points), [(0.0, 2.0), (1.0, 3.0)]);
+        assert_eq!([points[0].n, points[1].n], [Some(2), Some(1)]);
+    }
+}

@@ -1,0 +1,196 @@
+//! The runs that a plot shows, divided into panels and lines, and the points of each line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use splay_chart::Point;
+use splay_engines::failure::Failure;
+
+use super::Report;
+use super::points::{self, Intervals, mean_point, over_runs};
+use super::x_axis::XAxis;
+use crate::decimal::product;
+use crate::design::Combination;
+use crate::interval::Estimate;
+use crate::level::{Level, Levels};
+use crate::metrics::{self, LIVE, Sample, Series};
+use crate::plot::{Plot, PlotKind};
+use crate::statistic::Statistic;
+use crate::store::RunRecord;
+
+/// Most intervals of a run for which a plot counts samples. Each takes memory, also an empty one.
+const MAX_INTERVALS: i64 = 1_000_000;
+
+/// The data of a plot.
+pub struct View<'a> {
+    pub report: &'a Report<'a>,
+    pub plot: &'a Plot,
+    pub warm_up: Duration,
+    /// The levels of the runs that the plot asks for, finished or not.
+    pub planned: BTreeSet<&'a Combination>,
+    /// The runs among them that have succeeded.
+    pub records: Vec<&'a RunRecord>,
+    /// The meaning of `y` over time and over keys. `None`: no run has it.
+    pub series: Option<Series<'a>>,
+    pub x_axis: XAxis,
+}
+
+/// The level of a factor; empty for a plot without that factor.
+pub fn level_in<'a>(levels: &'a Combination, factor: &Option<String>) -> &'a str {
+    factor.as_ref().map_or("", |name| &levels[name])
+}
+
+impl<'a> View<'a> {
+    /// `records` are those of the report, with the metrics after the plot's warm-up.
+    pub fn new(report: &'a Report<'a>, plot: &'a Plot, records: &'a [RunRecord]) -> View<'a> {
+        let is_selected = |levels: &Combination| plot.only.iter().all(|(name, level)| levels[name] == *level);
+        let mut view = View {
+            report,
+            plot,
+            warm_up: plot.warm_up.unwrap_or(report.experiment.warm_up),
+            planned: report.planned.iter().map(|run| &run.levels).filter(|levels| is_selected(levels)).collect(),
+            records: records.iter().filter(|run| run.succeeded() && is_selected(&run.levels)).collect(),
+            series: Series::named(plot.columns()[1], &metrics::measures_in(&report.metric_names())),
+            x_axis: XAxis::of_values(&plot.x),
+        };
+        match &plot.kind {
+            PlotKind::Metric { x, .. } => view.x_axis = view.axis_of_factor(x),
+            PlotKind::Key { .. } => view.x_axis = XAxis::of_levels(&view.keys(), |_| true, &plot.x),
+            PlotKind::Time { .. } => view.x_axis = XAxis::of_time(&plot.x),
+            PlotKind::Versus { .. } | PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => {}
+        }
+        view
+    }
+
+    fn axis_of_factor(&self, factor: &str) -> XAxis {
+        let is_planned = |level: &Level| self.planned.iter().any(|levels| levels[factor] == level.text());
+        XAxis::of_levels(self.report.experiment.levels(factor), is_planned, &self.plot.x)
+    }
+
+    /// The keys of the samples of all runs.
+    fn keys(&self) -> Levels {
+        let Some(Series::Samples(measure, _)) = self.series else { return Levels::default() };
+        let samples = self.records.iter().flat_map(|record| self.samples(record, measure));
+        let keys: BTreeSet<String> = samples.map(|sample| sample.key).collect();
+        Levels::parse(&keys.iter().map(String::as_str).collect::<Vec<_>>()).sorted()
+    }
+
+    /// The levels of a factor among the planned runs that meet a condition, in the order of the file.
+    pub fn planned_levels(&self, factor: &Option<String>, counts: impl Fn(&Combination) -> bool) -> Vec<&'a str> {
+        let Some(name) = factor else { return vec![""] };
+        let is_planned = |level: &&str| self.planned.iter().any(|levels| levels[name] == *level && counts(levels));
+        self.report.experiment.levels(name).iter().map(Level::text).filter(is_planned).collect()
+    }
+
+    /// The runs of a line.
+    pub fn records_of(&self, panel: &str, line: &str) -> Vec<&'a RunRecord> {
+        let is_of_line = |record: &&RunRecord| {
+            level_in(&record.levels, &self.plot.panels) == panel && level_in(&record.levels, &self.plot.by) == line
+        };
+        self.records.iter().copied().filter(is_of_line).collect()
+    }
+
+    fn samples(&self, record: &RunRecord, measure: &str) -> Vec<Sample> {
+        let mut samples = metrics::samples(&self.report.store.run(&record.id));
+        samples.retain(|sample| sample.measure == measure && sample.is_after(self.warm_up));
+        samples
+    }
+
+    /// The points of a line, in the units of the axes.
+    pub fn points(&self, records: &[&RunRecord]) -> Result<Vec<Point>, Failure> {
+        let Plot { kind, x: x_axis, y: y_axis, .. } = self.plot;
+        let mut points = match kind {
+            PlotKind::Metric { x, y } => self.over_factor(records, x, y),
+            PlotKind::Versus { x, y, along } => self.along_factor(records, [x, y], along),
+            PlotKind::Time { every, .. } => self.over_time(records, Intervals::new(*every, self.warm_up))?,
+            PlotKind::Key { .. } => self.over_keys(records),
+            PlotKind::Distribution { measure } => self.pooled(records, measure, points::distribution),
+            PlotKind::Histogram { measure, bin } => {
+                self.pooled(records, measure, |values| points::histogram(values, *bin))
+            }
+        };
+        // The positions of levels are scaled already.
+        let has_levels = matches!(kind, PlotKind::Metric { .. } | PlotKind::Key { .. });
+        let x_times = if has_levels { 1.0 } else { x_axis.times };
+        for point in &mut points {
+            point.x = product(point.x, x_times);
+            point.y = product(point.y, y_axis.times);
+            point.x_margin = point.x_margin.map(|margin| margin * x_times);
+            point.margin = point.margin.map(|margin| margin * y_axis.times);
+        }
+        Ok(points)
+    }
+
+    fn over_factor(&self, records: &[&RunRecord], factor: &str, metric: &str) -> Vec<Point> {
+        let point = |(level, x): (&Level, f64)| {
+            let runs = records.iter().filter(|record| record.levels[factor] == level.text());
+            let values: Vec<f64> = runs.filter_map(|record| record.figures.get(metric).copied()).collect();
+            Some(mean_point(x, Estimate::of(&values)?))
+        };
+        self.x_axis.positions().into_iter().filter_map(point).collect()
+    }
+
+    fn along_factor(&self, records: &[&RunRecord], [x, y]: [&str; 2], factor: &str) -> Vec<Point> {
+        let point = |(level, _): (&Level, f64)| {
+            let runs = records.iter().filter(|record| record.levels[factor] == level.text());
+            let pairs = runs.filter_map(|record| Some((*record.figures.get(x)?, *record.figures.get(y)?)));
+            let (xs, ys): (Vec<f64>, Vec<f64>) = pairs.unzip();
+            let (x, y) = (Estimate::of(&xs)?, Estimate::of(&ys)?);
+            Some(Point { x_margin: x.margin, label: Some(level.to_string()), ..mean_point(x.mean, y) })
+        };
+        self.axis_of_factor(factor).positions().into_iter().filter_map(point).collect()
+    }
+
+    fn over_keys(&self, records: &[&RunRecord]) -> Vec<Point> {
+        let Some(Series::Samples(measure, statistic)) = self.series else { return Vec::new() };
+        let positions = self.x_axis.positions();
+        let numbers: BTreeMap<&str, i64> = positions.iter().map(|(key, _)| key.text()).zip(0..).collect();
+        let of_run = |record: &&RunRecord| {
+            let samples = self.samples(record, measure);
+            let values = samples.iter().map(|sample| (numbers[sample.key.as_str()], sample.value));
+            let seconds = metrics::seconds_after(&record.figures, self.warm_up);
+            points::statistics(values, statistic, 0..positions.len() as i64, seconds)
+        };
+        over_runs(records.iter().map(of_run), |number| positions[number as usize].1)
+    }
+
+    fn over_time(&self, records: &[&RunRecord], intervals: Intervals) -> Result<Vec<Point>, Failure> {
+        let Some(series) = self.series else { return Ok(Vec::new()) };
+        let counts_samples = matches!(series, Series::Samples(_, Statistic::Count | Statistic::Rate));
+        if counts_samples && intervals.whole(self.longest_duration()).end > MAX_INTERVALS {
+            let message = format!("`every` divides a run into more than {MAX_INTERVALS} intervals");
+            return Err(Failure::Options { path: self.report.experiment.path.clone(), line: self.plot.line, message });
+        }
+        let of_run = |record: &&RunRecord| match series {
+            Series::Samples(measure, statistic) => {
+                intervals.of_samples(&self.samples(record, measure), statistic, duration_of(record))
+            }
+            Series::Counter(name) => {
+                let rows = metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
+                if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
+            }
+        };
+        let points = over_runs(records.iter().map(of_run), |number| intervals.seconds(number));
+        Ok(points.into_iter().map(|point| Point { margin: None, ..point }).collect())
+    }
+
+    /// The points that `compute` makes of the samples of all runs together.
+    fn pooled(&self, records: &[&RunRecord], measure: &str, compute: impl Fn(Vec<f64>) -> Vec<Point>) -> Vec<Point> {
+        let (mut values, mut runs) = (Vec::new(), 0);
+        for record in records {
+            let samples = self.samples(record, measure);
+            runs += usize::from(!samples.is_empty());
+            values.extend(samples.iter().map(|sample| sample.value));
+        }
+        compute(values).into_iter().map(|point| Point { n: Some(runs), ..point }).collect()
+    }
+
+    /// The seconds of the longest run.
+    pub fn longest_duration(&self) -> f64 {
+        self.records.iter().map(|record| duration_of(record)).fold(0.0, f64::max)
+    }
+}
+
+fn duration_of(record: &RunRecord) -> f64 {
+    metrics::seconds_after(&record.figures, Duration::ZERO)
+}
