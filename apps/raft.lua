@@ -19,8 +19,10 @@
 --             files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
 --             crash=0       fraction of the nodes that crash permanently at a random time
 --             elections     simulation only, no check: each leader fails after 1 s, for 2 s
+--             clients=0     no check: this many clients on the other nodes send without a pause
 --             stay          keep running after the verdict
 -- Measures: with `elections`, the `downtime` in seconds from a leader's failure to the next leader.
+--    With `clients`, the `latency` of each command in seconds.
 -- Prints: `log correct: 50 nodes, 1000 requests ...` or `log wrong: reason`. Then all nodes end.
 -- Proves: All servers apply the same commands and never replace an applied one. Each increment of a
 --    counter by a client counts once, even if sent twice. No term has two leaders. Meanwhile, a
@@ -41,6 +43,7 @@ local node_count = job.total or #job.nodes
 local p = cli.parameters {
   servers = 9, period = 0.1, timeout = "", spread = "", requests = 20,
   compact = math.max(20, node_count / 5), files = "", crash = 0, elections = false, stay = false,
+  clients = 0,
 }
 local me = job.position -- identifies this server
 local server_count = math.min(p.servers, node_count)

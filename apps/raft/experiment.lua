@@ -1,4 +1,4 @@
--- The experiment around raft.lua: clients, a fault driver, checks, and the time of elections.
+-- The experiment around raft.lua: clients, a fault driver, checks, and measurements.
 -- It reaches a server only by remote calls and by the functions that `run` receives.
 local rpc = require "splay.urpc"
 local nodes = require "splay.nodes"
@@ -123,6 +123,27 @@ local function begin_round()
   parallel.ask(rpc, nodes.without(job.nodes, job.me), { "begin", round.counter })
 end
 
+-- Load ----------------------------------------------------------------------------------------
+
+-- A client in a closed loop: it sends a command as soon as it has the answer to the last one.
+local function generate_load()
+  local measure = require "splay.measure"
+  local session, sequence = ask("register_client"), 0
+  while true do
+    sequence = sequence + 1
+    local sent_at = misc.time()
+    ask("execute", session, sequence, { "add", "load", 1 })
+    measure("latency", misc.time() - sent_at)
+  end
+end
+
+-- Deals the clients to the nodes outside the first configuration, which lacks the last server.
+local function start_load()
+  local first, last = raft.server_count, job.total or #job.nodes
+  if job.position < first then return end
+  for _ = job.position - first + 1, p.clients, last - first + 1 do events.thread(generate_load) end
+end
+
 -- Fault driver --------------------------------------------------------------------------------
 
 local is_failing = false
@@ -232,6 +253,7 @@ function M.run(parameters, server)
   p, raft = parameters, server
   run_time = 100 * p.period + (job.total or #job.nodes) / 20
   presumed_leader = (job.position - 1) % raft.server_count + 1
+  if p.clients > 0 then return start_load() end
   if p.elections then return end
   cli.crash(p.crash, run_time / 4)
   if job.position == 1 then events.thread(inject_faults) end
