@@ -11,6 +11,8 @@ mod etcd;
 mod experiment;
 mod experiment_files;
 mod experiment_processes;
+mod experiment_numbers;
+mod experiment_references;
 mod explore;
 mod faults;
 mod figures;
