@@ -390,7 +390,10 @@ only = { size = 4 }
     let rows: Vec<Vec<&str>> = near.out.lines().map(|line| line.split_whitespace().collect()).collect();
     assert!(rows.contains(&vec!["app", "size", "reference", "measured"]), "{near:#?}");
     assert!(rows.contains(&vec!["dear", "4", "5900", "6000"]), "{near:#?}");
-    assert!(near.err.contains("plot 1: 4 of 4 values within 5 % of the reference; 1 row not planned"), "{near:#?}");
+    assert!(
+        near.err.contains("plot 1: 4 of 4 values within 5 % of the reference; 1 row not planned"),
+        "{near:#?}"
+    );
     assert!(near.err.contains("paper.csv: `total` by `size` and `app`; 5 values"), "{near:#?}");
     let panels = workspace.read("runs/experiments/cost/plot-2.csv");
     assert!(panels.starts_with("panel,line,key,cost,margin\ncheap,,1,1,"), "{panels}");
@@ -398,7 +401,10 @@ only = { size = 4 }
 
     workspace.write("paper.csv", "size,app,total\n1,cheap,100\n4,dear,5000\n");
     let far = experiment(&workspace, &["show", "cost.toml", "--format", "latex"]).ended(1);
-    assert!(far.err.contains("plot 1: 1 of 2 values within 5 % of the reference; 1 further away"), "{far:#?}");
+    assert!(
+        far.err.contains("plot 1: 1 of 2 values within 5 % of the reference; 1 further away"),
+        "{far:#?}"
+    );
     assert!(far.out.contains("  dear & 4 & 5000 & 6000 ! \\\\\n"), "{far:#?}");
     workspace.write("paper.csv", "size,apps,total\n1,cheap,many\n");
     let wrong = experiment(&workspace, &["show", "cost.toml"]).ended(4);

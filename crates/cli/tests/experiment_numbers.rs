@@ -68,7 +68,9 @@ fn a_count_of_nothing_differs_from_a_misspelt_name() {
     let never = "if p.n > 1 then measure('failure', 1) end";
     let keys = "instances = 1\nplot = [{ x = 'instances', y = 'failure.count' }]";
     assert_eq!(Study::run(never, keys, &[]).ended(0).column(1, "failure.count"), "0");
-    Study::run(never, &keys.replace("failure", "faliure"), &[]).ended(4).said("no run measures `faliure.count`");
+    Study::run(never, &keys.replace("failure", "faliure"), &[])
+        .ended(4)
+        .said("no run measures `faliure.count`");
 }
 
 #[test]
@@ -92,7 +94,8 @@ fn a_table_without_plots_has_each_measure() {
 
 #[test]
 fn intervals_of_time_are_exact() {
-    let rounds = "events.rounds(0.1, function(round) measure('round', round) end) events.sleep(0.95) events.exit()";
+    let rounds =
+        "events.rounds(0.1, function(round) measure('round', round) end) events.sleep(0.95) events.exit()";
     let study = Study::run(rounds, "plot = [{ x = 'time', y = 'round', every = 0.1 }]", &[]).ended(0);
     assert!(study.column(1, "round").starts_with("1 2 3 4 5 6 7 8 9"));
     assert!(study.column(1, "seconds").starts_with("0.1 0.2 0.3 0.4 0.5 0.6 0.7 0.8 0.9"));

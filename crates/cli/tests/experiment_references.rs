@@ -23,7 +23,9 @@ fn each_row_is_compared_or_named() {
         .ended(0)
         .said("paper.csv:3: not compared: instances `3.98` is not planned")
         .said("1 of 1 values within 10 % of the reference; 1 row not planned");
-    sizes("instances,hops\n2,2\n8,2\n").ended(1).said("1 of 2 values within 10 % of the reference; 1 not measured");
+    sizes("instances,hops\n2,2\n8,2\n")
+        .ended(1)
+        .said("1 of 2 values within 10 % of the reference; 1 not measured");
     sizes("instances,hops\n3,2\n").ended(1).said("no value was compared");
 }
 
@@ -34,14 +36,22 @@ fn a_row_belongs_to_the_lines_of_its_levels() {
         compare("measure('hops', #p.mode)", factors, "x = 'instances', y = 'hops', by = 'mode'", table)
     };
     modes("instances,Mode,hops\n2,push,4\n2,Pull,9\n").ended(1).said("1 of 2 values within");
-    modes("instances,modus,hops\n2,push,9\n2,pull,9\n").ended(1).said("not used: `modus`").said("0 of 4 values");
-    modes("instances,loss,hops\n2,0.05,4\n2,1%,9\n").ended(0).said("loss `1%` is not planned").said("2 of 2 values");
+    modes("instances,modus,hops\n2,push,9\n2,pull,9\n")
+        .ended(1)
+        .said("not used: `modus`")
+        .said("0 of 4 values");
+    modes("instances,loss,hops\n2,0.05,4\n2,1%,9\n")
+        .ended(0)
+        .said("loss `1%` is not planned")
+        .said("2 of 2 values");
 }
 
 #[test]
 fn rows_have_the_units_of_the_axis_or_their_own() {
     let (factors, plot) = ("latency = ['500ms', '1s', '2s']", "x = 'latency', y = 'hops'");
-    compare("measure('hops', 2)", factors, plot, "latency;hops\n0,5 s;2\n1000;2\n2s;2\n").ended(0).said("3 of 3");
+    compare("measure('hops', 2)", factors, plot, "latency;hops\n0,5 s;2\n1000;2\n2s;2\n")
+        .ended(0)
+        .said("3 of 3");
     let keys = "arguments.n = [0.07, 1.1]\nplot = [{ x = 'n', y = 'hops', x_times = 100, y_times = 100, reference = 'x' }]";
     let study = Study::run("measure('hops', p.n)", keys, &[]).ended(0);
     assert!(study.column(1, "n").starts_with("7 110 7 ") && study.column(1, "hops").starts_with("7 110 7 "));
@@ -50,7 +60,8 @@ fn rows_have_the_units_of_the_axis_or_their_own() {
 
 #[test]
 fn a_file_can_have_any_ending() {
-    let keys = "instances = 2\nplot = [{ x = 'instances', y = 'hops', reference = 'paper.tsv', tolerance = 0 }]";
+    let keys =
+        "instances = 2\nplot = [{ x = 'instances', y = 'hops', reference = 'paper.tsv', tolerance = 0 }]";
     Study::with_files("measure('hops', 2)", keys, &[("paper.tsv", "instances\thops\n2\t2\n")], &[]).ended(0);
     Study::run("", keys, &[]).ended(4).said("paper.tsv: No such file");
 }
@@ -69,7 +80,10 @@ fn a_distribution_is_compared_with_all_samples() {
 #[test]
 fn a_row_is_compared_with_the_interval_that_contains_it() {
     let body = "for n = 0, 3 do measure('n', n + 1, n) events.sleep(1) end";
-    compare(body, "", "x = 'time', y = 'n'", "seconds,n\n1,2\n2.5,3\n60,1\n").ended(0).said("2 of 2").said("`60`");
+    compare(body, "", "x = 'time', y = 'n'", "seconds,n\n1,2\n2.5,3\n60,1\n")
+        .ended(0)
+        .said("2 of 2")
+        .said("`60`");
     compare(body, "", "histogram = 'n'", "n,share\n0.5,0.25\n4.5,0\n").ended(0).said("2 of 2");
     compare(body, "", "x = 'key', y = 'n'", "key,n\n0,1\n7,8\n").ended(1).said("1 not measured");
 }
@@ -86,10 +100,13 @@ fn one_metric_against_another_is_compared_by_level_or_by_interpolation() {
 
 #[test]
 fn a_formula_is_compared_with_every_line() {
-    let (factors, plot) = ("instances = [2, 4]\narguments.n = [1, 2]", "x = 'instances', y = 'hops', by = 'n'");
+    let (factors, plot) =
+        ("instances = [2, 4]\narguments.n = [1, 2]", "x = 'instances', y = 'hops', by = 'n'");
     formula(factors, plot, "0.5 * log2(x)").ended(1).said("0 of 4 values");
     formula(factors, plot, "math.exp(log(x)) + 0 * math.pi").ended(0).said("4 of 4 values");
-    formula("latency = ['10ms', '80ms']", "x = 'latency', y = 'hops'", "x / 10").ended(1).said("1 of 2 values");
+    formula("latency = ['10ms', '80ms']", "x = 'latency', y = 'hops'", "x / 10")
+        .ended(1)
+        .said("1 of 2 values");
 }
 
 #[test]

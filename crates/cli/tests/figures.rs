@@ -37,10 +37,12 @@ fn elections_of_raft() {
 #[test]
 fn throughput_of_raft() {
     let workspace = Workspace::new();
-    let words = ["experiment", "run", "raft/throughput", "--seeds=1", "--only=clients=1,8", "--only=members=3"];
+    let words =
+        ["experiment", "run", "raft/throughput", "--seeds=1", "--only=clients=1,8", "--only=members=3"];
     Outcome::of(workspace.splay(&words)).ended(0);
     let plot = workspace.read("runs/experiments/raft-throughput/plot-1.csv");
-    let in_flight = |row: &str| row.split(',').skip(1).take(2).map(|cell| cell.parse::<f64>().unwrap()).product();
+    let in_flight =
+        |row: &str| row.split(',').skip(1).take(2).map(|cell| cell.parse::<f64>().unwrap()).product();
     let milli_clients: Vec<f64> = plot.lines().skip(1).map(in_flight).collect();
     assert!((milli_clients[0] - 1000.0).abs() < 10.0 && (milli_clients[1] - 8000.0).abs() < 80.0, "{plot}");
 }

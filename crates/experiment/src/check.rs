@@ -3,7 +3,7 @@
 use splay_engines::failure::Failure;
 
 use crate::engine::Engine;
-use crate::factor::{Factor, Setting, Role};
+use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 use crate::plan::option_word;
 

@@ -34,7 +34,8 @@ impl Comparison {
 
     /// Counts a pair of values. Returns whether they are near each other, which all are without a tolerance.
     pub fn judge(&mut self, reference: f64, measured: Option<f64>) -> bool {
-        let is_near = self.tolerance.is_none_or(|most| measured.is_some_and(|value| most.allows(reference, value)));
+        let is_near =
+            self.tolerance.is_none_or(|most| measured.is_some_and(|value| most.allows(reference, value)));
         match measured {
             None => self.unmeasured += 1,
             Some(_) if is_near => self.near += 1,
@@ -55,7 +56,9 @@ impl Comparison {
             all => format!("{near} of {all} values within {tolerance} of the reference"),
         };
         let rows = if self.not_planned == 1 { "row not planned" } else { "rows not planned" };
-        for (count, what) in [(self.far, "further away"), (self.unmeasured, "not measured"), (self.not_planned, rows)] {
+        for (count, what) in
+            [(self.far, "further away"), (self.unmeasured, "not measured"), (self.not_planned, rows)]
+        {
             if count > 0 {
                 verdict += &format!("; {count} {what}");
             }
@@ -80,7 +83,10 @@ mod tests {
             for value in measured {
                 comparison.judge(100.0, *value);
             }
-            assert_eq!((comparison.has_failed(), comparison.verdict().unwrap().as_str()), (has_failed, verdict));
+            assert_eq!(
+                (comparison.has_failed(), comparison.verdict().unwrap().as_str()),
+                (has_failed, verdict)
+            );
         }
         assert!(!Comparison::new(None).has_failed());
     }

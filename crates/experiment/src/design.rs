@@ -46,7 +46,13 @@ impl Design {
     }
 
     /// Adds a key that the levels of `factor` set. Equal levels get the text of the first one.
-    fn add_key(&mut self, factor: &Factor, key: &Factor, default: Option<&Factor>, settings: &mut [Combination]) {
+    fn add_key(
+        &mut self,
+        factor: &Factor,
+        key: &Factor,
+        default: Option<&Factor>,
+        settings: &mut [Combination],
+    ) {
         let mut different: Vec<Level> = Vec::new();
         for (level, setting) in factor.levels.iter().zip(settings) {
             let Some(set) = level.sets.iter().find(|set| set.is_key(key)).or(default) else { continue };
@@ -121,11 +127,15 @@ impl Design {
                     return Err(format!("`{key}` has no value in the level `{level}` of `{factor}`"));
                 }
                 // The spread between levels would look like that between seeds.
-                let looks_alike = |other: &&&Combination| shown.iter().all(|key| other.get(*key) == setting.get(*key));
-                let mixed: Vec<&str> = selected.iter().filter(looks_alike).map(|one| one[factor].as_str()).collect();
+                let looks_alike =
+                    |other: &&&Combination| shown.iter().all(|key| other.get(*key) == setting.get(*key));
+                let mixed: Vec<&str> =
+                    selected.iter().filter(looks_alike).map(|one| one[factor].as_str()).collect();
                 if mixed.len() > 1 {
                     let levels = mixed.join(", ");
-                    return Err(format!("the levels of `{factor}` ({levels}) are mixed: write `{factor}` in {keys}"));
+                    return Err(format!(
+                        "the levels of `{factor}` ({levels}) are mixed: write `{factor}` in {keys}"
+                    ));
                 }
             }
         }

@@ -54,7 +54,8 @@ fn add_user_metrics(
     let mut undefined = BTreeSet::new();
     for app in experiment.apps() {
         let Some(file) = experiment.metrics_file(app) else { continue };
-        let levels: BTreeSet<_> = planned.iter().filter(|run| run.app == app).map(|run| &run.levels).collect();
+        let levels: BTreeSet<_> =
+            planned.iter().filter(|run| run.app == app).map(|run| &run.levels).collect();
         let own = records.iter_mut().filter(|record| levels.contains(&record.levels));
         undefined.extend(user_metrics::add(&file, store, own, warm_up)?);
     }
@@ -63,10 +64,13 @@ fn add_user_metrics(
 
 /// Gives each name the same meaning in all runs that have succeeded, and gives all of them every count.
 fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duration) -> Result<(), Failure> {
-    let names: BTreeSet<&str> = records.iter().flat_map(|run| run.figures.keys()).map(String::as_str).collect();
-    let kinds = names.iter().filter_map(|name| metrics::without_prefix(name)).filter(|name| name.contains(':'));
+    let names: BTreeSet<&str> =
+        records.iter().flat_map(|run| run.figures.keys()).map(String::as_str).collect();
+    let kinds =
+        names.iter().filter_map(|name| metrics::without_prefix(name)).filter(|name| name.contains(':'));
     let kinds: Vec<String> = kinds.map(str::to_owned).collect();
-    let mut measures: BTreeSet<String> = metrics::measures_in(&names).into_iter().map(str::to_owned).collect();
+    let mut measures: BTreeSet<String> =
+        metrics::measures_in(&names).into_iter().map(str::to_owned).collect();
     for name in experiment.named_metrics().filter(|name| !names.contains(name)) {
         if let Some((measure, statistic)) = Statistic::split(name)
             && statistic.counts()

@@ -280,7 +280,9 @@ only = { instances = 20, churn = "none" }
     fn a_plot_can_name_a_key_that_changes_with_others() {
         let plot = |keys: &str| {
             let levels = "a = { instances = 2 }\nb = { instances = 8, for = \"1m\" }\nc = { instances = 8.0, loss = 0 }";
-            parse(&format!("app = \"a.lua\"\nfor = \"60s\"\n[together.size]\n{levels}\n[[plot]]\ny = \"hops\"\n{keys}"))
+            parse(&format!(
+                "app = \"a.lua\"\nfor = \"60s\"\n[together.size]\n{levels}\n[[plot]]\ny = \"hops\"\n{keys}"
+            ))
         };
         let experiment = plot("x = \"size\"\nonly = { instances = 8.0, for = \"1m\" }").unwrap();
         assert_eq!(experiment.levels("instances").to_string(), "2, 8");
@@ -347,7 +349,11 @@ only = { instances = 20, churn = "none" }
             ("cdf = ", "along = \"instances\"\ncdf = ", "17: `along` needs a metric in `x` and in `y`"),
             ("cdf = ", "warm_up = \"soon\"\ncdf = ", "18: `warm_up`: `soon` is not a duration"),
             ("for = \"40s\"", "warm_up = -1", "5: `warm_up`: `-1` is not a duration"),
-            ("x = \"instances\"", "x = \"hops\"", "11: `hops` is no factor of this file (a metric as `x` needs `along`)"),
+            (
+                "x = \"instances\"",
+                "x = \"hops\"",
+                "11: `hops` is no factor of this file (a metric as `x` needs `along`)",
+            ),
             ("cdf = ", "tolerance = 1\ncdf = ", "17: `tolerance` needs a `reference`"),
             (
                 "cdf = ",

@@ -169,7 +169,10 @@ impl fmt::Display for Level {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Part<'a> {
     /// The digits have no leading zeros, so the longer number is the greater one.
-    Number { length: usize, digits: &'a [u8] },
+    Number {
+        length: usize,
+        digits: &'a [u8],
+    },
     Text(&'a [u8]),
 }
 
@@ -236,7 +239,8 @@ impl Levels {
     /// The only level that a cell of someone else's table can mean. The cell may differ in letter case, or lack the unit.
     pub fn find_cell(&self, cell: &str) -> Option<&Level> {
         self.find(cell).or_else(|| {
-            let (lowercase, number, unit) = (cell.to_lowercase(), Level::parse(cell).plain_number(), self.unit());
+            let (lowercase, number, unit) =
+                (cell.to_lowercase(), Level::parse(cell).plain_number(), self.unit());
             let is_meant = |level: &&Level| match (number, &unit) {
                 (Some(number), Some(unit)) => level.number_in(unit) == Some(number),
                 _ => level.text.to_lowercase() == lowercase,

@@ -13,7 +13,7 @@ use splay_engines::sim::release;
 
 use crate::check::CommandLine;
 use crate::evaluation::evaluate;
-use crate::factor::{Factor, Setting, Role};
+use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 use crate::plan::{PlannedRun, Programs, all_runs};
 use crate::report::Report;

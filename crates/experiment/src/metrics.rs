@@ -147,15 +147,15 @@ pub fn seconds_after(metrics: &Metrics, warm_up: Duration) -> f64 {
 
 /// `messages` for `engine.messages`. `None`: that is no name of the engine's.
 pub fn without_prefix(name: &str) -> Option<&str> {
-    let is_known = |bare: &&str| {
-        OF_ENGINE.contains(bare) || bare.starts_with("messages:") || bare.starts_with("bytes:")
-    };
+    let is_known =
+        |bare: &&str| OF_ENGINE.contains(bare) || bare.starts_with("messages:") || bare.starts_with("bytes:");
     name.strip_prefix(ENGINE).filter(is_known)
 }
 
 /// Whether a name means a metric of the engine, given the names of all metrics.
 pub fn is_of_engine(name: &str, names: &BTreeSet<&str>) -> bool {
-    without_prefix(name).is_some() || names.contains(format!("{ENGINE}{name}").as_str()) && !is_measure(name, names)
+    without_prefix(name).is_some()
+        || names.contains(format!("{ENGINE}{name}").as_str()) && !is_measure(name, names)
 }
 
 /// The measures whose statistics are among these metrics.
@@ -216,7 +216,8 @@ mod tests {
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
         write("summary.json", r#"{"instances": 1, "duration_seconds": 2.5}"#);
         let samples =
-            ["duration,10", "duration,20", "hops,1", "hops.count,7", "hops.rate,9", "retry.count,3"].map(|sample| format!("1,1,{sample},\n"));
+            ["duration,10", "duration,20", "hops,1", "hops.count,7", "hops.rate,9", "retry.count,3"]
+                .map(|sample| format!("1,1,{sample},\n"));
         write("samples.csv", &format!("seconds,instance,measure,value,key\n{}", samples.concat()));
         parts::keep_parts(folder.path(), "r1").unwrap();
         let figures = of_run(folder.path());
@@ -226,8 +227,14 @@ mod tests {
         assert_eq!([value("hops"), value("hops.count"), value("hops.count.mean")], [1.0, 1.0, 7.0]);
         let names: BTreeSet<&str> = figures.keys().map(String::as_str).collect();
         let summary: Vec<&str> = names.iter().copied().filter(|name| is_in_summary(name, &names)).collect();
-        assert_eq!(summary, ["duration", "engine.duration", "hops", "hops.count.mean", "hops.rate", "retry.count"]);
-        assert_eq!(measures_in(&names), ["duration", "hops", "hops.count", "hops.rate", "retry.count"].into());
+        assert_eq!(
+            summary,
+            ["duration", "engine.duration", "hops", "hops.count.mean", "hops.rate", "retry.count"]
+        );
+        assert_eq!(
+            measures_in(&names),
+            ["duration", "hops", "hops.count", "hops.rate", "retry.count"].into()
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::design::Combination;
 use crate::engine::Engine;
-use crate::factor::{Factor, Setting, Role};
+use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 
 /// Hashes of the programs.

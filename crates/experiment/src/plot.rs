@@ -205,7 +205,7 @@ impl Plot {
                         let text = text_of(value.get_ref())
                             .ok_or_else(|| lines.error(at, "a reference is a file or a formula"))?;
                         let source = ReferenceSource::of(lines, text);
- references.push(Reference { name: name.get_ref().to_string(), source });
+                        references.push(Reference { name: name.get_ref().to_string(), source });
                     }
                 }
                 (name @ ("x_range" | "y_range"), value) => {
@@ -237,7 +237,8 @@ impl Plot {
             references.push(Reference { name, source });
         }
         let widths = [texts.get("every").map(|every| every.0), texts.get("bin").map(|bin| bin.0)];
-        let mut time = |name: &str| texts.remove(name).map(|(at, text)| lines.duration(at, name, &text)).transpose();
+        let mut time =
+            |name: &str| texts.remove(name).map(|(at, text)| lines.duration(at, name, &text)).transpose();
         let (warm_up, every) = (time("warm_up")?, time("every")?.unwrap_or(Duration::from_secs(1)));
         if every.is_zero() {
             return Err(lines.error(widths[0].unwrap_or(line), "`every` must be a time above 0"));
@@ -303,7 +304,20 @@ impl Plot {
         }
         let by = text("by");
         let (panels, title) = (text("panels"), text("title"));
-        Ok(Plot { line, kind, by, panels, only, warm_up, title, x: x_axis, y: y_axis, size, references, tolerance })
+        Ok(Plot {
+            line,
+            kind,
+            by,
+            panels,
+            only,
+            warm_up,
+            title,
+            x: x_axis,
+            y: y_axis,
+            size,
+            references,
+            tolerance,
+        })
     }
 }
 
@@ -334,7 +348,8 @@ fn tolerance(text: &str) -> Option<Tolerance> {
 
 fn range(value: &DeValue<'_>) -> Option<(f64, f64)> {
     let DeValue::Array(ends) = value else { return None };
-    let ends: Vec<f64> = ends.iter().map(|end| text_of(end.get_ref())?.parse().ok()).collect::<Option<_>>()?;
+    let ends: Vec<f64> =
+        ends.iter().map(|end| text_of(end.get_ref())?.parse().ok()).collect::<Option<_>>()?;
     match ends[..] {
         [first, last] if first < last && (last - first).is_finite() => Some((first, last)),
         _ => None,

@@ -11,7 +11,7 @@ use splay_engines::pool::own_command;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
-use crate::factor::{Factor, Setting, Role};
+use crate::factor::{Factor, Role, Setting};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
 

@@ -35,7 +35,9 @@ impl Statistic {
 
     /// Splits `hops.p99` into measure and statistic.
     pub fn split(name: &str) -> Option<(&str, Statistic)> {
-        Statistic::ALL.into_iter().find_map(|statistic| Some((name.strip_suffix(statistic.ending())?, statistic)))
+        Statistic::ALL
+            .into_iter()
+            .find_map(|statistic| Some((name.strip_suffix(statistic.ending())?, statistic)))
     }
 
     /// Whether it is 0 without samples. The others have no value then.

@@ -95,7 +95,8 @@ pub fn add<'a>(
     let definition = read_file(file)?;
     // These decide the argument of the function.
     let settings = format!("{DEFINITIONS} {warm_up:?}");
-    let definition = hex::encode(Sha256::digest([RUNNER.as_bytes(), settings.as_bytes(), &definition].concat()));
+    let definition =
+        hex::encode(Sha256::digest([RUNNER.as_bytes(), settings.as_bytes(), &definition].concat()));
     let is_current = |kept: &Kept| {
         kept.definition == definition && kept.read_files.first_change(file, &store.working_folder).is_none()
     };

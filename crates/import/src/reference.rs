@@ -75,7 +75,11 @@ pub fn read(
 /// The text of a cell as an experiment's file would have it: `2,5 ms` becomes `2.5 ms`.
 fn level_text(cell: &str) -> String {
     let digits = &cell[..cell.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1)];
-    if number(digits).is_some() { cell.replacen(',', ".", digits.matches(',').count()) } else { composed(cell).replace("\"\"", "\"") }
+    if number(digits).is_some() {
+        cell.replacen(',', ".", digits.matches(',').count())
+    } else {
+        composed(cell).replace("\"\"", "\"")
+    }
 }
 
 #[cfg(test)]
@@ -119,7 +123,8 @@ mod tests {
     #[test]
     fn the_note_names_the_columns_that_count() {
         let factor = |name: &str| (name == "app").then(|| name.to_owned());
-        let (rows, note) = read("app,n,source,hops\nchord,16,paper,2\nchord,64,,NA\n", ["n", "hops"], None, factor).unwrap();
+        let (rows, note) =
+            read("app,n,source,hops\nchord,16,paper,2\nchord,64,,NA\n", ["n", "hops"], None, factor).unwrap();
         assert_eq!(rows[0].levels, [("app".to_owned(), "chord".to_owned())].into());
         assert_eq!(note, "`hops` by `n` and `app`; 1 value; 1 row without a value; not used: `source`");
     }

@@ -21,7 +21,10 @@ impl Report<'_> {
         let warm_up = plot.warm_up.unwrap_or(self.experiment.warm_up);
         let outlasts = |figures| metrics::seconds_after(figures, warm_up) > 0.0;
         if !warm_up.is_zero() && !self.records.iter().any(|record| outlasts(&record.figures)) {
-            return Err(format!("`warm_up` leaves nothing: no run takes longer than {} s", warm_up.as_secs_f64()));
+            return Err(format!(
+                "`warm_up` leaves nothing: no run takes longer than {} s",
+                warm_up.as_secs_f64()
+            ));
         }
         let names = self.metric_names();
         let measures = metrics::measures_in(&names);
@@ -29,22 +32,25 @@ impl Report<'_> {
             PlotKind::Metric { .. } | PlotKind::Versus { .. } => {
                 // Another warm-up can leave samples where that of the file leaves none.
                 let is_of_measure = |name: &str| {
-                    warm_up < self.experiment.warm_up && matches!(Series::named(name, &measures), Some(Series::Samples(..)))
+                    warm_up < self.experiment.warm_up
+                        && matches!(Series::named(name, &measures), Some(Series::Samples(..)))
                 };
                 let mut metrics = plot.metrics().into_iter().filter(|name| !is_of_measure(name));
                 return metrics.try_for_each(|name| self.check_metric(name, who));
             }
             PlotKind::Time { y, .. } => (y.as_str(), counters),
-            PlotKind::Key { measure } | PlotKind::Distribution { measure } | PlotKind::Histogram { measure, .. } => {
-                (measure.as_str(), &[][..])
-            }
+            PlotKind::Key { measure }
+            | PlotKind::Distribution { measure }
+            | PlotKind::Histogram { measure, .. } => (measure.as_str(), &[][..]),
         };
         match (&plot.kind, Series::named(name, &measures)) {
             _ if measures.contains(name) => Ok(()),
             (PlotKind::Time { .. } | PlotKind::Key { .. }, Some(Series::Samples(..))) => Ok(()),
             (PlotKind::Time { every, .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => {
                 let is_whole = every.subsec_nanos() == 0;
-                is_whole.then_some(()).ok_or(format!("`every` must be whole seconds for the counter `{name}`"))
+                is_whole
+                    .then_some(())
+                    .ok_or(format!("`every` must be whole seconds for the counter `{name}`"))
             }
             _ if names.contains(name) || self.undefined.contains(name) => Err(format!(
                 "`{name}` is a metric with one value for each run, and this plot needs samples or a counter"
@@ -64,7 +70,8 @@ impl Report<'_> {
         if is_empty && !self.experiment.warm_up.is_zero() {
             return Err(format!("{who} `{measure}` after the warm-up"));
         }
-        let is_listed = |known: &&str| name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none();
+        let is_listed =
+            |known: &&str| name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none();
         Err(unknown(who, name, &names.into_iter().filter(is_listed).collect::<Vec<_>>()))
     }
 }

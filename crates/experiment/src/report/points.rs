@@ -57,7 +57,8 @@ pub struct Intervals {
 
 impl Intervals {
     pub fn new(every: Duration, warm_up: Duration) -> Intervals {
-        let [length, warm_up] = [every, warm_up].map(|time| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+        let [length, warm_up] =
+            [every, warm_up].map(|time| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
         Intervals { length, warm_up }
     }
 
@@ -88,13 +89,17 @@ impl Intervals {
             let time: i64 = rows.iter().map(|row| row.0).sum();
             (time > 0).then(|| rows.iter().map(|row| row.1).sum::<f64>() / (time as f64 / 1e9))
         };
-        self.rows_by_interval(rows).into_iter().filter_map(|(number, rows)| Some((number, rate(rows)?))).collect()
+        self.rows_by_interval(rows)
+            .into_iter()
+            .filter_map(|(number, rows)| Some((number, rate(rows)?)))
+            .collect()
     }
 
     /// The same for the mean of the live instances. The last row counts them after they have been stopped.
     pub fn of_live_instances(self, rows: &[(f64, f64)]) -> Values {
         let mut intervals = self.rows_by_interval(rows);
-        if let Some(last) = rows.last().and_then(|row| intervals.get_mut(&self.count_up(nanoseconds(row.0)))) {
+        if let Some(last) = rows.last().and_then(|row| intervals.get_mut(&self.count_up(nanoseconds(row.0))))
+        {
             last.pop();
         }
         let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
@@ -185,7 +190,8 @@ mod tests {
 
     #[test]
     fn a_rate_exists_for_each_whole_interval() {
-        let rates = intervals(2000, 1000).of_samples(&samples(&[1.5, 2.0, 2.5, 3.9, 6.5]), Statistic::Rate, 7.0);
+        let rates =
+            intervals(2000, 1000).of_samples(&samples(&[1.5, 2.0, 2.5, 3.9, 6.5]), Statistic::Rate, 7.0);
         assert_eq!(rates, [(1, 1.5), (2, 0.0)].into());
     }
 

@@ -40,7 +40,9 @@ pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
                 if compares_formulas {
                     references.compare_formula(formula)?;
                 } else if plot.tolerance.is_some() {
-                    print_status(&format!("`{formula}`: not compared, because the plot has a file as reference"));
+                    print_status(&format!(
+                        "`{formula}`: not compared, because the plot has a file as reference"
+                    ));
                 }
             }
         }
@@ -117,7 +119,10 @@ impl References<'_> {
         let (plot, panels) = (self.view.plot, &self.chart.panels);
         let index = |levels: &&Combination| {
             let panel = panels.iter().position(|panel| panel.name == level_in(levels, &plot.panels))?;
-            Some((panel, panels[panel].lines.iter().position(|line| line.name == level_in(levels, &plot.by))?))
+            Some((
+                panel,
+                panels[panel].lines.iter().position(|line| line.name == level_in(levels, &plot.by))?,
+            ))
         };
         runs.iter().filter_map(index).collect()
     }
@@ -139,7 +144,12 @@ impl References<'_> {
             };
             match panel.lines.iter_mut().find(|line| line.source == Source::Values && line.name == name) {
                 Some(line) => line.points.push(point.clone()),
-                None => panel.lines.push(Line { name, points: vec![point.clone()], source: Source::Values, follows }),
+                None => panel.lines.push(Line {
+                    name,
+                    points: vec![point.clone()],
+                    source: Source::Values,
+                    follows,
+                }),
             }
         }
     }
@@ -161,7 +171,8 @@ impl References<'_> {
     /// The value of a line at x.
     fn measured_at(&self, line: LineIndex, x: f64) -> Option<f64> {
         let (plot, points) = (self.view.plot, self.points(line));
-        let last_up_to = |x: f64| points[..points.partition_point(|one| one.x < x || is_close(one.x, x))].last();
+        let last_up_to =
+            |x: f64| points[..points.partition_point(|one| one.x < x || is_close(one.x, x))].last();
         let at = |x: f64| last_up_to(x).filter(|point| is_close(point.x, x)).map(|point| point.y);
         let or_zero = |fraction: Option<f64>| (!points.is_empty()).then_some(fraction.unwrap_or(0.0));
         match plot.kind {
@@ -214,7 +225,9 @@ impl References<'_> {
             xs.clear();
         }
         if !self.view.x_axis.has_names() {
-            let between = |part: f64| if is_log { first * (last / first).powf(part) } else { first + (last - first) * part };
+            let between = |part: f64| {
+                if is_log { first * (last / first).powf(part) } else { first + (last - first) * part }
+            };
             xs.extend((0..=STEPS).map(|step| between(f64::from(step) / f64::from(STEPS))));
             xs.sort_by(f64::total_cmp);
         }
@@ -224,7 +237,12 @@ impl References<'_> {
         for panel in &mut self.chart.panels {
             let measured = panel.lines.iter().filter(|line| line.source == Source::Measured).count();
             let follows = (measured == 1).then_some(0);
-            panel.lines.push(Line { name: name.to_owned(), points: points.clone(), source: Source::Formula, follows });
+            panel.lines.push(Line {
+                name: name.to_owned(),
+                points: points.clone(),
+                source: Source::Formula,
+                follows,
+            });
         }
         Ok(())
     }
@@ -244,12 +262,15 @@ impl References<'_> {
         }
         if let Some(first) = undefined.first() {
             let count = undefined.len();
-            print_status(&format!("`{formula}`: not compared at {count} of the points: it has no value at {first}"));
+            print_status(&format!(
+                "`{formula}`: not compared at {count} of the points: it has no value at {first}"
+            ));
         }
         if self.chart.style != Style::Points {
             let distance = |row: &Compared| row.measured.map_or(0.0, |value| (value - row.reference).abs());
             let rows = &mut self.comparison.rows;
-            rows[first_row..].sort_by(|a, b| a.is_near.cmp(&b.is_near).then(distance(b).total_cmp(&distance(a))));
+            rows[first_row..]
+                .sort_by(|a, b| a.is_near.cmp(&b.is_near).then(distance(b).total_cmp(&distance(a))));
             rows.truncate(first_row + MAX_LISTED);
         }
         Ok(())
@@ -265,7 +286,8 @@ impl References<'_> {
                 planned.iter().any(|run| run[factor] == level && self.lines_of(&[run]).contains(&line))
             };
             let at_point = |point: &Point| {
-                let text = if view.x_axis.has_names() { view.x_axis.text_at(point.x) } else { number(point.x) };
+                let text =
+                    if view.x_axis.has_names() { view.x_axis.text_at(point.x) } else { number(point.x) };
                 Expected { line, text, x: Some(point.x), y: Some(point.y) }
             };
             let missing = || Expected { line, text: String::new(), x: None, y: None };

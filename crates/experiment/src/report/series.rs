@@ -53,7 +53,11 @@ impl View<'_> {
             x,
             y,
             categories: self.x_axis.categories(),
-            along: if let PlotKind::Versus { along, .. } = &plot.kind { along.clone() } else { String::new() },
+            along: if let PlotKind::Versus { along, .. } = &plot.kind {
+                along.clone()
+            } else {
+                String::new()
+            },
             legend: plot.by.clone().unwrap_or_default(),
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
@@ -70,7 +74,9 @@ impl View<'_> {
     fn axes(&self) -> [ChartAxis; 2] {
         let [x, y] = self.plot.columns();
         let y_label = match (&self.plot.kind, self.series) {
-            (PlotKind::Distribution { .. } | PlotKind::Histogram { .. }, _) => "fraction of samples".to_owned(),
+            (PlotKind::Distribution { .. } | PlotKind::Histogram { .. }, _) => {
+                "fraction of samples".to_owned()
+            }
             (PlotKind::Time { .. }, Some(Series::Counter(name))) if name != LIVE => format!("{y} per second"),
             _ => y.to_owned(),
         };
@@ -82,14 +88,20 @@ impl View<'_> {
     /// Keys of the plot that have no effect, and data that the chart hides.
     fn warnings(&self, chart: &Chart) -> Vec<String> {
         let (plot, mut warnings) = (self.plot, Vec::new());
-        let numeric_keys = [("log", plot.x.is_log), ("x_times", plot.x.times != 1.0), ("x_range", plot.x.range.is_some())];
+        let numeric_keys =
+            [("log", plot.x.is_log), ("x_times", plot.x.times != 1.0), ("x_range", plot.x.range.is_some())];
         for (key, _) in numeric_keys.iter().filter(|(_, is_set)| *is_set && self.x_axis.has_names()) {
-            warnings.push(format!("`{key}` does not apply to x, whose levels are not all numbers of one kind"));
+            warnings
+                .push(format!("`{key}` does not apply to x, whose levels are not all numbers of one kind"));
         }
         let points = chart.panels.iter().flat_map(|panel| &panel.lines).flat_map(|line| &line.points);
-        let hidden = points.filter(|point| chart.x.is_log && point.x <= 0.0 || chart.y.is_log && point.y <= 0.0).count();
+        let hidden = points
+            .filter(|point| chart.x.is_log && point.x <= 0.0 || chart.y.is_log && point.y <= 0.0)
+            .count();
         if hidden > 0 {
-            warnings.push(format!("a logarithmic axis cannot show 0 or less, which hides {hidden} of the points"));
+            warnings.push(format!(
+                "a logarithmic axis cannot show 0 or less, which hides {hidden} of the points"
+            ));
         }
         let names = self.report.metric_names();
         for metric in plot.metrics().into_iter().filter(|metric| metrics::is_of_engine(metric, &names)) {
@@ -103,7 +115,8 @@ impl View<'_> {
 
     /// Names the first mean over a factor that lacks some of its runs, and counts the others.
     fn incomplete_means(&self, chart: &Chart) -> Option<String> {
-        let (PlotKind::Metric { x: factor, .. } | PlotKind::Versus { along: factor, .. }) = &self.plot.kind else {
+        let (PlotKind::Metric { x: factor, .. } | PlotKind::Versus { along: factor, .. }) = &self.plot.kind
+        else {
             return None;
         };
         let (metrics, mut incomplete) = (self.plot.metrics(), Vec::new());
@@ -112,7 +125,9 @@ impl View<'_> {
                 let records = self.records_of(&panel.name, &line.name);
                 for level in self.report.experiment.levels(factor).iter() {
                     let runs = || records.iter().filter(|record| record.levels[factor] == level.text());
-                    let n = runs().filter(|run| metrics.iter().all(|name| run.figures.contains_key(*name))).count();
+                    let n = runs()
+                        .filter(|run| metrics.iter().all(|name| run.figures.contains_key(*name)))
+                        .count();
                     if n < runs().count() {
                         let line = [&panel.name, &line.name].map(String::as_str).join(" ");
                         let point = format!("{factor} {level} {}", line.trim());

@@ -48,7 +48,12 @@ impl<'a> View<'a> {
             report,
             plot,
             warm_up: plot.warm_up.unwrap_or(report.experiment.warm_up),
-            planned: report.planned.iter().map(|run| &run.levels).filter(|levels| is_selected(levels)).collect(),
+            planned: report
+                .planned
+                .iter()
+                .map(|run| &run.levels)
+                .filter(|levels| is_selected(levels))
+                .collect(),
             records: records.iter().filter(|run| run.succeeded() && is_selected(&run.levels)).collect(),
             series: Series::named(plot.columns()[1], &metrics::measures_in(&report.metric_names())),
             x_axis: XAxis::of_values(&plot.x),
@@ -76,16 +81,22 @@ impl<'a> View<'a> {
     }
 
     /// The levels of a factor among the planned runs that meet a condition, in the order of the file.
-    pub fn planned_levels(&self, factor: &Option<String>, counts: impl Fn(&Combination) -> bool) -> Vec<&'a str> {
+    pub fn planned_levels(
+        &self,
+        factor: &Option<String>,
+        counts: impl Fn(&Combination) -> bool,
+    ) -> Vec<&'a str> {
         let Some(name) = factor else { return vec![""] };
-        let is_planned = |level: &&str| self.planned.iter().any(|levels| levels[name] == *level && counts(levels));
+        let is_planned =
+            |level: &&str| self.planned.iter().any(|levels| levels[name] == *level && counts(levels));
         self.report.experiment.levels(name).iter().map(Level::text).filter(is_planned).collect()
     }
 
     /// The runs of a line.
     pub fn records_of(&self, panel: &str, line: &str) -> Vec<&'a RunRecord> {
         let is_of_line = |record: &&RunRecord| {
-            level_in(&record.levels, &self.plot.panels) == panel && level_in(&record.levels, &self.plot.by) == line
+            level_in(&record.levels, &self.plot.panels) == panel
+                && level_in(&record.levels, &self.plot.by) == line
         };
         self.records.iter().copied().filter(is_of_line).collect()
     }
@@ -159,14 +170,19 @@ impl<'a> View<'a> {
         let counts_samples = matches!(series, Series::Samples(_, Statistic::Count | Statistic::Rate));
         if counts_samples && intervals.whole(self.longest_duration()).end > MAX_INTERVALS {
             let message = format!("`every` divides a run into more than {MAX_INTERVALS} intervals");
-            return Err(Failure::Options { path: self.report.experiment.path.clone(), line: self.plot.line, message });
+            return Err(Failure::Options {
+                path: self.report.experiment.path.clone(),
+                line: self.plot.line,
+                message,
+            });
         }
         let of_run = |record: &&RunRecord| match series {
             Series::Samples(measure, statistic) => {
                 intervals.of_samples(&self.samples(record, measure), statistic, duration_of(record))
             }
             Series::Counter(name) => {
-                let rows = metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
+                let rows =
+                    metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
                 if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
             }
         };
@@ -175,7 +191,12 @@ impl<'a> View<'a> {
     }
 
     /// The points that `compute` makes of the samples of all runs together.
-    fn pooled(&self, records: &[&RunRecord], measure: &str, compute: impl Fn(Vec<f64>) -> Vec<Point>) -> Vec<Point> {
+    fn pooled(
+        &self,
+        records: &[&RunRecord],
+        measure: &str,
+        compute: impl Fn(Vec<f64>) -> Vec<Point>,
+    ) -> Vec<Point> {
         let (mut values, mut runs) = (Vec::new(), 0);
         for record in records {
             let samples = self.samples(record, measure);
