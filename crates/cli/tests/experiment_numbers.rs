@@ -57,10 +57,23 @@ fn a_run_without_a_sample_counts_as_zero() {
                 { x = 'instances', y = 'failure' }, { x = 'key', y = 'failure.count' }]";
     let study = Study::run("if math.random() < 0.5 then measure('failure', 50, 'k') end", keys, &[]).ended(0);
     assert_eq!(study.file("runs.csv").lines().filter(|row| row.contains(",50,")).count(), 3);
-    assert_eq!([study.column(1, "failure.count"), study.column(1, "n")], ["0.3", "10"]);
-    assert_eq!([study.column(2, "failure"), study.column(2, "n")], ["50", "3"]);
+    assert_eq!(study.column(1, "failure.count"), "0.3");
+    assert_eq!(study.column(2, "failure"), "50");
     assert_eq!(study.column(3, "failure.count"), "0.3");
     study.said("`failure` has a value in only 3 of 10 runs at instances 1");
+}
+
+#[test]
+fn a_repeated_run_has_the_counts_of_its_archive() {
+    let files = [(
+        "figures.lua",
+        "return function(run) return { both = (run.figures['a.count'] or -2) + (run.figures['b.count'] or -2) } end",
+    )];
+    let body = "measure(p.mode, 1)";
+    let study = Study::with_files(body, "arguments.mode = ['a', 'b']", &files, &["--jobs=1"]).ended(0);
+    assert!(!study.file("runs.csv").contains(",-1"), "{}", study.file("runs.csv"));
+    Outcome::of(study.workspace.splay(&["experiment", "pack", "e.toml"])).ended(0);
+    Outcome::of(study.workspace.splay(&["experiment", "verify", "e.tar.gz", "--runs=1"])).ended(0);
 }
 
 #[test]
@@ -121,11 +134,11 @@ fn keys_are_in_natural_order() {
 
 #[test]
 fn levels_with_units_are_numbers() {
-    let keys = "latency = ['1s', '0ms', '70ms', '1000ms']\nplot = [{ x = 'latency', y = 'delay', log = 'x' }, \
-                { x = 'latency', y = 'delay', x_unit = 's' }, { x = 'latency', y = 'delay', x_times = 100 }]";
+    let keys = "jitter = ['1s', '0ms', '70ms', '1000ms']\nplot = [{ x = 'jitter', y = 'delay', log = 'x' }, \
+                { x = 'jitter', y = 'delay', x_unit = 's' }, { x = 'jitter', y = 'delay', x_times = 100 }]";
     let study = Study::run("measure('delay', 1)", keys, &[]).ended(0).said("hides 1 of the points");
-    assert_eq!([1, 2, 3].map(|plot| study.column(plot, "latency")), ["0 70 1000", "0 0.07 1", "0 7 100"]);
-    assert!(study.file("plot-1.svg").contains("latency (ms)"));
+    assert_eq!([1, 2, 3].map(|plot| study.column(plot, "jitter")), ["0 70 1000", "0 0.07 1", "0 7 100"]);
+    assert!(study.file("plot-1.svg").contains("jitter (ms)"));
 }
 
 #[test]
@@ -161,7 +174,7 @@ fn latency_runs_against_throughput_after_the_warm_up() {
                 { cdf = 'latency', only.n = 4 }, { x = 'time', y = 'latency.rate', every = 4, only.n = 4 }]";
     let slowest = "return function(run) return { slowest = run.samples.latency[1].value } end";
     let study = Study::with_files(LOAD, keys, &[("figures.lua", slowest)], &[]).ended(0);
-    assert_eq!(["latency.rate", "latency", "n"].map(|name| study.column(1, name)), ["2 8", "1 4", "1 4"]);
+    assert_eq!(["latency.rate", "latency"].map(|name| study.column(1, name)), ["2 8", "1 4"]);
     assert_eq!([study.column(2, "slowest"), study.column(3, "slowest")], ["1 4", "100 100"]);
     assert_eq!([study.column(4, "latency.count"), study.column(5, "latency")], ["2 8", "4"]);
     assert_eq!([study.column(6, "seconds"), study.column(6, "latency.rate")], ["4", "8"]);

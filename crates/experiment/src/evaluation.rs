@@ -64,8 +64,17 @@ fn add_user_metrics(
 
 /// Gives each name the same meaning in all runs that have succeeded, and gives all of them every count.
 fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duration) -> Result<(), Failure> {
-    let names: BTreeSet<&str> =
+    let mut names: BTreeSet<&str> =
         records.iter().flat_map(|run| run.figures.keys()).map(String::as_str).collect();
+    let archived = &experiment.archived_metrics;
+    // Only a measure has other statistics beside its count. Other names that end in `.count` are the user's.
+    let is_counted = |name: &&String| match Statistic::split(name) {
+        Some((measure, Statistic::Count)) => {
+            [Statistic::Rate, Statistic::Median].iter().any(|other| archived.contains(&other.name(measure)))
+        }
+        _ => metrics::without_prefix(name).is_some(),
+    };
+    names.extend(archived.iter().filter(is_counted).map(String::as_str));
     let kinds =
         names.iter().filter_map(|name| metrics::without_prefix(name)).filter(|name| name.contains(':'));
     let kinds: Vec<String> = kinds.map(str::to_owned).collect();

@@ -34,6 +34,8 @@ pub struct Experiment {
     pub plots: Vec<Plot>,
     /// File with the user's metrics, if the experiment names one.
     pub figures: Option<PathBuf>,
+    /// The metrics of an archive. A repeated run has a count of 0 for what only the others measure.
+    pub archived_metrics: Vec<String>,
 }
 
 impl Experiment {

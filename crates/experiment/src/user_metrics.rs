@@ -93,20 +93,25 @@ pub fn add<'a>(
 ) -> Result<BTreeSet<String>, Failure> {
     let mut undefined = BTreeSet::new();
     let definition = read_file(file)?;
-    // These decide the argument of the function.
-    let settings = format!("{DEFINITIONS} {warm_up:?}");
-    let definition =
-        hex::encode(Sha256::digest([RUNNER.as_bytes(), settings.as_bytes(), &definition].concat()));
-    let is_current = |kept: &Kept| {
-        kept.definition == definition && kept.read_files.first_change(file, &store.working_folder).is_none()
+    let definition_for = |record: &RunRecord| {
+        // These decide the argument of the function. A sample of another run can add a count of 0 to this one.
+        let settings = format!("{DEFINITIONS} {warm_up:?} {:?}", record.figures.keys());
+        hex::encode(Sha256::digest([RUNNER.as_bytes(), settings.as_bytes(), &definition].concat()))
+    };
+    let mut apply = |record: &mut RunRecord, values: Values| {
+        // The user's metric replaces one of the same name, also where it has no value.
+        record.figures.retain(|name, _| !values.undefined.contains(name));
+        record.figures.extend(values.figures);
+        undefined.extend(values.undefined);
     };
     let mut missing = Vec::new();
     for record in records.filter(|record| record.succeeded()) {
+        let is_current = |kept: &Kept| {
+            kept.definition == definition_for(record)
+                && kept.read_files.first_change(file, &store.working_folder).is_none()
+        };
         match Kept::read(store, record).filter(is_current) {
-            Some(known) => {
-                record.figures.extend(known.values.figures);
-                undefined.extend(known.values.undefined);
-            }
+            Some(known) => apply(record, known.values),
             None => missing.push(record),
         }
     }
@@ -146,12 +151,10 @@ pub fn add<'a>(
         .collect();
     for record in missing {
         let values = computed.get(&record.id).cloned().unwrap_or_default();
-        let kept =
-            Kept { definition: definition.clone(), read_files: read_files.clone(), values: values.clone() };
+        let kept = Kept { definition: definition_for(record), read_files: read_files.clone(), values };
         let text = serde_json::to_vec(&kept).expect("plain data always has a JSON form");
         store.write(&Kept::path(store, record), &text)?;
-        record.figures.extend(values.figures);
-        undefined.extend(values.undefined);
+        apply(record, kept.values);
     }
     Ok(undefined)
 }

@@ -64,10 +64,11 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     if store.working_folder.path.is_some() {
         file = std::path::absolute(&file).map_err(|source| Failure::Read { path: file, source })?;
     }
-    let experiment = match archived.index {
+    let mut experiment = match archived.index {
         Some(_) => Experiment::load(&file)?,
         None => Experiment::load_without_plots(&file)?,
     };
+    experiment.archived_metrics.extend(archived.index.iter().flat_map(|index| index.figures.clone()));
     let mut loaded = Loaded::of(experiment, store, cli)?;
     if loaded.experiment.engine != Engine::Sim {
         let message = "only simulations repeat exactly: these runs used real sockets";

@@ -328,6 +328,6 @@ proptest! {
         let _ = parse(&text).map_err(|error| error.excerpt());
         let _ = super::trace::parse(&text).map_err(|error| error.excerpt());
         let _ = crate::topology::parse(&text);
-        let _ = crate::reference::read(&text, ["1", "2"], |_| None);
+        let _ = crate::reference::read(&text, ["1", "2"], None, |_| None);
     }
 }
