@@ -3,9 +3,9 @@
 /// A linear or logarithmic scale between two values.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Scale {
-    first: f64,
-    last: f64,
-    is_log: bool,
+    pub first: f64,
+    pub last: f64,
+    pub is_log: bool,
 }
 
 impl Scale {
@@ -51,19 +51,19 @@ impl Scale {
         Scale { first, last, is_log }
     }
 
-    /// The place of a value: 0 at the first end, 1 at the last. `None`: a logarithmic scale has no place for it.
-    pub fn place(&self, value: f64) -> Option<f64> {
-        let place = if self.is_log {
+    /// The position of a value: 0 at the first end, 1 at the last. `None`: a logarithmic scale lacks it.
+    pub fn position(&self, value: f64) -> Option<f64> {
+        let position = if self.is_log {
             (value / self.first).ln() / (self.last / self.first).ln()
         } else {
             (value - self.first) / (self.last - self.first)
         };
-        place.is_finite().then_some(place)
+        position.is_finite().then_some(position)
     }
 
     /// Whether a value is between the ends.
     pub fn shows(&self, value: f64) -> bool {
-        self.place(value).is_some_and(|place| (-1e-9..=1.0 + 1e-9).contains(&place))
+        self.position(value).is_some_and(|position| (-1e-9..=1.0 + 1e-9).contains(&position))
     }
 
     /// About `most` round values for labels.
@@ -87,7 +87,11 @@ impl Scale {
         let step = step.unwrap_or(width);
         // An end that is a step can be a little off it.
         let steps = (self.first / step - 1e-9).ceil() as i64..=(self.last / step + 1e-9).floor() as i64;
-        steps.map(|number| number as f64 * step).collect()
+        let mut ticks: Vec<f64> = steps.map(|number| number as f64 * step).collect();
+        // Ends that differ only in their last bits have no values between them.
+        ticks.dedup();
+        ticks.retain(|tick| !self.is_log || *tick > 0.0);
+        ticks
     }
 }
 
@@ -118,6 +122,6 @@ mod tests {
             }
         }
         let scale = Scale::new([0.0, 10.0].into_iter(), true, false, None);
-        assert_eq!((scale.place(0.0), scale.shows(10.0)), (None, true));
+        assert_eq!((scale.position(0.0), scale.shows(10.0)), (None, true));
     }
 }

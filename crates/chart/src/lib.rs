@@ -1,14 +1,27 @@
-//! Line plots as SVG, PDF and CSV. This file has their data; `draw.rs` lays them out. Lines differ by colour, dashes and
-//! marks, so that they survive printing in grey.
+//! Line plots as SVG, PDF and CSV, and as scripts for matplotlib. This file has their data; `layout.rs` turns it into a
+//! [`Picture`]. Lines differ by colour, dashes and marks, so that they survive printing in grey.
 
 mod axis;
-mod draw;
+mod data;
+mod font;
+mod frame;
+mod layout;
+mod legend;
+mod lines;
 mod number;
 mod pdf;
-mod pen;
+mod picture;
+mod script;
+mod svg;
+#[cfg(test)]
+mod tests;
+mod text;
+mod ticks;
 
-pub use draw::stacked_svg;
-pub use number::{number, tick_labels, with_margin};
+pub use number::{number, with_margin};
+pub use picture::Picture;
+pub use svg::stacked_svg;
+pub use text::{one_line, spreadsheet_text};
 
 /// A point of a line.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -85,7 +98,7 @@ pub struct Line {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     Measured,
-    /// Single values of others.
+    /// Single values of a reference.
     Values,
     /// A formula.
     Formula,
@@ -94,7 +107,7 @@ pub enum Source {
 /// The way in which a line connects its measured points.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Style {
-    /// Points are measurements of their own, which lines connect.
+    /// Each point has a mark and its intervals.
     Points,
     Curve,
     /// Each value holds up to the next point.
@@ -123,26 +136,11 @@ impl Chart {
         }
     }
 
-    /// The data as CSV.
-    pub fn csv(&self) -> Vec<u8> {
-        let mut writer = csv::Writer::from_writer(Vec::new());
-        let has_panels = self.panels.len() > 1;
-        let mut row = |cells: [String; 5]| {
-            let cells = &cells[usize::from(!has_panels)..];
-            writer.write_record(cells).expect("writing into memory does not fail");
-        };
-        let names = ["panel", "line", &self.x.name, &self.y.name, "margin"];
-        row(names.map(str::to_owned));
-        for panel in &self.panels {
-            for line in &panel.lines {
-                for point in &line.points {
-                    let x =
-                        self.categories.get(point.x as usize).cloned().unwrap_or_else(|| point.x.to_string());
-                    let margin = point.margin.map(|margin| margin.to_string()).unwrap_or_default();
-                    row([panel.name.clone(), line.name.clone(), x, point.y.to_string(), margin]);
-                }
-            }
-        }
-        writer.into_inner().expect("writing into memory does not fail")
+    fn lines(&self) -> impl Iterator<Item = &Line> {
+        self.panels.iter().flat_map(|panel| &panel.lines)
+    }
+
+    fn points(&self) -> impl Iterator<Item = &Point> {
+        self.lines().flat_map(|line| &line.points)
     }
 }

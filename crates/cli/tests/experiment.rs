@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Outcome, Workspace, eventually, has_namespaces};
+use crate::support::{Outcome, Workspace, eventually, has_namespaces, python_with};
 
 /// Every instance calls a random one and measures how long that takes.
 const PROGRAM: &str = r#"require "splay.base"
@@ -254,7 +254,8 @@ fn versions_are_compared_by_seed() {
     assert_eq!(same.out.lines().filter(|line| line.ends_with(" 0 ± 0")).count(), 4, "{same:#?}");
     let slower = experiment(&workspace, &["compare", "calls.toml", "calls.lua", "slow.lua"]).ended(0);
     // The program waits 100 ms more, whatever the network does.
-    assert_eq!(slower.out.lines().filter(|line| line.ends_with(" 0.1 ± 0")).count(), 2, "{slower:#?}");
+    let is_exact = |line: &&str| line.split_whitespace().rev().take(3).eq(["0", "±", "0.1"]);
+    assert_eq!(slower.out.lines().filter(is_exact).count(), 2, "{slower:#?}");
     let missing = experiment(&workspace, &["compare", "calls.toml", "nothing.lua"]).ended(1);
     assert!(missing.err.contains("`nothing.lua` is neither a file nor a Git revision"), "{missing:#?}");
 }
@@ -300,17 +301,7 @@ fn an_archive_proves_its_results() {
 /// One documented line for each program. Skipped where they are not installed.
 #[test]
 fn tables_open_in_pandas_and_duckdb() {
-    let python = std::env::var("SPLAY_TABLES_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let has = |module: &str| {
-        Command::new(&python)
-            .args(["-c", &format!("import {module}")])
-            .output()
-            .is_ok_and(|output| output.status.success())
-    };
-    if !has("pandas") || !has("duckdb") {
-        assert!(std::env::var_os("SPLAY_TABLES_PYTHON").is_none(), "{python} has no pandas or no duckdb");
-        return;
-    }
+    let Some(python) = python_with("pandas, duckdb") else { return };
     let workspace = workspace();
     experiment(&workspace, &["run", "calls.toml"]).ended(0);
     workspace.write(
@@ -396,7 +387,7 @@ only = { size = 4 }
     );
     assert!(near.err.contains("paper.csv: `total` by `size` and `app`; 5 values"), "{near:#?}");
     let panels = workspace.read("runs/experiments/cost/plot-2.csv");
-    assert!(panels.starts_with("panel,line,key,cost,margin\ncheap,,1,1,"), "{panels}");
+    assert!(panels.starts_with("panel,line,key,cost,margin,n,source\ncheap,,1,1,,1,measured\n"), "{panels}");
     assert!(workspace.read("runs/experiments/cost/report.html").contains("<h1>Costs</h1>"));
 
     workspace.write("paper.csv", "size,app,total\n1,cheap,100\n4,dear,5000\n");

@@ -20,7 +20,7 @@ use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::report::Report;
 use crate::store::DEFINITIONS;
-use crate::table::aligned;
+use crate::table::Format;
 use sources::Sources;
 
 /// Folder of the results in the archive.
@@ -70,7 +70,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
             format!("{missing} runs are missing: splay experiment run {}", args.file.file.display());
         return Err(Failure::NotFound(message));
     }
-    report.write()?;
+    report.write(false)?;
     let name = loaded.store.name();
     let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
     let files = files_of(&loaded, &report)?;
@@ -87,7 +87,8 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let mut files = BTreeMap::new();
     let plots = (1..=experiment.plots.len())
         .flat_map(|number| ["svg", "pdf", "csv"].map(|ending| format!("plot-{number}.{ending}")));
-    for result in TABLES.map(str::to_owned).into_iter().chain(plots) {
+    let tables = report.table_files().into_iter().map(|(name, _)| name);
+    for result in TABLES.map(str::to_owned).into_iter().chain(plots).chain(tables) {
         let path = loaded.store.folder().join(&result);
         if path.is_file() {
             files.insert(Path::new(RESULTS).join(result), read_file(&path)?);
@@ -103,7 +104,8 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let index = serde_json::to_vec_pretty(&index).expect("plain data always has a JSON form");
     files.insert(INDEX.into(), index);
     let is_repeated = experiment.engine == Engine::Sim;
-    let readme = readme(&loaded.store.name(), &sources, &versions, is_repeated, &aligned(&report.table()));
+    let table = report.summary(Format::Text)?.print(Format::Text);
+    let readme = readme(&loaded.store.name(), &sources, &versions, is_repeated, &table);
     files.insert("README.md".into(), readme.into_bytes());
     for (path, content) in sources.files {
         if files.insert(path.clone(), content).is_some() {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
-use splay_chart::number;
+use splay_chart::with_margin;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 
 use crate::check::CommandLine;
@@ -128,8 +128,12 @@ fn table(
             let values: Vec<f64> = pairs.iter().map(of).collect();
             Estimate::among(&values, compared)
         };
-        let text = |estimate: Option<Estimate>| estimate.map_or("-".to_owned(), |one| number(one.mean));
         let difference = mean(|(before, after)| after - before);
+        // Both means have the digits that their difference shows.
+        let margin = difference.and_then(|difference| difference.margin);
+        let text = |estimate: Option<Estimate>| {
+            estimate.map_or("-".to_owned(), |one| with_margin(one.mean, margin).0)
+        };
         let mut row = levels.clone();
         row.extend([figure.clone(), text(mean(|pair| pair.0)), text(mean(|pair| pair.1))]);
         let seeds = old.keys().filter(|(of, _)| of == levels).count();

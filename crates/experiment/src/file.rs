@@ -16,6 +16,7 @@ use crate::factor::{Factor, Role};
 use crate::level::Levels;
 use crate::plot::{Plot, PlotKind};
 use crate::source::{Lines, in_order, text_of};
+use crate::table_spec::{TableSpec, read_tables};
 
 /// An experiment: a program, what varies, and the plots of it.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -32,6 +33,7 @@ pub struct Experiment {
     /// Samples before this time of a run are left out.
     pub warm_up: Duration,
     pub plots: Vec<Plot>,
+    pub tables: Vec<TableSpec>,
     /// File with the user's metrics, if the experiment names one.
     pub figures: Option<PathBuf>,
     /// The metrics of an archive. A repeated run has a count of 0 for what only the others measure.
@@ -55,6 +57,7 @@ impl Experiment {
             lines.error(line, error.message().lines().next().unwrap_or("not TOML"))
         })?;
         let mut experiment = Experiment { path: path.to_owned(), seeds: vec![1], ..Experiment::default() };
+        let mut tables = None;
         for (key, value) in in_order(table.get_ref()) {
             let line = lines.of(key);
             let table = |example: &str| match value.get_ref() {
@@ -92,6 +95,8 @@ impl Experiment {
                         experiment.factors.push(Factor::read_together(&lines, key, value)?);
                     }
                 }
+                // Tables are read when all factors are known.
+                "table" => tables = Some(value),
                 "plot" if !has_plots => {}
                 "plot" => {
                     let DeValue::Array(items) = value.get_ref() else {
@@ -108,6 +113,9 @@ impl Experiment {
         experiment.check_factors(&lines)?;
         experiment.design = Design::of(&experiment.factors);
         experiment.check_plots(&lines)?;
+        if let Some(tables) = tables {
+            experiment.tables = read_tables(&lines, tables, &experiment.factors, &experiment.design)?;
+        }
         Ok(experiment)
     }
 
@@ -118,7 +126,8 @@ impl Experiment {
 
     /// The metrics, measures and counters that the file asks for.
     pub fn named_metrics(&self) -> impl Iterator<Item = &str> {
-        self.plots.iter().flat_map(Plot::measured)
+        let columns = self.tables.iter().flat_map(|table| &table.columns).map(String::as_str);
+        self.plots.iter().flat_map(Plot::measured).chain(columns)
     }
 
     /// Names of the factors, and of the keys that only change together with others. A single program is none.

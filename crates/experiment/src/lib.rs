@@ -34,6 +34,7 @@ mod source;
 mod statistic;
 mod store;
 mod table;
+mod table_spec;
 mod tables;
 mod testbed;
 mod user_metrics;
@@ -66,6 +67,7 @@ Examples:
   splay experiment run sizes.toml --seeds 1        execute some of them, for a first look
   splay experiment run sizes.toml                  execute the missing runs, and report
   splay experiment show sizes.toml --format latex  print the table for a paper
+  splay experiment show sizes.toml --matplotlib    write scripts that draw the plots
   splay experiment pack sizes.toml                 write one archive for reviewers
   splay experiment verify sizes.tar.gz --runs 2    repeat some of its runs, and compare them
   splay apps copy epidemic && sed 's/fanout = 2/fanout = 3/' epidemic.lua > wider.lua
@@ -120,9 +122,21 @@ struct ShowArgs {
     file: FileArgs,
     #[command(flatten)]
     selection: Selection,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, Args)]
+struct Output {
     /// Print the tables in this format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     format: Format,
+    /// Print only the table of the file with this name or number.
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+    /// Write a Python script beside each plot, which draws it from its CSV with matplotlib.
+    #[arg(long)]
+    matplotlib: bool,
 }
 
 #[derive(Debug, Args)]
@@ -140,6 +154,8 @@ struct RunMissingArgs {
     /// runs.
     #[arg(long, value_name = "K/N")]
     part: Option<Part>,
+    #[command(flatten)]
+    output: Output,
     #[command(flatten)]
     options: RunOptions,
 }
@@ -188,7 +204,7 @@ impl FromStr for Part {
 pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     match args.action {
         Action::Run(args) => run_missing(&args, cli),
-        Action::Show(args) => show(&Loaded::select(&args.file, &args.selection, cli)?, args.format),
+        Action::Show(args) => show(&Loaded::select(&args.file, &args.selection, cli)?, &args.output),
         Action::Compare(args) => compare::compare(&args, cli),
         Action::Clean(args) => clean::clean(&args, cli),
         Action::Pack(args) => archive::pack(&args, cli),
@@ -201,6 +217,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     loaded.check_levels()?;
     loaded.check_arguments()?;
     reference::check(&loaded.experiment)?;
+    table_spec::chosen(&loaded.experiment.tables, args.output.table.as_deref())?;
     let own = match args.part {
         Some(Part::Fixed(number, parts)) => part_of(&loaded.planned, number, parts),
         Some(Part::Any) | None => loaded.planned.iter().collect(),
@@ -212,7 +229,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     let executed = execute_missing(&loaded, &own, &args.options, args.part != Some(Part::Any), &signals)?;
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
-        None => return show(&loaded, Format::Text),
+        None => return show(&loaded, &args.output),
         Some(Part::Fixed(..)) => {
             let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
             failed.count()
@@ -222,7 +239,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     print_status(&format!("this part: {} runs, {failed} failed", executed.runs));
     if loaded.records().len() < loaded.planned.len() {
         print_status(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
-    } else if let Err(failure) = show(&loaded, Format::Text) {
+    } else if let Err(failure) = show(&loaded, &args.output) {
         // Only the runs decide the status of a part.
         print_status(&failure.to_string());
     }
@@ -316,7 +333,7 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
+fn show(loaded: &Loaded, output: &Output) -> Result<ExitCode, Failure> {
     loaded.warn_of_changed_files();
     loaded.warn_of_programs_without_metrics();
     let report = loaded.report()?;
@@ -325,14 +342,8 @@ fn show(loaded: &Loaded, format: Format) -> Result<ExitCode, Failure> {
             format!("no run has finished yet: splay experiment run {}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
-    let (page, comparisons) = report.write()?;
-    let mut text = format.print(&report.table());
-    for (plot, compared) in
-        loaded.experiment.plots.iter().zip(&comparisons).filter(|(_, all)| !all.rows.is_empty())
-    {
-        text.push('\n');
-        text += &format.print(&report.comparison(plot, &compared.rows));
-    }
+    let (page, comparisons) = report.write(output.matplotlib)?;
+    let text = report.printed(&comparisons, output.table.as_deref(), output.format)?;
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
     if failed > 0 {

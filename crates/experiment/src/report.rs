@@ -1,10 +1,12 @@
 //! The report of an experiment: a table for the terminal, plots, and one page that holds all of it.
 
+mod headings;
 mod mistakes;
 mod page;
 mod points;
 mod references;
 mod series;
+mod tables;
 mod view;
 mod x_axis;
 
@@ -12,17 +14,16 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use splay_chart::number;
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, print_status};
 
 use crate::comparison::{Compared, Comparison};
 use crate::file::Experiment;
-use crate::interval::Estimate;
 use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
 use crate::store::{RunRecord, Store};
-use crate::table::Rows;
-use crate::tables;
+use crate::table::{Format, Rows, Table};
+use crate::table_spec;
 
 /// Results of all finished runs.
 pub struct Report<'a> {
@@ -64,39 +65,8 @@ impl Report<'_> {
         shown
     }
 
-    /// A row for each combination: its levels, its runs, and the metrics that the plots show.
-    pub fn table(&self) -> Rows {
-        let (varied, shown) = (self.varied(), self.shown_metrics());
-        let mut header: Vec<String> = varied.iter().map(|name| (*name).to_owned()).collect();
-        header.extend(["runs", "failed"].map(str::to_owned));
-        header.extend(shown.iter().map(|name| (*name).to_owned()));
-        let mut rows = vec![header];
-        let mut seen = BTreeSet::new();
-        for run in self.planned {
-            let levels: Vec<&str> = varied.iter().map(|name| run.levels[*name].as_str()).collect();
-            if !seen.insert(levels.clone()) {
-                continue;
-            }
-            let same = |record: &&RunRecord| {
-                varied.iter().zip(&levels).all(|(name, level)| record.levels[*name] == *level)
-            };
-            let records: Vec<&RunRecord> = self.records.iter().filter(same).collect();
-            let good: Vec<&&RunRecord> = records.iter().filter(|record| record.succeeded()).collect();
-            let mut row: Vec<String> = levels.iter().map(|level| (*level).to_owned()).collect();
-            row.push(good.len().to_string());
-            row.push((records.len() - good.len()).to_string());
-            row.extend(shown.iter().map(|name| {
-                let values: Vec<f64> =
-                    good.iter().filter_map(|record| record.figures.get(*name).copied()).collect();
-                Estimate::of(&values).map_or("-".to_owned(), |estimate| estimate.to_string())
-            }));
-            rows.push(row);
-        }
-        rows
-    }
-
     /// A row for each value of a reference with the measured one. The difference is marked if it is too large.
-    pub fn comparison(&self, plot: &Plot, compared: &[Compared]) -> Rows {
+    pub fn comparison(&self, plot: &Plot, compared: &[Compared]) -> Table {
         let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.clone().unwrap_or_default());
         let [x, _] = plot.columns();
         let row = |one: &Compared| {
@@ -109,7 +79,36 @@ impl Report<'_> {
         let has = [!panel.is_empty(), !line.is_empty(), true, true, true];
         let kept =
             |cells: [String; 5]| cells.into_iter().zip(has).filter_map(|(cell, has)| has.then_some(cell));
-        std::iter::once(header).chain(compared.iter().map(row)).map(|cells| kept(cells).collect()).collect()
+        let rows = std::iter::once(header).chain(compared.iter().map(row));
+        Table::from(rows.map(|cells| kept(cells).collect()).collect::<Rows>())
+    }
+
+    /// The tables for standard output: the one with this name, or all and the comparisons. CSV holds a single table.
+    pub fn printed(
+        &self,
+        comparisons: &[Comparison],
+        name: Option<&str>,
+        format: Format,
+    ) -> Result<String, Failure> {
+        let specs = table_spec::chosen(&self.experiment.tables, name)?;
+        let mut tables: Vec<Table> = specs.iter().map(|spec| self.paper_table(spec, format)).collect();
+        if tables.is_empty() {
+            tables.push(self.summary(format)?);
+        } else if tables.len() > 1 && format == Format::Csv {
+            print_status("CSV holds only the first table; --table chooses another");
+            tables.truncate(1);
+        }
+        if name.is_none() && format != Format::Csv {
+            let compared =
+                self.experiment.plots.iter().zip(comparisons).filter(|(_, all)| !all.rows.is_empty());
+            tables.extend(compared.map(|(plot, all)| self.comparison(plot, &all.rows)));
+        }
+        // Tables of the file are always written as LaTeX too.
+        if format == Format::Latex || !specs.is_empty() {
+            let warnings: BTreeSet<String> = tables.iter().filter_map(Table::latex_warning).collect();
+            warnings.iter().for_each(|warning| print_status(warning));
+        }
+        Ok(tables.iter().map(|table| table.print(format)).collect::<Vec<_>>().join("\n"))
     }
 
     /// Name of a plot in messages.
@@ -118,24 +117,37 @@ impl Report<'_> {
         format!("plot {}{}", at + 1, title.unwrap_or_default())
     }
 
-    /// Writes plots with their data, `runs.csv` and the page. Returns the page's file, and the comparisons of each plot
-    /// with its references.
-    pub fn write(&self) -> Result<(PathBuf, Vec<Comparison>), Failure> {
+    /// Writes plots with their data, tables and the page. Returns the page's file, and the comparisons of each plot with
+    /// its references.
+    pub fn write(&self, has_scripts: bool) -> Result<(PathBuf, Vec<Comparison>), Failure> {
         let folder = self.store.folder();
         let (mut pictures, mut comparisons) = (Vec::new(), Vec::new());
         for (at, plot) in self.experiment.plots.iter().enumerate() {
             let (chart, compared) = self.picture(plot)?;
-            let svg = chart.svg();
-            self.store.write(&folder.join(format!("plot-{}.svg", at + 1)), svg.as_bytes())?;
-            self.store.write(&folder.join(format!("plot-{}.pdf", at + 1)), &chart.pdf())?;
-            self.store.write(&folder.join(format!("plot-{}.csv", at + 1)), &chart.csv())?;
+            let picture = chart.draw();
+            for warning in picture.warnings() {
+                print_status(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
+            }
+            let svg = picture.svg();
+            let write = |ending: &str, content: &[u8]| {
+                self.store.write(&folder.join(format!("plot-{}.{ending}", at + 1)), content)
+            };
+            write("svg", svg.as_bytes())?;
+            write("pdf", &picture.pdf())?;
+            write("csv", &chart.csv())?;
+            if has_scripts {
+                write("py", chart.matplotlib().as_bytes())?;
+            }
             pictures.push(svg);
             comparisons.push(compared);
         }
+        for (name, text) in self.table_files() {
+            self.store.write(&folder.join(name), text.as_bytes())?;
+        }
         self.store.write(&folder.join("runs.csv"), &self.runs_csv())?;
-        tables::write_all(self.store, &self.records)?;
+        crate::tables::write_all(self.store, &self.records)?;
         let page = folder.join("report.html");
-        self.store.write(&page, self.page(&pictures, &comparisons).as_bytes())?;
+        self.store.write(&page, self.page(&pictures, &comparisons)?.as_bytes())?;
         Ok((page, comparisons))
     }
 

@@ -1,6 +1,15 @@
-//! Tables of results as text, Markdown, LaTeX and CSV.
+//! Prints tables as text, Markdown, LaTeX, HTML and CSV. A cell is text in each of them, whatever characters it has.
+
+mod align;
+mod latex;
 
 use clap::ValueEnum;
+use splay_chart::{one_line, spreadsheet_text};
+use splay_plot::svg::escape;
+use unicode_width::UnicodeWidthStr;
+
+pub use align::MISSING;
+use align::{Column, Piece};
 
 /// The first row is the header.
 pub type Rows = Vec<Vec<String>>;
@@ -14,81 +23,119 @@ pub enum Format {
     Markdown,
     /// A `tabular` for a paper.
     Latex,
+    /// One table of plain numbers.
     Csv,
 }
 
-impl Format {
-    pub fn print(self, rows: &Rows) -> String {
-        match self {
-            Format::Text => aligned(rows),
-            Format::Markdown => markdown(rows),
-            Format::Latex => latex(rows),
-            Format::Csv => csv(rows),
-        }
+/// Cells, and headings above groups of columns.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Table {
+    /// Each heading with the number of its columns, from the first column on. Empty: the table has no groups.
+    pub groups: Vec<(String, usize)>,
+    pub rows: Rows,
+}
+
+impl From<Rows> for Table {
+    fn from(rows: Rows) -> Table {
+        Table { groups: Vec::new(), rows }
     }
 }
 
-/// Columns as wide as they need, numbers to the right.
+impl Table {
+    pub fn print(&self, format: Format) -> String {
+        match format {
+            Format::Text => aligned(&self.with_one_header()),
+            Format::Markdown => markdown(&self.with_one_header()),
+            Format::Latex => latex::tabular(self),
+            Format::Csv => csv(&self.with_one_header()),
+        }
+    }
+
+    /// Says which characters the table lacks in LaTeX.
+    pub fn latex_warning(&self) -> Option<String> {
+        let texts = self.groups.iter().map(|(heading, _)| heading).chain(self.rows.iter().flatten());
+        let missing = latex::missing_characters(texts);
+        (!missing.is_empty()).then(|| {
+            format!("pdflatex lacks the characters {missing}; the LaTeX table has their Unicode numbers")
+        })
+    }
+
+    pub fn html(&self) -> String {
+        let group = |(heading, span): &(String, usize)| {
+            format!("<th colspan=\"{span}\">{}</th>", escape(&one_line(heading)))
+        };
+        let groups: String = self.groups.iter().map(group).collect();
+        let columns = align::columns(&self.rows);
+        let row = |at: usize| {
+            let tag = if at == 0 { "th" } else { "td" };
+            let cell = |column: &Column| align::join(&column.cells[at], escape, typographic_spaces);
+            columns.iter().map(|column| format!("<{tag}>{}</{tag}>", cell(column))).collect::<String>()
+        };
+        let rows = std::iter::once(groups).chain((0..self.rows.len()).map(row));
+        let rows = rows.filter(|cells| !cells.is_empty()).map(|cells| format!("<tr>{cells}</tr>\n"));
+        format!("<table>\n{}</table>\n", rows.collect::<String>())
+    }
+
+    /// The rows, with the heading of its group in the header of each column.
+    pub fn with_one_header(&self) -> Rows {
+        let mut rows = self.rows.clone();
+        let groups = self.groups.iter().flat_map(|(heading, span)| std::iter::repeat_n(heading, *span));
+        for (header, group) in rows.iter_mut().take(1).flatten().zip(groups) {
+            let parts = [group.as_str(), header.as_str()].into_iter().filter(|part| !part.is_empty());
+            *header = parts.collect::<Vec<_>>().join(": ");
+        }
+        rows
+    }
+}
+
+/// Columns as wide as they need, with the decimal points of numbers below each other.
 pub fn aligned(rows: &[Vec<String>]) -> String {
-    let columns = rows.first().map_or(0, Vec::len);
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:>width$}"));
-        cells.collect::<Vec<_>>().join("  ") + "\n"
-    };
-    rows.iter().map(line).collect()
+    let mut lines = vec![Vec::new(); rows.len()];
+    for column in align::columns(rows) {
+        let text = |cell: &Vec<Piece>| align::join(cell, str::to_owned, |room| " ".repeat(room.width()));
+        let cells: Vec<String> = column.cells.iter().map(text).collect();
+        let width = cells.iter().map(|cell| cell.width()).max().unwrap_or(0);
+        for (line, cell) in lines.iter_mut().zip(cells) {
+            line.push(" ".repeat(width - cell.width()) + &cell);
+        }
+    }
+    lines.iter().map(|cells| format!("{}\n", cells.join("  ").trim_end())).collect()
+}
+
+/// Spaces as wide as the digits and points of a text.
+fn typographic_spaces(room: &str) -> String {
+    room.chars()
+        .map(|character| if matches!(character, '.' | ' ') { '\u{2008}' } else { '\u{2007}' })
+        .collect()
 }
 
 fn markdown(rows: &Rows) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
-    let mut lines = rows.iter().map(|row| line(row.iter().map(|cell| cell.replace('|', "\\|")).collect()));
+    let mut lines = rows.iter().map(|row| line(row.iter().map(|cell| markdown_text(cell)).collect()));
     let header = lines.next().unwrap_or_default();
-    let columns = rows.first().map_or(0, Vec::len);
-    header + &line(vec!["---:".to_owned(); columns]) + &lines.collect::<String>()
+    let rule = |column: &Column| if column.has_numbers { "---:" } else { ":---" }.to_owned();
+    header + &line(align::columns(rows).iter().map(rule).collect()) + &lines.collect::<String>()
 }
 
-fn latex(rows: &Rows) -> String {
-    let columns = rows.first().map_or(0, Vec::len);
-    let line = |row: &Vec<String>| {
-        let cells: Vec<String> = row.iter().map(|cell| escaped(cell)).collect();
-        format!("  {} \\\\\n", cells.join(" & "))
+fn markdown_text(text: &str) -> String {
+    let characters: Vec<char> = one_line(text).chars().collect();
+    let is_letter =
+        |at: Option<usize>| at.and_then(|at| characters.get(at)).is_some_and(|one| one.is_alphanumeric());
+    let escaped = |(at, &character): (usize, &char)| match character {
+        // Within a word it emphasises nothing.
+        '_' if is_letter(at.checked_sub(1)) && is_letter(Some(at + 1)) => character.to_string(),
+        '\\' | '|' | '`' | '*' | '_' | '[' | '<' | '&' | '~' | '$' => format!("\\{character}"),
+        _ => character.to_string(),
     };
-    let mut lines = rows.iter().map(line);
-    let header = lines.next().unwrap_or_default();
-    format!(
-        "\\begin{{tabular}}{{{}}}\n  \\hline\n{header}  \\hline\n{}  \\hline\n\\end{{tabular}}\n",
-        "r".repeat(columns),
-        lines.collect::<String>()
-    )
-}
-
-/// Text as LaTeX prints it.
-fn escaped(text: &str) -> String {
-    let mut escaped = String::new();
-    for letter in text.chars() {
-        match letter {
-            '&' | '%' | '$' | '#' | '_' | '{' | '}' => escaped.extend(['\\', letter]),
-            '\\' => escaped += "\\textbackslash{}",
-            '|' => escaped += "\\textbar{}",
-            '~' => escaped += "\\textasciitilde{}",
-            '^' => escaped += "\\textasciicircum{}",
-            '<' => escaped += "$<$",
-            '>' => escaped += "$>$",
-            '±' => escaped += "$\\pm$",
-            letter => escaped.push(letter),
-        }
-    }
-    // A minus, not a hyphen.
-    match escaped.strip_prefix('-') {
-        Some(rest) if rest.starts_with(|letter: char| letter.is_ascii_digit()) => format!("$-${rest}"),
-        _ => escaped,
-    }
+    characters.iter().enumerate().map(escaped).collect()
 }
 
 fn csv(rows: &Rows) -> String {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    rows.iter().for_each(|row| writer.write_record(row).expect("writing into memory does not fail"));
+    for row in rows {
+        let cells = row.iter().map(|cell| spreadsheet_text(cell));
+        writer.write_record(cells).expect("writing into memory does not fail");
+    }
     let text = writer.into_inner().expect("writing into memory does not fail");
     String::from_utf8(text).expect("the cells are texts")
 }
@@ -97,14 +144,59 @@ fn csv(rows: &Rows) -> String {
 mod tests {
     use super::*;
 
+    fn table<const N: usize>(rows: &[[&str; N]]) -> Table {
+        Table::from(rows.iter().map(|row| row.map(str::to_owned).to_vec()).collect::<Rows>())
+    }
+
+    #[test]
+    fn decimal_points_are_aligned() {
+        let table =
+            table(&[["size", "delay"], ["2.5", "-3.25 ± 0.50"], ["10", "120 ± 14 (n = 2)"], ["平", "-"]]);
+        let lines = [
+            "size                        delay",
+            " 2.5   -3.25 ±  0.50",
+            "10    120    ± 14    (n = 2)",
+            "  平    -",
+        ];
+        assert_eq!(table.print(Format::Text).lines().skip(1).collect::<Vec<_>>(), lines[1..]);
+        let latex = table.print(Format::Latex);
+        assert!(
+            latex.contains("10\\phantom{.0} & 120\\phantom{.00} $\\pm$ 14\\phantom{.00} ($n$ = 2)"),
+            "{latex}"
+        );
+    }
+
     #[test]
     fn each_format_keeps_the_text() {
-        let rows: Rows =
-            [["loss", "a|b"], ["5%", "-3 ± 0.5"]].map(|row| row.map(str::to_owned).to_vec()).to_vec();
-        assert_eq!(Format::Text.print(&rows), "loss       a|b\n  5%  -3 ± 0.5\n");
-        assert_eq!(Format::Markdown.print(&rows), "| loss | a\\|b |\n| ---: | ---: |\n| 5% | -3 ± 0.5 |\n");
-        let latex = "\\begin{tabular}{rr}\n  \\hline\n  loss & a\\textbar{}b \\\\\n  \\hline\n  5\\% & $-$3 $\\pm$ 0.5 \\\\\n  \\hline\n\\end{tabular}\n";
-        assert_eq!(Format::Latex.print(&rows), latex);
-        assert_eq!(Format::Csv.print(&rows), "loss,a|b\n5%,-3 ± 0.5\n");
+        let table = table(&[["list_size", "<a|*b*>"], ["[0,10)", "-3"], ["=2+2\nα ≤ 5%", "4"]]);
+        assert_eq!(
+            table.print(Format::Text),
+            "   list_size  <a|*b*>\n      [0,10)       -3\n=2+2; α ≤ 5%        4\n"
+        );
+        assert_eq!(
+            table.print(Format::Markdown),
+            "| list_size | \\<a\\|\\*b\\*> |\n| :--- | ---: |\n| \\[0,10) | -3 |\n| =2+2; α ≤ 5% | 4 |\n"
+        );
+        assert_eq!(
+            table.print(Format::Latex),
+            "\\begin{tabular}{lr}\n  \\hline\n  list\\_size & $<$a$|${*}b{*}$>$ \\\\\n  \\hline\n  {[}0,10) & $-$3 \\\\\n  \
+             =2+2; $\\alpha$ $\\leq$ 5\\% & 4 \\\\\n  \\hline\n\\end{tabular}\n"
+        );
+        assert_eq!(table.print(Format::Csv), "list_size,<a|*b*>\n\"[0,10)\",-3\n\"'=2+2\nα ≤ 5%\",4\n");
+        assert!(table.html().contains("<tr><th>list_size</th><th>&lt;a|*b*&gt;</th></tr>\n"));
+        assert_eq!(table.latex_warning(), None);
+    }
+
+    #[test]
+    fn groups_stand_above_their_columns() {
+        let groups = vec![(String::new(), 1), ("push".to_owned(), 2)];
+        let table = Table { groups, ..table(&[["size", "hops", "bytes"], ["1", "2", "3"]]) };
+        assert_eq!(table.print(Format::Csv), "size,push: hops,push: bytes\n1,2,3\n");
+        assert!(
+            table
+                .print(Format::Latex)
+                .contains("   & \\multicolumn{2}{c}{push} \\\\\n  \\cline{2-3}\n  size &")
+        );
+        assert!(table.html().contains("<th colspan=\"2\">push</th>"));
     }
 }

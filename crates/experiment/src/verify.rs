@@ -27,7 +27,7 @@ use crate::read_files::ReadFiles;
 use crate::report::Report;
 use crate::runner::{Runner, Signals, default_jobs};
 use crate::store::{DEFINITIONS, RunRecord, Store};
-use crate::table::aligned;
+use crate::table::Format;
 use crate::tables;
 
 #[derive(Debug, Args)]
@@ -332,7 +332,13 @@ impl Archived {
                 wrong.push(format!("{name} does not follow from the results of the runs"));
             }
         }
-        let (text, cells) = (aligned(&report.table()), report.table_rows());
+        for (name, text) in report.table_files() {
+            let name = format!("{RESULTS}/{name}");
+            if read_file(&self.folder.join(&name))? != text.as_bytes() {
+                wrong.push(format!("{name} does not follow from results/runs.csv"));
+            }
+        }
+        let (text, cells) = (report.summary(Format::Text)?.print(Format::Text), report.html_tables()?);
         for (name, part) in [("README.md", text), ("results/report.html", cells)] {
             if !String::from_utf8_lossy(&read_file(&self.folder.join(name))?).contains(&part) {
                 wrong.push(format!("the table in {name} does not follow from results/runs.csv"));

@@ -239,3 +239,15 @@ pub fn is_installed(program: &str) -> bool {
     }
     found
 }
+
+/// The Python of `scripts/python-tools`, or the system's if it has these modules. Without one, the test is skipped.
+pub fn python_with(modules: &str) -> Option<String> {
+    let has_modules = |python: &String| {
+        let imported = std::process::Command::new(python).args(["-c", &format!("import {modules}")]).output();
+        imported.is_ok_and(|output| output.status.success())
+    };
+    let found =
+        std::env::var("SPLAY_TABLES_PYTHON").ok().or_else(|| Some("python3".to_owned()).filter(has_modules));
+    assert!(found.is_some() || std::env::var_os("CI").is_none(), "no Python has {modules}");
+    found
+}

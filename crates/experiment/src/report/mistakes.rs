@@ -1,4 +1,4 @@
-//! Finds the names in plots that no run measures. Only finished runs can show them.
+//! Finds the names in plots and tables that no run measures. Only finished runs can show them.
 
 use splay_model::similarity::most_similar;
 
@@ -8,13 +8,18 @@ use crate::plot::{Plot, PlotKind};
 use crate::statistic::Statistic;
 
 impl Report<'_> {
-    /// Plots of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
+    /// Plots and tables of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
     pub fn unmeasured(&self, who: &str) -> Vec<(usize, String)> {
         let Some(first) = self.records.iter().find(|record| record.succeeded()) else { return Vec::new() };
         let counters = metrics::counters(&self.store.run(&first.id));
         let counters: Vec<&str> = counters.keys().map(String::as_str).collect();
         let plots = self.experiment.plots.iter();
-        plots.filter_map(|plot| Some((plot.line, self.check_plot(plot, &counters, who).err()?))).collect()
+        let of_plots =
+            plots.filter_map(|plot| Some((plot.line, self.check_plot(plot, &counters, who).err()?)));
+        let of_tables = self.experiment.tables.iter().filter_map(|table| {
+            Some((table.line, table.columns.iter().find_map(|name| self.check_metric(name, who).err())?))
+        });
+        of_plots.chain(of_tables).collect()
     }
 
     fn check_plot(&self, plot: &Plot, counters: &[&str], who: &str) -> Result<(), String> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use splay_chart::number;
+use splay_engines::failure::Failure;
 use splay_engines::report::options::shell_line;
 use splay_engines::shipped;
 use splay_plot::svg::escape;
@@ -11,22 +12,24 @@ use splay_plot::svg::escape;
 use super::Report;
 use crate::comparison::Comparison;
 use crate::store::RunRecord;
-use crate::table::Rows;
+use crate::table::Format;
 
 const STYLE: &str = "<style>
 body { font: 16px/1.5 sans-serif; color: #222; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
 figure { margin: 1.5rem 0 } svg { max-width: 100%; height: auto }
-table { border-collapse: collapse } th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
+table { border-collapse: collapse; margin: 1.5rem 0 } th[colspan] { text-align: center }
+th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
 dt { color: #666 } dd { margin: 0 0 .5rem; overflow-wrap: anywhere } pre { overflow-x: auto }
 </style>";
 
 impl Report<'_> {
-    /// The rows of the table in HTML.
-    pub fn table_rows(&self) -> String {
-        rows_in_html(&self.table())
+    /// The tables of means in HTML: those for a paper, then the summary. They have the labels of the other documents.
+    pub fn html_tables(&self) -> Result<String, Failure> {
+        let tables = self.experiment.tables.iter().map(|spec| self.paper_table(spec, Format::Markdown));
+        Ok(tables.chain([self.summary(Format::Markdown)?]).map(|table| table.html()).collect())
     }
 
-    pub(super) fn page(&self, pictures: &[String], comparisons: &[Comparison]) -> String {
+    pub(super) fn page(&self, pictures: &[String], comparisons: &[Comparison]) -> Result<String, Failure> {
         let name = self.experiment.title.clone().unwrap_or_else(|| self.store.name());
         let mut page = format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{}</title>\n{STYLE}\n<h1>{}</h1>\n",
@@ -45,12 +48,11 @@ impl Report<'_> {
         for (at, picture) in pictures.iter().enumerate() {
             let _ = writeln!(page, "<figure>{picture}</figure>");
             if !comparisons[at].rows.is_empty() {
-                let rows = self.comparison(&self.experiment.plots[at], &comparisons[at].rows);
-                let _ = writeln!(page, "<table>\n{}</table>", rows_in_html(&rows));
+                page += &self.comparison(&self.experiment.plots[at], &comparisons[at].rows).html();
             }
         }
-        let _ = write!(page, "<table>\n{}", self.table_rows());
-        page += "</table>\n<h2>What ran</h2>\n<dl>\n";
+        page += &self.html_tables()?;
+        page += "<h2>What ran</h2>\n<dl>\n";
         let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();
         let programs: BTreeSet<&str> = self.records.iter().map(|record| record.program.as_str()).collect();
         let seconds: f64 = self.records.iter().map(|record| record.real_seconds).sum();
@@ -82,7 +84,7 @@ impl Report<'_> {
             }
             page += "</pre></details>\n";
         }
-        page
+        Ok(page)
     }
 }
 
@@ -95,14 +97,4 @@ fn machine() -> String {
     let cores = splay_engines::pool::cores();
     let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown CPU"), system.trim())
-}
-
-/// Rows of a table in HTML.
-fn rows_in_html(rows: &Rows) -> String {
-    let row = |(at, row): (usize, &Vec<String>)| {
-        let cell = if at == 0 { "th" } else { "td" };
-        let cells: String = row.iter().map(|text| format!("<{cell}>{}</{cell}>", escape(text))).collect();
-        format!("<tr>{cells}</tr>\n")
-    };
-    rows.iter().enumerate().map(row).collect()
 }

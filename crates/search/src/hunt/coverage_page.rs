@@ -18,7 +18,7 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
         "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
          <h1>What {} runs of {name} reached</h1>\n<p>If the curve still rises, more runs may find more.</p>\n{}\n",
         stats.runs,
-        chart.svg(),
+        chart.draw().svg(),
         name = escape(name),
     );
     let mut table = |title: &str, rows: Vec<(String, String)>| {

@@ -1,0 +1,88 @@
+//! Writes the numbers of a chart as tidy CSV: a row for each point.
+
+use crate::text::spreadsheet_text;
+use crate::{Chart, Source};
+
+/// The headers of the CSV. No two are the same, and the names of the axes keep theirs before the later ones.
+pub struct Columns {
+    pub panel: String,
+    pub line: String,
+    pub x: String,
+    pub y: String,
+    pub margin: String,
+    pub n: String,
+    pub source: String,
+    pub x_margin: String,
+    pub along: String,
+}
+
+impl Source {
+    /// The value in the column `source`.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Source::Measured => "measured",
+            Source::Values => "reference",
+            Source::Formula => "formula",
+        }
+    }
+}
+
+impl Chart {
+    pub(crate) fn columns(&self) -> Columns {
+        let mut taken: Vec<String> = Vec::new();
+        let mut unique = |name: &str| {
+            let mut name = spreadsheet_text(name);
+            // DuckDB does not distinguish letters by their case.
+            while taken.iter().any(|earlier| earlier.eq_ignore_ascii_case(&name)) {
+                name.push('_');
+            }
+            taken.push(name.clone());
+            name
+        };
+        Columns {
+            x: unique(&self.x.name),
+            y: unique(&self.y.name),
+            along: unique(&self.along),
+            panel: unique("panel"),
+            line: unique("line"),
+            margin: unique("margin"),
+            n: unique("n"),
+            source: unique("source"),
+            x_margin: unique("x_margin"),
+        }
+    }
+
+    /// The data as CSV, with all digits.
+    pub fn csv(&self) -> Vec<u8> {
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        let first = usize::from(self.panels.len() <= 1);
+        let left_out = if self.along.is_empty() { 2 } else { 0 };
+        let mut write = |cells: [String; 9]| {
+            writer
+                .write_record(&cells[first..cells.len() - left_out])
+                .expect("writing into memory does not fail");
+        };
+        let Columns { panel, line, x, y, margin, n, source, x_margin, along } = self.columns();
+        write([panel, line, x, y, margin, n, source, x_margin, along]);
+        let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
+        for panel in &self.panels {
+            for line in &panel.lines {
+                for point in &line.points {
+                    let category = self.categories.get(point.x as usize);
+                    write([
+                        spreadsheet_text(&panel.name),
+                        spreadsheet_text(&line.name),
+                        category.map_or_else(|| point.x.to_string(), |name| spreadsheet_text(name)),
+                        point.y.to_string(),
+                        optional(point.margin),
+                        point.n.map(|n| n.to_string()).unwrap_or_default(),
+                        line.source.name().to_owned(),
+                        optional(point.x_margin),
+                        spreadsheet_text(point.label.as_deref().unwrap_or_default()),
+                    ]);
+                }
+            }
+        }
+        writer.into_inner().expect("writing into memory does not fail")
+    }
+}

@@ -1,0 +1,139 @@
+//! Lays out a chart: title, legend, panels and axes. The width is fixed; texts break into lines, and the height grows with
+//! them.
+
+use crate::axis::Scale;
+use crate::font::{widest, wrap};
+use crate::frame::Frame;
+use crate::legend::Legend;
+use crate::lines::draw_lines;
+use crate::number::tick_labels;
+use crate::picture::{Anchor, Picture, Stroke, TEXT_COLOUR, TextStyle};
+use crate::ticks::{TICK_SIZE, Ticks};
+use crate::{Chart, Panel, Style};
+
+const TITLE: TextStyle = TextStyle::new(14.0, Anchor::Middle);
+const LABEL: TextStyle = TextStyle::new(13.0, Anchor::Middle);
+const HEADING: TextStyle = TextStyle::new(12.0, Anchor::Middle);
+const Y_TICK: TextStyle = TextStyle::new(TICK_SIZE, Anchor::End);
+
+const GRID: Stroke = Stroke::solid([228, 228, 228], 1.0);
+const AXES: Stroke = Stroke::solid(TEXT_COLOUR, 1.0);
+
+/// Space between the parts of a chart, in pixels.
+const GAP: f64 = 5.0;
+
+/// Space to the right of each panel, in pixels.
+const PANEL_GAP: f64 = 22.0;
+
+const MOST_Y_TICKS: usize = 7;
+
+impl Chart {
+    pub fn draw(&self) -> Picture {
+        let width = if self.is_narrow { 400.0 } else { 720.0 };
+        let mut picture = Picture { width, ..Picture::default() };
+        let title = wrap(&self.title, TITLE.size, width - 2.0 * GAP);
+        picture.add_text(&title, (width / 2.0, GAP), TITLE);
+
+        let (x, y) = self.scales();
+        let (columns, rows) = self.grid();
+        let frame_height = if self.is_narrow || columns > 1 { 200.0 } else { 340.0 };
+        let y_label = wrap(&self.y.label, LABEL.size, frame_height * rows as f64);
+        let y_ticks = y.ticks(MOST_Y_TICKS);
+        let y_tick_labels = tick_labels(&y_ticks);
+        let y_label_width = LABEL.height(y_label.len());
+        let left = (y_label_width + widest(&y_tick_labels, TICK_SIZE) + 3.0 * GAP).ceil();
+        // Only a label of the y axis with many lines leaves no room.
+        let cell_width = ((width - left) / columns as f64).floor().max(4.0 * PANEL_GAP);
+        let right = left + cell_width * columns as f64;
+        picture.width = width.max(right);
+        let frame_width = cell_width - PANEL_GAP;
+        let x_ticks = Ticks::of(self, &x, frame_width);
+        if x_ticks.labels.len() < self.categories.len() {
+            let (shown, all) = (x_ticks.labels.len(), self.categories.len());
+            picture
+                .omissions
+                .push(format!("the x axis has room for {shown} of its {all} names; the CSV has all"));
+        }
+
+        let legend = Legend::of(self);
+        let below_title = GAP + TITLE.height(title.len()) + if title.is_empty() { 0.0 } else { GAP };
+        let top = legend.draw(&mut picture, (left, right - GAP), below_title) + GAP;
+        let headings: Vec<Vec<String>> = self
+            .panels
+            .iter()
+            .map(|panel| wrap(&self.heading(panel), HEADING.size, cell_width - GAP))
+            .collect();
+        let heading_height = HEADING.height(headings.iter().map(Vec::len).max().unwrap_or_default()) + GAP;
+        let cell_height = heading_height + frame_height + x_ticks.height() + 2.0 * GAP;
+        for (at, (panel, heading)) in self.panels.iter().zip(&headings).enumerate() {
+            let (column, row) = (at % columns, at / columns);
+            let (left, cell_top) = (left + column as f64 * cell_width, top + row as f64 * cell_height);
+            let top = (cell_top + heading_height).round();
+            let frame = Frame { left, top, right: left + frame_width, bottom: top + frame_height, x, y };
+            picture.add_text(heading, (left + frame_width / 2.0, cell_top), HEADING);
+            for (&tick, label) in y_ticks.iter().zip(&y_tick_labels) {
+                let at = frame.pixel_y(tick);
+                picture.add_path(vec![(frame.left, at), (frame.right, at)], GRID);
+                // All panels have the same scales.
+                if column == 0 {
+                    let anchor = (left - GAP, at - Y_TICK.height(1) / 2.0);
+                    picture.add_text(std::slice::from_ref(label), anchor, Y_TICK);
+                }
+            }
+            self.draw_x_axis(&mut picture, &x_ticks, &frame);
+            draw_lines(&mut picture, self, &legend, panel, &frame);
+            if panel.lines.iter().all(|line| line.points.is_empty()) {
+                let middle = (left + frame_width / 2.0, top + frame_height / 2.0);
+                picture.add_text(&["no data".to_owned()], middle, LABEL);
+            }
+        }
+
+        let bottom = top + rows as f64 * cell_height;
+        let middle = (top + heading_height + bottom - x_ticks.height() - 2.0 * GAP) / 2.0;
+        picture.add_text(&y_label, (GAP, middle), LABEL.vertical());
+        let x_label = wrap(&self.x.label, LABEL.size, right - PANEL_GAP - left);
+        picture.add_text(&x_label, ((left + right - PANEL_GAP) / 2.0, bottom - GAP / 2.0), LABEL);
+        picture.height = (bottom + LABEL.height(x_label.len()) + GAP / 2.0).ceil();
+        picture
+    }
+
+    /// Columns and rows of panels.
+    pub(crate) fn grid(&self) -> (usize, usize) {
+        let count = self.panels.len().max(1);
+        let columns = count.min(if self.is_narrow { 2 } else { 3 });
+        (columns, count.div_ceil(columns))
+    }
+
+    /// The text above a panel.
+    pub(crate) fn heading(&self, panel: &Panel) -> String {
+        format!("{} {}", self.panel_factor, panel.name).trim().to_owned()
+    }
+
+    /// The scales of all panels.
+    pub(crate) fn scales(&self) -> (Scale, Scale) {
+        let ends = |value: f64, margin: f64| [value, value - margin, value + margin];
+        let half_bar = if let Style::Bars(width) = self.style { width / 2.0 } else { 0.0 };
+        let x = if self.categories.is_empty() {
+            let values = self.points().flat_map(|point| ends(point.x, point.x_margin.unwrap_or(half_bar)));
+            Scale::new(values, self.x.is_log, !self.along.is_empty(), self.x.range)
+        } else {
+            Scale::new(std::iter::empty(), false, false, Some((-0.5, self.categories.len() as f64 - 0.5)))
+        };
+        let values = self.points().flat_map(|point| ends(point.y, point.margin.unwrap_or(0.0)));
+        // On a logarithmic axis the lowest bar needs a height too.
+        let feet = self.points().filter(|_| half_bar > 0.0).map(|point| point.y / 2.0);
+        (x, Scale::new(values.chain(feet), self.y.is_log, true, self.y.range))
+    }
+
+    fn draw_x_axis(&self, picture: &mut Picture, ticks: &Ticks, frame: &Frame) {
+        let Frame { left, top, right, bottom, .. } = *frame;
+        for (tick, label) in &ticks.labels {
+            let at = frame.pixel_x(*tick);
+            if self.categories.is_empty() {
+                picture.add_path(vec![(at, top), (at, bottom)], GRID);
+            }
+            ticks.draw_label(picture, label, at, frame);
+        }
+        picture.add_path(vec![(left, top), (left, bottom), (right, bottom)], AXES);
+    }
+}

@@ -1,0 +1,164 @@
+//! Draws the lines of a panel, with their intervals, marks and labels.
+
+use crate::font::{widest, wrap};
+use crate::frame::{Frame, distance};
+use crate::legend::{Legend, Look};
+use crate::picture::{Anchor, Colour, Paint, Picture, Pixel, Shape, Stroke, TextStyle};
+use crate::{Chart, Line, Panel, Point, Source, Style};
+
+const LABEL: TextStyle = TextStyle::new(10.5, Anchor::Start);
+
+/// Greatest width of a label in pixels.
+const LABEL_WIDTH: f64 = 110.0;
+
+/// Distances of a label from its point in pixels, the preferred one first.
+const LABEL_DISTANCES: [f64; 2] = [6.0, 13.0];
+
+/// Directions of a label from its point, the preferred one first.
+const LABEL_DIRECTIONS: [Pixel; 8] =
+    [(-0.7, -0.7), (0.7, 0.7), (0.0, -1.0), (0.0, 1.0), (1.0, 0.0), (-1.0, 0.0), (0.7, -0.7), (-0.7, 0.7)];
+
+/// A line with more points has no room to say which of its means have fewer runs.
+const MOST_ANNOTATED_POINTS: usize = 12;
+
+pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, panel: &Panel, frame: &Frame) {
+    let first_shape = picture.shapes.len();
+    let most_runs = chart.points().filter_map(|point| point.n).max();
+    let mut labels = Vec::new();
+    for line in &panel.lines {
+        let look = legend.look(panel, line);
+        if look.is_connected {
+            let paths = frame.visible_paths(&corners(line, chart.style, frame));
+            paths.into_iter().for_each(|path| picture.add_path(path, look.stroke));
+        }
+        // A curve of a single point has no length.
+        if let ([point], Style::Curve, None) = (&line.points[..], chart.style, look.mark) {
+            let dot = frame.pixel(point.x, point.y).filter(|at| frame.contains(*at));
+            let paint = Paint::Fill(look.stroke.colour);
+            picture.shapes.extend(dot.map(|at| Shape::Circle(at, look.stroke.width, paint)));
+        }
+        for point in line.points.iter().filter(|_| look.mark.is_some()) {
+            let Some(at) = frame.pixel(point.x, point.y).filter(|at| frame.contains(*at)) else { continue };
+            draw_intervals(picture, point, &look, frame);
+            look.draw_mark(picture, at);
+            let has_fewer = |n: &usize| Some(*n) < most_runs && line.points.len() <= MOST_ANNOTATED_POINTS;
+            let runs = point.n.filter(has_fewer).map(|n| format!("n = {n}"));
+            let label: Vec<String> = point.label.iter().cloned().chain(runs).collect();
+            labels.extend((!label.is_empty()).then(|| (at, label.join(", "), look.stroke.colour)));
+        }
+    }
+    if !labels.is_empty() {
+        let ink: Vec<Pixel> = picture.shapes[first_shape..].iter().flat_map(ink_of).collect();
+        draw_labels(picture, &labels, &ink, frame);
+    }
+}
+
+fn corners(line: &Line, style: Style, frame: &Frame) -> Vec<Option<Pixel>> {
+    // Steps and bars begin at 0, which is the edge of a logarithmic axis.
+    let from_edge = |(x, y): (f64, f64)| Some((frame.pixel_x(x), frame.pixel_y(y)));
+    match (line.source, style) {
+        (Source::Measured, Style::Steps) => steps(&line.points).into_iter().map(from_edge).collect(),
+        (Source::Measured, Style::Bars(width)) => {
+            bars(&line.points, width).into_iter().map(from_edge).collect()
+        }
+        _ => line.points.iter().map(|point| frame.pixel(point.x, point.y)).collect(),
+    }
+}
+
+fn draw_intervals(picture: &mut Picture, point: &Point, look: &Look, frame: &Frame) {
+    let vertical = point.margin.map(|margin| (0.0, margin));
+    let horizontal = point.x_margin.map(|margin| (margin, 0.0));
+    for (dx, dy) in vertical.into_iter().chain(horizontal) {
+        let end = |sign: f64| Some((frame.pixel_x(point.x + sign * dx), frame.pixel_y(point.y + sign * dy)));
+        for path in frame.visible_paths(&[end(-1.0), end(1.0)]) {
+            picture.add_path(path, Stroke::solid(look.stroke.colour, 1.0));
+        }
+    }
+}
+
+/// Pixels that a label should not cover, about two apart.
+fn ink_of(shape: &Shape) -> Vec<Pixel> {
+    match shape {
+        Shape::Path(path, _) | Shape::Polygon(path, _) => {
+            let between = |pair: &[Pixel]| {
+                let (from, to) = (pair[0], pair[1]);
+                let count = (distance(from, to) / 2.0).ceil().max(1.0);
+                let fractions = (0..=count as u32).map(move |step| f64::from(step) / count);
+                fractions.map(move |part| (from.0 + part * (to.0 - from.0), from.1 + part * (to.1 - from.1)))
+            };
+            path.windows(2).flat_map(between).collect()
+        }
+        &Shape::Circle((x, y), r, _) => vec![(x, y), (x - r, y), (x + r, y), (x, y - r), (x, y + r)],
+    }
+}
+
+/// Puts each label beside its point and within the frame, where it covers least.
+fn draw_labels(picture: &mut Picture, labels: &[(Pixel, String, Colour)], ink: &[Pixel], frame: &Frame) {
+    // Upper left and lower right corners.
+    let mut taken: Vec<(Pixel, Pixel)> = Vec::new();
+    for ((x, y), label, colour) in labels {
+        let text = wrap(label, LABEL.size, LABEL_WIDTH.min(frame.right - frame.left));
+        let (width, height) = (widest(&text, LABEL.size), LABEL.height(text.len()));
+        let area = |gap: f64, (dx, dy): Pixel| {
+            let side = |direction: f64| if direction == 0.0 { 0.0 } else { direction.signum() };
+            let left = x + dx * gap + (side(dx) - 1.0) * width / 2.0;
+            let top = y + dy * gap + (side(dy) - 1.0) * height / 2.0;
+            let left = left.min(frame.right - width).max(frame.left + 2.0);
+            let top = top.min(frame.bottom - height).max(frame.top);
+            ((left, top), (left + width, top + height))
+        };
+        let covered = |&(from, to): &(Pixel, Pixel)| {
+            let overlaps = |(other_from, other_to): &(Pixel, Pixel)| {
+                from.0 - 2.0 < other_to.0
+                    && other_from.0 < to.0 + 2.0
+                    && from.1 < other_to.1
+                    && other_from.1 < to.1
+            };
+            let labels = taken.iter().filter(|other| overlaps(other)).count();
+            (labels, ink.iter().filter(|&&pixel| overlaps(&(pixel, pixel))).count())
+        };
+        let areas =
+            LABEL_DISTANCES.iter().flat_map(|gap| LABEL_DIRECTIONS.map(|direction| area(*gap, direction)));
+        let best = areas.min_by_key(covered).expect("there are directions");
+        picture.add_text(&text, best.0, TextStyle { colour: *colour, ..LABEL });
+        taken.push(best);
+    }
+}
+
+/// The corners of steps that rise at each point, from 0.
+fn steps(points: &[Point]) -> Vec<(f64, f64)> {
+    let before = std::iter::once(0.0).chain(points.iter().map(|point| point.y));
+    points.iter().zip(before).flat_map(|(point, before)| [(point.x, before), (point.x, point.y)]).collect()
+}
+
+/// The outline of bars of this width. Where no point is, it is at 0.
+fn bars(points: &[Point], width: f64) -> Vec<(f64, f64)> {
+    let (mut corners, half) = (Vec::new(), width / 2.0);
+    for (at, point) in points.iter().enumerate() {
+        let is_near =
+            |other: Option<&Point>| other.is_some_and(|other| (other.x - point.x).abs() < width * 1.5);
+        let (left, right) = (point.x - half, point.x + half);
+        if !is_near(at.checked_sub(1).and_then(|before| points.get(before))) {
+            corners.push((left, 0.0));
+        }
+        corners.extend([(left, point.y), (right, point.y)]);
+        if !is_near(points.get(at + 1)) {
+            corners.push((right, 0.0));
+        }
+    }
+    corners
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distributions_are_steps_and_histograms_bars() {
+        let points = [Point::new(1.0, 0.25), Point::new(2.0, 1.0)];
+        assert_eq!(steps(&points), [(1.0, 0.0), (1.0, 0.25), (2.0, 0.25), (2.0, 1.0)]);
+        let outline = [(0.5, 0.0), (0.5, 0.25), (1.5, 0.25), (1.5, 1.0), (2.5, 1.0), (2.5, 0.0)];
+        assert_eq!(bars(&points, 1.0), outline);
+        assert_eq!(bars(&[Point::new(1.0, 0.5), Point::new(4.0, 0.5)], 1.0).len(), 8);
+    }
+}

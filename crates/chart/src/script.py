@@ -1,0 +1,80 @@
+"""Draws the CSV file of the same name with matplotlib: python3 SCRIPT [PICTURE.pdf]"""
+
+import csv
+import sys
+from pathlib import Path
+from typing import Any
+
+import matplotlib.pyplot as plt
+
+# The plot
+TITLE, NOTE = "", ""
+X: dict[str, Any] = {}  # the column, and the properties of the axis
+Y: dict[str, Any] = {}
+MARGIN, X_MARGIN, LABEL = "margin", "x_margin", ""  # columns
+CATEGORIES: dict[str, str] = {}
+INCHES, GRID = (6.0, 4.0), (1, 1)
+LEGEND_TITLE, BAR_WIDTH = "", 0.0
+PANELS: list[tuple[str, list[tuple[dict[str, str], dict[str, Any]]]]] = []
+
+# Drawing
+script = Path(__file__)
+with script.with_suffix(".csv").open(encoding="utf-8", newline="") as file:
+    table = list(csv.DictReader(file))
+
+
+def column(rows: list[dict[str, str]], name: str) -> list[float]:
+    return [float(row.get(name) or "nan") for row in rows]
+
+
+def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
+    y = column(rows, Y["column"])
+    if CATEGORIES:
+        x = [float(list(CATEGORIES).index(row[X["column"]])) for row in rows]
+    else:
+        x = column(rows, X["column"])
+    if "edgecolor" in style:
+        return axes.bar(x, y, BAR_WIDTH, fill=False, **style)
+    if "drawstyle" in style:  # steps rise from 0
+        return axes.plot(x[:1] + x, [0.0][: len(x)] + y, **style)[0]
+    if "marker" not in style:
+        return axes.plot(x, y, **style)[0]
+    # The labels of neighbouring lines are on opposite sides.
+    offset, side = ((-3, 3), "right") if len(axes.lines) % 2 else ((3, -8), "left")
+    text = {"textcoords": "offset points", "ha": side, "color": style["color"], "size": 6.3, "parse_math": False}
+    for row, point in zip(rows, zip(x, y)):
+        if row.get(LABEL):
+            axes.annotate(row[LABEL], point, offset, **text)
+    margins = {"yerr": column(rows, MARGIN), "xerr": column(rows, X_MARGIN)}
+    return axes.errorbar(x, y, elinewidth=0.6, **margins, **style)[0]
+
+
+plt.rcParams.update({"font.size": 7.5, "pdf.fonttype": 42, "axes.formatter.useoffset": False})
+figure = plt.figure(figsize=INCHES, layout="constrained")
+handles = {}
+for number, (heading, lines) in enumerate(PANELS, start=1):
+    axes = figure.add_subplot(*GRID, number, title=heading)
+    for cells, style in lines:
+        rows = [row for row in table if cells.items() <= row.items()]
+        handles[style["label"]] = draw(axes, rows, style)
+    axes.set(xscale=X["scale"], xlim=X["range"], xlabel=X["label"])
+    axes.set(yscale=Y["scale"], ylim=Y["range"])
+    axes.set_ylabel(Y["label"], wrap=True)
+    if CATEGORIES:
+        axes.set_xticks(range(len(CATEGORIES)), CATEGORIES.values(), rotation=X["rotation"])
+    elif X["ticks"]:
+        axes.set_xticks(list(X["ticks"]), X["ticks"].values())
+        axes.set_xticks([], minor=True)
+    axes.grid(color="#E4E4E4")
+    axes.set_axisbelow(True)
+handles.pop("", None)
+figure.suptitle(TITLE, wrap=True)
+figure.legend(
+    handles.values(),
+    handles.keys(),
+    title="; ".join(filter(None, [LEGEND_TITLE, NOTE])),
+    loc="outside lower center",
+    ncols=int(INCHES[0] / 1.5),
+    frameon=False,
+)
+figure.savefig(sys.argv[1] if sys.argv[1:] else script.with_suffix(".matplotlib.pdf"), bbox_inches="tight")

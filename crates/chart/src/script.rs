@@ -1,0 +1,139 @@
+//! Writes a Python script that draws a chart from its CSV with matplotlib: `script.py` with the chart's settings.
+
+use crate::axis::Scale;
+use crate::legend::{Legend, Look};
+use crate::pdf::POINTS;
+use crate::svg::hex;
+use crate::text::{one_line, spreadsheet_text};
+use crate::ticks::Ticks;
+use crate::{Chart, ChartAxis, Line, Panel, Source, Style};
+
+const TEMPLATE: &str = include_str!("script.py");
+
+/// The settings replace the text between these lines of the template.
+const BEGIN: &str = "# The plot\n";
+const END: &str = "\n# Drawing\n";
+
+const POINTS_PER_INCH: f64 = 72.0;
+
+impl Chart {
+    /// A script for matplotlib. It reads the CSV file that has its name.
+    pub fn matplotlib(&self) -> String {
+        let (head, rest) = TEMPLATE.split_once(BEGIN).expect("the template has settings");
+        let (_, tail) = rest.split_once(END).expect("the template draws");
+        format!("{head}{BEGIN}{}{END}{tail}", self.settings())
+    }
+
+    fn settings(&self) -> String {
+        let (picture, legend, columns) = (self.draw(), Legend::of(self), self.columns());
+        let ((x, y), (grid_columns, grid_rows)) = (self.scales(), self.grid());
+        let [width, height] = [picture.width, picture.height].map(|pixels| pixels * POINTS / POINTS_PER_INCH);
+        // A quarter of the picture is for the labels of the y axis.
+        let ticks = Ticks::of(self, &x, 0.75 * picture.width / grid_columns as f64);
+        let x_ticks = if self.categories.is_empty() {
+            let labels = ticks.labels.iter().map(|(x, label)| format!("{x:?}: {}", shown(&label.concat())));
+            format!("\"ticks\": {{{}}}", joined(labels))
+        } else {
+            let is_whole = |(name, (_, lines)): (&String, &(f64, Vec<String>))| *lines == [name.clone()];
+            let is_plain = !ticks.is_vertical() && self.categories.iter().zip(&ticks.labels).all(is_whole);
+            format!("\"rotation\": {}", if is_plain { 0 } else { 90 })
+        };
+        let categories = self.categories.iter().map(|name| format!("{}: {}", cell(name), shown(name)));
+        let bar_width = if let Style::Bars(width) = self.style { width } else { 0.0 };
+        let mut text = [
+            format!("TITLE, NOTE = {}, {}", shown(&self.title), shown(&legend.notes().join("; "))),
+            format!("X = {{{}, {x_ticks}}}", axis(&columns.x, &self.x, &x)),
+            format!("Y = {{{}}}", axis(&columns.y, &self.y, &y)),
+            format!(
+                "MARGIN, X_MARGIN, LABEL = {}  # columns",
+                joined([&columns.margin, &columns.x_margin, &columns.along].map(|name| literal(name)))
+            ),
+            format!("CATEGORIES = {{{}}}", joined(categories)),
+            format!("INCHES, GRID = ({width:.2}, {height:.2}), ({grid_rows}, {grid_columns})"),
+            format!("LEGEND_TITLE, BAR_WIDTH = {}, {bar_width:?}", shown(&self.legend)),
+            "PANELS = [  # a heading, and for each line the cells of its rows and its style\n".to_owned(),
+        ]
+        .join("\n");
+        for panel in &self.panels {
+            text += &format!("    ({}, [\n", shown(&self.heading(panel)));
+            for line in &panel.lines {
+                let of_panel = (self.panels.len() > 1).then_some((&columns.panel, panel.name.as_str()));
+                let of_line = [(&columns.line, line.name.as_str()), (&columns.source, line.source.name())];
+                let cells = of_panel.into_iter().chain(of_line);
+                let cells =
+                    joined(cells.map(|(column, value)| format!("{}: {}", literal(column), cell(value))));
+                text += &format!(
+                    "        ({{{cells}}},\n         {{{}}}),\n",
+                    self.style_of(&legend, panel, line)
+                );
+            }
+            text += "    ]),\n";
+        }
+        text + "]\n"
+    }
+
+    /// The keyword arguments with which matplotlib draws a line.
+    fn style_of(&self, legend: &Legend<'_>, panel: &Panel, line: &Line) -> String {
+        let look = legend.look(panel, line);
+        let Look { stroke, is_connected, mark, is_open } = look;
+        let (is_measured, colour) = (line.source == Source::Measured, literal(&hex(stroke.colour)));
+        let is_bars = is_measured && matches!(self.style, Style::Bars(_));
+        // matplotlib measures dashes in widths of their line.
+        let dashes = joined(stroke.dashes.iter().map(|length| (length / stroke.width).to_string()));
+        let line_style = match (is_connected, stroke.dashes) {
+            (false, _) => literal("none"),
+            (true, []) => literal("solid"),
+            (true, _) => format!("(0, ({dashes}))"),
+        };
+        let mut style = vec![
+            ("label", shown(&legend.label(panel, line).unwrap_or_default())),
+            (if is_bars { "edgecolor" } else { "color" }, colour),
+            ("linewidth", format!("{:.1}", stroke.width * POINTS)),
+            ("linestyle", line_style),
+        ];
+        if is_measured && self.style == Style::Steps {
+            style.push(("drawstyle", literal("steps-post")));
+        }
+        if let Some(mark) = mark {
+            style.push(("marker", literal(mark.code)));
+            style.push(("markersize", format!("{:.1}", 2.0 * look.radius() * POINTS)));
+            style.extend(is_open.then(|| ("fillstyle", literal("none"))));
+        }
+        joined(style.iter().map(|(key, value)| format!("\"{key}\": {value}")))
+    }
+}
+
+fn axis(column: &str, axis: &ChartAxis, scale: &Scale) -> String {
+    let kind = if scale.is_log { "log" } else { "linear" };
+    format!(
+        "\"column\": {}, \"label\": {}, \"scale\": \"{kind}\",\n     \"range\": ({:?}, {:?})",
+        literal(column),
+        shown(&axis.label),
+        scale.first,
+        scale.last
+    )
+}
+
+fn joined(items: impl IntoIterator<Item = String>) -> String {
+    items.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// A text as a cell of the CSV has it.
+fn cell(text: &str) -> String {
+    literal(&spreadsheet_text(text))
+}
+
+/// A text that matplotlib shows. It would take the part between two `$` for mathematics.
+fn shown(text: &str) -> String {
+    literal(&one_line(text).replace('$', "\\$"))
+}
+
+/// A string of Python.
+fn literal(text: &str) -> String {
+    let escaped = |character: char| match character {
+        '"' | '\\' => format!("\\{character}"),
+        _ if character.is_control() => format!("\\x{:02x}", u32::from(character)),
+        _ => character.to_string(),
+    };
+    format!("\"{}\"", text.chars().map(escaped).collect::<String>())
+}

@@ -1,0 +1,106 @@
+//! Finds the heading and the scale of a table's column: in its `labels`, or on the axes of the plots.
+
+use splay_chart::number;
+
+use crate::decimal::product;
+use crate::file::Experiment;
+use crate::level::Level;
+use crate::plot::{Axis, Plot, PlotKind};
+use crate::statistic::Statistic;
+use crate::table_spec::Label;
+
+/// The text above a column, and the factor of its numbers.
+#[derive(Debug, Clone)]
+pub struct Heading {
+    pub text: String,
+    pub times: f64,
+}
+
+impl Heading {
+    /// The name as it is, with the numbers of `runs.csv`.
+    pub fn plain(name: &str) -> Heading {
+        Heading { text: name.to_owned(), times: 1.0 }
+    }
+
+    pub fn of_metric(experiment: &Experiment, name: &str, own: Option<&Label>) -> Heading {
+        let mut axes: Vec<(&str, &Axis)> = Vec::new();
+        // The label of a plot of means fits a mean best.
+        for is_of_means in [true, false] {
+            let plots = experiment.plots.iter().filter(|plot| plot.metrics().is_empty() != is_of_means);
+            axes.extend(plots.flat_map(measured_axes));
+        }
+        let same = axes.iter().find(|(metric, _)| *metric == name).map(|(_, axis)| label_of(axis));
+        // The mean, median and percentile of a measure have the same unit.
+        let is_related = |(metric, axis): &&(&str, &Axis)| {
+            axis.unit.is_some() && measure_of(name).is_some() && measure_of(metric) == measure_of(name)
+        };
+        let related = || axes.iter().find(is_related).map(|(_, axis)| Label { text: None, ..label_of(axis) });
+        Heading::of(name, own, same.or_else(related).unwrap_or_default())
+    }
+
+    pub fn of_factor(experiment: &Experiment, name: &str, own: Option<&Label>) -> Heading {
+        let is_on_x = |plot: &&Plot| matches!(&plot.kind, PlotKind::Metric { x, .. } if x == name);
+        let of_plot = experiment.plots.iter().find(is_on_x).map(|plot| label_of(&plot.x)).unwrap_or_default();
+        if experiment.levels(name).iter().all(|level| level.plain_number().is_some()) {
+            return Heading::of(name, own, of_plot);
+        }
+        // Other levels have their unit with them.
+        Heading::plain(own.and_then(|own| own.text.as_deref()).or(of_plot.text.as_deref()).unwrap_or(name))
+    }
+
+    fn of(name: &str, own: Option<&Label>, of_plot: Label) -> Heading {
+        let own_scale = own.filter(|own| own.has_scale());
+        // The text of a plot can name the plot's unit.
+        let text_of_plot = of_plot.text.as_deref().filter(|_| own_scale.is_none() || of_plot.unit.is_some());
+        let text = own.and_then(|own| own.text.as_deref()).or(text_of_plot);
+        let scale = own_scale.unwrap_or(&of_plot);
+        let text = match (text, scale.unit.as_deref(), scale.times) {
+            (text, Some(unit), _) if !unit.is_empty() => {
+                let (text, unit) = (text.unwrap_or(name), format!("({unit})"));
+                if text.ends_with(&unit) { text.to_owned() } else { format!("{text} {unit}") }
+            }
+            (None, _, Some(times)) => format!("{name} × {}", number(times)),
+            (text, ..) => text.unwrap_or(name).to_owned(),
+        };
+        Heading { text, times: scale.times.unwrap_or(1.0) }
+    }
+
+    /// A level of the factor, in its scale.
+    pub fn level(&self, text: &str) -> String {
+        let scaled = Level::parse(text).plain_number().filter(|_| self.times != 1.0);
+        scaled.map_or_else(|| text.to_owned(), |value| product(value, self.times).to_string())
+    }
+
+    /// A level above columns. A name speaks for itself, a number needs its factor.
+    pub fn level_above(&self, text: &str) -> String {
+        let is_name = text.starts_with(char::is_alphabetic) && !["true", "false", "none"].contains(&text);
+        if is_name { text.to_owned() } else { format!("{} = {}", self.text, self.level(text)) }
+    }
+}
+
+/// The axes of a plot that show metrics or measures. A plot over time may show another quantity, such as a rate.
+fn measured_axes(plot: &Plot) -> Vec<(&str, &Axis)> {
+    let [x, y] = plot.columns();
+    match plot.kind {
+        PlotKind::Versus { .. } => vec![(x, &plot.x), (y, &plot.y)],
+        PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![(x, &plot.x)],
+        PlotKind::Metric { .. } | PlotKind::Key { .. } => vec![(y, &plot.y)],
+        PlotKind::Time { .. } => Vec::new(),
+    }
+}
+
+fn label_of(axis: &Axis) -> Label {
+    Label {
+        text: axis.label.clone(),
+        unit: axis.unit.clone(),
+        times: Some(axis.times).filter(|times| *times != 1.0),
+    }
+}
+
+/// The measure whose unit a metric has. A count has none.
+fn measure_of(metric: &str) -> Option<&str> {
+    match Statistic::split(metric) {
+        Some((measure, statistic)) => (!statistic.counts()).then_some(measure),
+        None => Some(metric),
+    }
+}

@@ -1,0 +1,259 @@
+//! The tables of means: the summary of all combinations, and those that the file describes for a paper.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use splay_chart::number;
+use splay_engines::failure::Failure;
+
+use super::Report;
+use super::headings::Heading;
+use crate::decimal::product;
+use crate::design::Combination;
+use crate::evaluation::evaluate_again;
+use crate::interval::Estimate;
+use crate::plot::PlotKind;
+use crate::store::RunRecord;
+use crate::table::{Format, MISSING, Table};
+use crate::table_spec::TableSpec;
+
+/// A table before it is formatted.
+struct Means {
+    factors: Vec<Heading>,
+    /// Headers of the numbers of runs.
+    counts: &'static [&'static str],
+    /// Headings of the levels that each have a column for every metric; none without `across`.
+    groups: Vec<String>,
+    metrics: Vec<Heading>,
+    rows: Vec<Row>,
+}
+
+struct Row {
+    levels: Vec<String>,
+    /// The first is the n of all means that show none of their own.
+    counts: Vec<usize>,
+    /// By group, then by metric.
+    means: Vec<Option<Estimate>>,
+}
+
+/// Runs by their levels of some factors.
+type Cells<'a> = BTreeMap<Vec<&'a str>, Vec<&'a RunRecord>>;
+
+fn levels_of<'a>(levels: &'a Combination, factors: &[&str]) -> Vec<&'a str> {
+    factors.iter().map(|factor| levels[*factor].as_str()).collect()
+}
+
+fn cells<'a>(records: impl Iterator<Item = &'a RunRecord>, factors: &[&str]) -> Cells<'a> {
+    let mut cells = Cells::new();
+    for record in records {
+        cells.entry(levels_of(&record.levels, factors)).or_default().push(record);
+    }
+    cells
+}
+
+fn mean(cells: &Cells<'_>, levels: &[&str], metric: &str) -> Option<Estimate> {
+    let succeeded = cells.get(levels)?.iter().filter(|record| record.succeeded());
+    Estimate::of(&succeeded.filter_map(|record| record.figures.get(metric).copied()).collect::<Vec<_>>())
+}
+
+impl Report<'_> {
+    /// A row for each combination: its levels, its runs, and the metrics that the plots show. Text and CSV have the names and
+    /// numbers of `runs.csv`; the formats for documents have the labels and units of the plots.
+    pub fn summary(&self, format: Format) -> Result<Table, Failure> {
+        let (experiment, factors) = (self.experiment, self.varied());
+        let has_labels = matches!(format, Format::Markdown | Format::Latex);
+        let all = cells(self.records.iter(), &factors);
+        let mut seen = BTreeSet::new();
+        let planned = self.planned.iter().map(|run| levels_of(&run.levels, &factors));
+        let combinations: Vec<Vec<&str>> = planned.filter(|levels| seen.insert(levels.clone())).collect();
+        let row = |levels: &Vec<&str>| {
+            let runs = all.get(levels).map_or(&[][..], Vec::as_slice);
+            let succeeded = runs.iter().filter(|record| record.succeeded()).count();
+            let levels = levels.iter().map(|level| (*level).to_owned()).collect();
+            Row { levels, counts: vec![succeeded, runs.len() - succeeded], means: Vec::new() }
+        };
+        let mut rows: Vec<Row> = combinations.iter().map(row).collect();
+        let mut metrics = Vec::new();
+        for (warm_up, names) in self.metrics_by_warm_up() {
+            let mut again = Vec::new();
+            let mut note = String::new();
+            if warm_up != experiment.warm_up {
+                again.clone_from(&self.records);
+                evaluate_again(experiment, self.store, self.planned, &mut again, warm_up)?;
+                note = format!(" after {} s", number(warm_up.as_secs_f64()));
+            }
+            let runs = if note.is_empty() { &all } else { &cells(again.iter(), &factors) };
+            for name in names {
+                let heading = if has_labels {
+                    Heading::of_metric(experiment, name, None)
+                } else {
+                    Heading::plain(name)
+                };
+                metrics.push(Heading { text: heading.text + &note, ..heading });
+                for (row, levels) in rows.iter_mut().zip(&combinations) {
+                    row.means.push(mean(runs, levels, name));
+                }
+            }
+        }
+        let heading = |name: &&str| {
+            if has_labels { Heading::of_factor(experiment, name, None) } else { Heading::plain(name) }
+        };
+        let factors = factors.iter().map(heading).collect();
+        Ok(Means { factors, counts: &["runs", "failed"], groups: Vec::new(), metrics, rows }.table(format))
+    }
+
+    /// The metrics of the summary, with the warm-up after which the plots show them.
+    fn metrics_by_warm_up(&self) -> BTreeMap<Duration, Vec<&str>> {
+        let mut metrics: BTreeMap<Duration, Vec<&str>> = BTreeMap::new();
+        let of_file = self.experiment.warm_up;
+        for name in self.shown_metrics() {
+            let plots =
+                self.experiment.plots.iter().filter(|plot| !matches!(plot.kind, PlotKind::Time { .. }));
+            let showing = plots.filter(|plot| plot.measured().contains(&name));
+            let mut warm_ups: BTreeSet<Duration> =
+                showing.map(|plot| plot.warm_up.unwrap_or(of_file)).collect();
+            if warm_ups.is_empty() {
+                warm_ups.insert(of_file);
+            }
+            for warm_up in warm_ups {
+                metrics.entry(warm_up).or_default().push(name);
+            }
+        }
+        metrics
+    }
+
+    /// A table that the file describes.
+    pub fn paper_table(&self, spec: &TableSpec, format: Format) -> Table {
+        let is_selected = |levels: &Combination| spec.only.iter().all(|(name, level)| levels[name] == *level);
+        let [down, across] = [&spec.rows[..], spec.across.as_slice()]
+            .map(|names| Vec::from_iter(names.iter().map(String::as_str)));
+        let runs =
+            cells(self.records.iter().filter(|run| is_selected(&run.levels)), &[&down[..], &across].concat());
+        let planned: Vec<&Combination> =
+            self.planned.iter().map(|run| &run.levels).filter(|levels| is_selected(levels)).collect();
+        let groups = self.in_order_of_axes(&planned, &across);
+        let row = |levels: Vec<&str>| {
+            let of_group = |group: &Vec<&str>| {
+                let cell = [&levels[..], group].concat();
+                spec.columns.iter().map(|metric| mean(&runs, &cell, metric)).collect::<Vec<_>>()
+            };
+            let means: Vec<Option<Estimate>> = groups.iter().flat_map(of_group).collect();
+            let most_runs = means.iter().flatten().map(|mean| mean.n).max().unwrap_or(0);
+            Row { levels: levels.into_iter().map(str::to_owned).collect(), counts: vec![most_runs], means }
+        };
+        let of_factor = |name: &&str| {
+            // The label of a metric is not that of a factor with its name.
+            let own = spec.labels.get(*name).filter(|_| !spec.columns.iter().any(|metric| metric == name));
+            Heading::of_factor(self.experiment, name, own)
+        };
+        let of_metric = |name: &String| Heading::of_metric(self.experiment, name, spec.labels.get(name));
+        let above = across.first().map(of_factor);
+        let means = Means {
+            factors: down.iter().map(of_factor).collect(),
+            // CSV has an n for each mean.
+            counts: if format == Format::Csv { &[] } else { &["n"] },
+            groups: above
+                .iter()
+                .flat_map(|factor| groups.iter().map(|group| factor.level_above(group[0])))
+                .collect(),
+            metrics: spec.columns.iter().map(of_metric).collect(),
+            rows: self.in_order_of_axes(&planned, &down).into_iter().map(row).collect(),
+        };
+        means.table(format)
+    }
+
+    /// The different levels of these factors: quantities ascending, names in the order of the file.
+    fn in_order_of_axes<'a>(&self, planned: &[&'a Combination], factors: &[&str]) -> Vec<Vec<&'a str>> {
+        let of_factor = |factor: &&str| {
+            let levels = self.experiment.levels(factor).clone();
+            if levels.unit().is_some() { levels.sorted() } else { levels }
+        };
+        let axes: Vec<_> = factors.iter().map(of_factor).collect();
+        let different: BTreeSet<Vec<&str>> =
+            planned.iter().map(|levels| levels_of(levels, factors)).collect();
+        let mut ordered = Vec::from_iter(different);
+        ordered.sort_by_cached_key(|levels| {
+            Vec::from_iter(axes.iter().zip(levels).map(|(axis, level)| axis.index(level)))
+        });
+        ordered
+    }
+
+    /// The names and contents of the files of the tables for a paper.
+    pub fn table_files(&self) -> Vec<(String, String)> {
+        let files = |spec: &TableSpec| {
+            [(Format::Latex, "tex"), (Format::Csv, "csv")].map(|(format, ending)| {
+                (format!("table-{}.{ending}", spec.name), self.paper_table(spec, format).print(format))
+            })
+        };
+        self.experiment.tables.iter().flat_map(files).collect()
+    }
+}
+
+impl Means {
+    fn table(&self, format: Format) -> Table {
+        let factors = self.factors.iter().map(|factor| factor.text.clone());
+        let mut header: Vec<String> =
+            factors.chain(self.counts.iter().map(|count| (*count).to_owned())).collect();
+        let metrics = || self.metrics.iter().map(|metric| metric.text.clone());
+        let mut groups = vec![(String::new(), header.len())];
+        match (&self.groups[..], &self.metrics[..]) {
+            ([], _) => header.extend(metrics()),
+            // The heading of a single metric stands above all levels.
+            (levels, [metric]) => {
+                groups.push((metric.text.clone(), levels.len()));
+                header.extend(levels.iter().cloned());
+            }
+            (levels, _) => {
+                groups.extend(levels.iter().map(|level| (level.clone(), self.metrics.len())));
+                header.extend(levels.iter().flat_map(|_| metrics()));
+            }
+        }
+        groups.retain(|(_, span)| *span > 0 && !self.groups.is_empty());
+        let mut table = Table { groups, rows: vec![header] };
+        if format == Format::Csv {
+            let names = table.with_one_header().remove(0);
+            table = Table::from(vec![csv_header(names, self.factors.len() + self.counts.len())]);
+        }
+        table.rows.extend(self.rows.iter().map(|row| self.cells(row, format)));
+        table
+    }
+
+    fn cells(&self, row: &Row, format: Format) -> Vec<String> {
+        let levels = self.factors.iter().zip(&row.levels).map(|(factor, level)| factor.level(level));
+        let counts = row.counts.iter().take(self.counts.len()).map(usize::to_string);
+        let mut cells: Vec<String> = levels.chain(counts).collect();
+        for (mean, Heading { times, .. }) in row.means.iter().zip(self.metrics.iter().cycle()) {
+            let scaled = mean.map(|one| Estimate {
+                mean: product(one.mean, *times),
+                margin: one.margin.map(|margin| margin * times),
+                ..one
+            });
+            match (format, scaled) {
+                (Format::Csv, None) => cells.extend(["", "", "0"].map(str::to_owned)),
+                (Format::Csv, Some(Estimate { mean, margin, n })) => {
+                    let margin = margin.map(|margin| margin.to_string()).unwrap_or_default();
+                    cells.extend([mean.to_string(), margin, n.to_string()]);
+                }
+                (_, None) => cells.push(MISSING.to_owned()),
+                (_, Some(mean)) if mean.n == row.counts[0] => cells.push(mean.to_string()),
+                (_, Some(mean)) => cells.push(format!("{mean} (n = {})", mean.n)),
+            }
+        }
+        cells
+    }
+}
+
+/// Gives each mean, from the column `first_mean` on, two more columns for its margin and its n. No two names are the same.
+fn csv_header(names: Vec<String>, first_mean: usize) -> Vec<String> {
+    let mut header: Vec<String> = Vec::new();
+    for (at, mut name) in names.into_iter().enumerate() {
+        let is_mean = at >= first_mean;
+        let endings: &[&str] = if is_mean { &["", ".margin", ".n"] } else { &[""] };
+        let is_taken = |name: &str| header.iter().any(|earlier| earlier.eq_ignore_ascii_case(name));
+        while endings.iter().any(|ending| is_taken(&format!("{name}{ending}"))) {
+            name += if is_mean { ".mean" } else { "_" };
+        }
+        header.extend(endings.iter().map(|ending| format!("{name}{ending}")));
+    }
+    header
+}
