@@ -1,0 +1,168 @@
+"""The section "Definitions" of docs/reference/experiment.md in pandas and NumPy. It shares no code with splay."""
+
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+
+NANOSECONDS = 10**9
+
+# A point by the names of the columns of a plot's CSV; x and y stand for those of the axes.
+Point = dict[str, Any]
+
+
+@cache
+def student_quantile(freedom: int) -> float:
+    """The 0.975 quantile. With t = sqrt(freedom) tan(a), the density of a is proportional to cos(a)^(freedom - 1)."""
+    nodes, weights = np.polynomial.legendre.leggauss(64)
+
+    def area(angle: float) -> float:
+        return angle * float(weights @ np.cos(angle * (nodes + 1) / 2) ** (freedom - 1))
+
+    low, high = 0.0, np.pi / 2
+    for _ in range(60):
+        middle = (low + high) / 2
+        low, high = (middle, high) if area(middle) < 0.95 * area(np.pi / 2) else (low, middle)
+    return float(np.sqrt(freedom) * np.tan(low))
+
+
+def mean_over_runs(values: Any) -> Point:
+    values = pd.Series(values, dtype=float).dropna()
+    n = len(values)
+    margin = student_quantile(n - 1) * values.sem() if n > 1 else np.nan
+    return {"y": values.mean(), "margin": margin, "n": n}
+
+
+def statistic(values: Any, name: str, seconds: float) -> float:
+    if name == "count":
+        return len(values)
+    if name == "rate":
+        return len(values) / seconds if seconds > 0 else np.nan
+    if len(values) == 0:
+        return np.nan
+    if name == "p99":
+        return np.percentile(values, 99, method="inverted_cdf")
+    return np.median(values) if name == "median" else np.mean(values)
+
+
+def split(metric: str) -> tuple[str, str]:
+    measure, _, name = metric.partition(".")
+    return measure, name or "mean"
+
+
+@dataclass
+class Run:
+    """What the engine recorded of a run that succeeded, without the samples of the warm-up."""
+
+    levels: dict[str, str]
+    duration: float
+    warm_up: float
+    samples: dict[str, Any]
+    counters: Any
+
+    def values(self, measure: str) -> Any:
+        return self.samples[measure].value.to_numpy()
+
+    def metric(self, metric: str) -> float:
+        if metric == "duration":
+            return self.duration
+        if metric == "messages":
+            return self.counters.messages.sum() / int(self.levels["instances"])
+        measure, name = split(metric)
+        return statistic(self.values(measure), name, self.duration - self.warm_up)
+
+
+def read_runs(folder: Path, warm_up: float) -> list[Run]:
+    """Takes only levels, status and duration from runs.csv, and everything else from the raw tables."""
+    runs = pd.read_csv(folder / "runs.csv", dtype=str, keep_default_na=False)
+    exact: dict[str, Any] = {"float_precision": "round_trip", "dtype": {"run": str, "key": str}}
+    samples = pd.read_csv(folder / "samples.csv.gz", **exact)
+    counters = pd.read_csv(folder / "counters.csv.gz", **exact)
+    samples["t"] = (samples.seconds * NANOSECONDS).round().astype("int64") + 1000
+    measures = samples.measure.unique()
+    samples = samples[samples.t >= round(warm_up * NANOSECONDS)]
+
+    def run(row: Any) -> Run:
+        own = samples[samples.run == row["id"]]
+        by_measure = {measure: own[own.measure == measure] for measure in measures}
+        return Run(row, float(row["duration"]), warm_up, by_measure, counters[counters.run == row["id"]])
+
+    return [run(row) for row in runs[runs.status == "0"].to_dict("records")]
+
+
+def means_by_x(runs: list[dict[Any, float]], order: Any = None) -> list[Point]:
+    table = pd.DataFrame(runs)
+    points = [{"x": x, **mean_over_runs(table[x])} for x in sorted(table.columns, key=order)]
+    return [point for point in points if point["n"] > 0]
+
+
+def over_factor(runs: list[Run], factor: str, metric: str, axis: dict[str, Any]) -> list[Point]:
+    """`axis` has the x of each level, in the order of the points."""
+    values = [{run.levels[factor]: run.metric(metric)} for run in runs]
+    return [point | {"x": axis[point["x"]]} for point in means_by_x(values, list(axis).index)]
+
+
+def along(runs: list[Run], factor: str, metrics: list[str], levels: list[str]) -> list[Point]:
+    rows = [[run.levels[factor], *map(run.metric, metrics)] for run in runs]
+    table = pd.DataFrame(rows, columns=["level", "x", "y"]).dropna()
+    points = []
+    for level in levels:
+        x, y = (mean_over_runs(table[table.level == level][axis]) for axis in "xy")
+        if y["n"] > 0:
+            points.append(y | {"x": x["y"], "x_margin": x["margin"], factor: level})
+    return points
+
+
+def over_keys(runs: list[Run], metric: str, keys: dict[str, Any]) -> list[Point]:
+    """`keys` has the x of each key of the plot, in the order of the points."""
+    measure, name = split(metric)
+
+    def of_run(run: Run) -> dict[str, float]:
+        samples, seconds = run.samples[measure], run.duration - run.warm_up
+        return {key: statistic(samples.value[samples.key == key], name, seconds) for key in keys}
+
+    return [point | {"x": keys[point["x"]]} for point in means_by_x(list(map(of_run, runs)), list(keys).index)]
+
+
+def measure_over_time(runs: list[Run], metric: str, every: float) -> list[Point]:
+    measure, name = split(metric)
+    width = round(every * NANOSECONDS)
+
+    def of_run(run: Run) -> dict[float, float]:
+        samples = run.samples[measure]
+        interval, values = samples.t.to_numpy() // width, samples.value.to_numpy()
+        intervals = np.unique(interval)
+        if name in ("count", "rate"):
+            first = -(-round(run.warm_up * NANOSECONDS) // width)
+            intervals = np.arange(first, round(run.duration * NANOSECONDS) // width)
+        return {k * every: statistic(values[interval == k], name, every) for k in intervals}
+
+    return [point | {"margin": np.nan} for point in means_by_x(list(map(of_run, runs)))]
+
+
+def counter_over_time(runs: list[Run], counter: str, every: int) -> list[Point]:
+    def of_run(run: Run) -> dict[float, float]:
+        rows = run.counters.assign(begin=run.counters.seconds.shift(fill_value=0))
+        rows = rows.assign(end=np.ceil(rows.seconds / every) * every, covered=rows.seconds - rows.begin)
+        rows = rows.iloc[:-1] if counter == "live" else rows
+        rows = rows[rows.begin >= run.warm_up]
+        intervals = rows[(rows.end <= run.duration) | (rows.end.nunique() == 1)].groupby("end")
+        if counter == "live":
+            return intervals.live.mean().to_dict()
+        return (intervals[counter].sum() / intervals.covered.sum()).to_dict()
+
+    return [point | {"margin": np.nan} for point in means_by_x(list(map(of_run, runs)))]
+
+
+def distribution(runs: list[Run], measure: str, width: float | None) -> list[Point]:
+    """A histogram with bars of this width, or else a CDF."""
+    each = [run.values(measure) for run in runs]
+    values, n = np.concatenate(each), sum(len(one) > 0 for one in each)
+    if width:
+        values = np.floor(values / width + 0.5 + 1e-9) * width
+    xs, counts = np.unique(values, return_counts=True)
+    fractions = (counts if width else counts.cumsum()) / max(len(values), 1)
+    return [{"x": x, "y": y, "margin": np.nan, "n": n} for x, y in zip(xs, fractions)]

@@ -1,0 +1,27 @@
+"""Runs the scripts for matplotlib in a folder, and compares what they draw with their CSV: python3 scripts.py FOLDER"""
+
+import runpy
+import sys
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+
+scripts = sorted(Path(sys.argv.pop()).glob("plot-*.py"))
+for script in scripts:
+    figure = runpy.run_path(str(script))["figure"]
+    assert script.with_suffix(".matplotlib.pdf").stat().st_size > 0
+    table = pd.read_csv(script.with_suffix(".csv"))
+    table = table if "panel" in table else table.assign(panel="")[["panel", *table.columns]]
+    for axes, (_, rows) in zip(figure.axes, table.groupby("panel", sort=False), strict=True):
+        # Steps begin with a point of their own, at 0.
+        drawn = [line.get_xydata()[int(line.get_drawstyle() != "default") :] for line in axes.lines]
+        drawn += [[(bar.get_center()[0], bar.get_height())] for bar in axes.patches]
+        x, y = rows.iloc[:, 2], rows.iloc[:, 3]
+        x = x if pd.api.types.is_numeric_dtype(x) else pd.factorize(x)[0]
+        np.testing.assert_allclose(sorted(map(tuple, np.concatenate(drawn))), sorted(zip(x, y)), err_msg=str(script))
+        segments = [segment for bars in axes.collections for segment in bars.get_segments() if len(segment) == 2]
+        margins = rows.filter(["margin", "x_margin"]).to_numpy().ravel()
+        halves = [np.abs(end - begin).sum() / 2 for begin, end in segments]
+        np.testing.assert_allclose(sorted(halves), sorted(margins[~np.isnan(margins)]), atol=1e-9, err_msg=str(script))
+    print(script.name, *(text.get_text() for text in figure.legends[0].texts), sep="; ")
