@@ -54,7 +54,13 @@ impl Experiment {
         let lines = Lines { path, text };
         let table = DeTable::parse(text).map_err(|error| {
             let line = error.span().map_or(1, |span| lines.at(span.start));
-            lines.error(line, error.message().lines().next().unwrap_or("not TOML"))
+            let message = error.message().lines().next().unwrap_or("not TOML");
+            // Word processors and web pages put these in place of spaces and quotes.
+            let is_typographic = |c: &char| ['\u{a0}', '“', '”', '„', '‘', '’'].contains(c);
+            let typographic = text.lines().nth(line - 1).and_then(|line| line.chars().find(is_typographic));
+            let hint = typographic
+                .map(|c| format!("; the line has U+{:04X}: type a plain space or quote", u32::from(c)));
+            lines.error(line, format!("{message}{}", hint.unwrap_or_default()))
         })?;
         let mut experiment = Experiment { path: path.to_owned(), seeds: vec![1], ..Experiment::default() };
         let mut tables = None;
@@ -352,6 +358,11 @@ only = { instances = 20, churn = "none" }
                 "for = \"40s\"",
                 "together = { size = { small = 5 } }",
                 "5: `size`: each level is a table of keys",
+            ),
+            (
+                "for = ",
+                "for\u{a0}= ",
+                "5: invalid unquoted key, expected letters, numbers, `-`, `_`; the line has U+00A0",
             ),
             ("cdf = ", "bin = 2\ncdf = ", "18: `bin` needs `histogram`"),
             ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),

@@ -47,6 +47,9 @@ pub fn read(
     }
     let mut rows = Vec::new();
     for row in table.body().iter().filter(|row| !is_missing(y.cell(row))) {
+        if x.cell(row).is_empty() {
+            return Err(x.error(row, format!("is empty, but {y} has a value")));
+        }
         let cell = y.cell(row);
         let digits = y_unit.and_then(|unit| cell.strip_suffix(unit)).map_or(cell, str::trim_end);
         let value = number(digits).filter(|value| value.is_finite());
@@ -54,7 +57,7 @@ pub fn read(
         rows.push(ReferenceRow {
             line: row.line,
             x: level_text(x.cell(row)),
-            y: value.ok_or_else(|| y.error(row, format!("`{cell}` is not a number")))?,
+            y: value.ok_or_else(|| y.error(row, not_a_number(cell)))?,
             levels: levels.filter(|(_, level)| !level.is_empty()).collect(),
         });
     }
@@ -70,6 +73,15 @@ pub fn read(
         note += &format!("; not used: {}", unused.join(", "));
     }
     Ok((rows, note))
+}
+
+fn not_a_number(cell: &str) -> String {
+    let digits: String = cell.chars().filter(|c| !c.is_whitespace() && !",.'".contains(*c)).collect();
+    let has_groups = digits.parse::<i128>().is_ok();
+    format!(
+        "`{cell}` is not a number{}",
+        if has_groups { ": write it without separators of thousands" } else { "" }
+    )
 }
 
 /// The text of a cell as an experiment's file would have it: `2,5 ms` becomes `2.5 ms`.
@@ -111,6 +123,8 @@ mod tests {
             ("n,hops\n16,2,5\n", "2: row: has 3 fields where the first row has 2"),
             ("n;hops\n1;7\n2;1,024\n", "3: value `1,024`: may have thousands or decimals"),
             ("n,hops\n16,many\n", "2: column `hops`: `many` is not a number"),
+            ("n;hops\n16;6.000,25\n", "2: column `hops`: `6.000,25` is not a number: write it without"),
+            ("n,hops\n,2\n", "2: column `n`: is empty, but `hops` has a value"),
             ("n,path\n16,2\n", "1: columns: none is called `hops`: they are `n`, `path`"),
             ("n,hops,hops\n16,2,3\n", "1: columns: several are called `hops`"),
             ("# nothing\n", "1: table: has no rows"),

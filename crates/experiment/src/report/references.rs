@@ -109,7 +109,7 @@ impl References<'_> {
         let mut lines = self.lines_of(&runs);
         lines.retain(|line| self.covers(*line, x));
         for &line in &lines {
-            self.compare(line, &row.x, row.y, self.measured_at(line, x));
+            self.compare(line, &view.x_axis.text_at(x), row.y, self.measured_at(line, x));
         }
         if lines.is_empty() { Err(other_x()) } else { Ok(()) }
     }
