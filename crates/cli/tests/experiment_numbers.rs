@@ -57,8 +57,8 @@ fn a_run_without_a_sample_counts_as_zero() {
                 { x = 'instances', y = 'failure' }, { x = 'key', y = 'failure.count' }]";
     let study = Study::run("if math.random() < 0.5 then measure('failure', 50, 'k') end", keys, &[]).ended(0);
     assert_eq!(study.file("runs.csv").lines().filter(|row| row.contains(",50,")).count(), 3);
-    assert_eq!(study.column(1, "failure.count"), "0.3");
-    assert_eq!(study.column(2, "failure"), "50");
+    assert_eq!([study.column(1, "failure.count"), study.column(1, "n")], ["0.3", "10"]);
+    assert_eq!([study.column(2, "failure"), study.column(2, "n")], ["50", "3"]);
     assert_eq!(study.column(3, "failure.count"), "0.3");
     study.said("`failure` has a value in only 3 of 10 runs at instances 1");
 }
@@ -174,7 +174,7 @@ fn latency_runs_against_throughput_after_the_warm_up() {
                 { cdf = 'latency', only.n = 4 }, { x = 'time', y = 'latency.rate', every = 4, only.n = 4 }]";
     let slowest = "return function(run) return { slowest = run.samples.latency[1].value } end";
     let study = Study::with_files(LOAD, keys, &[("figures.lua", slowest)], &[]).ended(0);
-    assert_eq!(["latency.rate", "latency"].map(|name| study.column(1, name)), ["2 8", "1 4"]);
+    assert_eq!(["latency.rate", "latency", "n"].map(|name| study.column(1, name)), ["2 8", "1 4", "1 4"]);
     assert_eq!([study.column(2, "slowest"), study.column(3, "slowest")], ["1 4", "100 100"]);
     assert_eq!([study.column(4, "latency.count"), study.column(5, "latency")], ["2 8", "4"]);
     assert_eq!([study.column(6, "seconds"), study.column(6, "latency.rate")], ["4", "8"]);

@@ -47,6 +47,22 @@ fn a_row_belongs_to_the_lines_of_its_levels() {
 }
 
 #[test]
+fn a_reference_has_the_colour_of_its_line() {
+    let marks = |table, colour| {
+        let (factors, plot) =
+            ("instances = 2\narguments.mode = ['a', 'b']", "x = 'instances', y = 'hops', by = 'mode'");
+        compare("measure('hops', 1)", factors, plot, table)
+            .ended(0)
+            .file("plot-1.svg")
+            .matches(colour)
+            .count()
+    };
+    let [first, second] = ["instances,mode,hops\n2,a,1\n", "instances,mode,hops\n2,b,1\n"];
+    assert!(marks(first, "#0072B2") > marks(second, "#0072B2"));
+    assert!(marks(first, "#D55E00") < marks(second, "#D55E00"));
+}
+
+#[test]
 fn rows_have_the_units_of_the_axis_or_their_own() {
     let (factors, plot) = ("latency = ['500ms', '1s', '2s']", "x = 'latency', y = 'hops'");
     compare("measure('hops', 2)", factors, plot, "latency;hops\n0,5 s;2\n1000;2\n2s;2\n")

@@ -38,7 +38,7 @@ fn elections_of_raft() {
 fn throughput_of_raft() {
     let workspace = Workspace::new();
     let words =
-        ["experiment", "run", "raft/throughput", "--seeds=1", "--only=clients=1,8", "--only=members=3"];
+        ["experiment", "run", "raft/throughput", "--seeds=1", "--only=clients=1,8", "--only=delay=1–2 ms"];
     Outcome::of(workspace.splay(&words)).ended(0);
     let plot = workspace.read("runs/experiments/raft-throughput/plot-1.csv");
     let in_flight =
