@@ -17,7 +17,8 @@ use crate::table::Format;
 const STYLE: &str = "<style>
 body { font: 16px/1.5 sans-serif; color: #222; max-width: 60rem; margin: 2rem auto; padding: 0 1rem }
 figure { margin: 1.5rem 0 } svg { max-width: 100%; height: auto }
-table { border-collapse: collapse; margin: 1.5rem 0 } th[colspan] { text-align: center }
+table { border-collapse: collapse; margin: 1.5rem 0; display: block; overflow-x: auto }
+th[colspan] { text-align: center } td { white-space: pre }
 th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
 dt { color: #666 } dd { margin: 0 0 .5rem; overflow-wrap: anywhere } pre { overflow-x: auto }
 </style>";
