@@ -3,6 +3,7 @@
 //!
 //! A *place* is a vertex that hosts an instance: the instance at position 1 is at the first place and so on.
 
+mod branches;
 mod generate;
 mod matrix;
 mod modelnet;

@@ -1,14 +1,15 @@
-//! Routes of least delay through a graph. They are computed for a source when they are first needed, and a
-//! bounded number of sources is stored. All pairs are never in memory.
+//! Routes of least delay through a graph. They are computed for a source in the core of the graph when they are first
+//! needed, and a bounded number of sources is stored.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use super::Graph;
+use super::branches::{Branches, Ends};
 
-/// Bound of the stored links over all sources: at four bytes each, 128 MiB.
-const MAX_STORED_LINKS: usize = 32 << 20;
+/// Bound of the stored links over all sources: at four bytes each, 512 MiB. All sources of a core of 11,500 vertices fit.
+const MAX_STORED_LINKS: usize = 128 << 20;
 
 /// Marks a vertex that no link leads to.
 const NONE: u32 = u32::MAX;
@@ -32,7 +33,8 @@ pub struct Route {
 #[derive(Debug)]
 pub struct Routes {
     graph: Graph,
-    /// By source: the last link of the route to each vertex.
+    branches: Branches,
+    /// By source: the last link of the route to each vertex of the core.
     trees: BTreeMap<u32, Box<[u32]>>,
     order: VecDeque<u32>,
     most: usize,
@@ -42,8 +44,9 @@ pub struct Routes {
 impl Routes {
     /// Starts without routes.
     pub fn new(graph: Graph) -> Routes {
-        let most = (MAX_STORED_LINKS / graph.vertices().len().max(1)).max(16);
-        Routes { graph, trees: BTreeMap::new(), order: VecDeque::new(), most, computed: 0 }
+        let branches = Branches::of(&graph);
+        let most = (MAX_STORED_LINKS / branches.core_size().max(1)).max(16);
+        Routes { graph, branches, trees: BTreeMap::new(), order: VecDeque::new(), most, computed: 0 }
     }
 
     /// Starts with room for this many sources, at least one.
@@ -69,30 +72,37 @@ impl Routes {
     /// Returns the route from one vertex to another; among equally fast ones always the same. `None`: there
     /// is none. The route from a vertex to itself is empty.
     pub fn route(&mut self, from: u32, to: u32) -> Option<Route> {
-        if !self.trees.contains_key(&from) {
-            if self.trees.len() >= self.most
-                && let Some(oldest) = self.order.pop_front()
-            {
-                self.trees.remove(&oldest);
+        let Ends { mut up, entry, exit, mut down } = self.branches.ends(&self.graph, from, to);
+        if entry != exit {
+            self.compute(entry);
+            let tree = &self.trees[&entry];
+            let mut at = exit;
+            while at != entry {
+                let via = tree[self.branches.core_number(at)?];
+                if via == NONE {
+                    return None;
+                }
+                down.push(via);
+                at = self.graph.links()[via as usize].from;
             }
-            let tree = shortest(&self.graph, from);
-            self.computed += 1;
-            self.trees.insert(from, tree);
-            self.order.push_back(from);
         }
-        let tree = &self.trees[&from];
-        let mut links = Vec::new();
-        let mut at = to;
-        while at != from {
-            let via = tree[at as usize];
-            if via == NONE {
-                return None;
-            }
-            links.push(via);
-            at = self.graph.links()[via as usize].from;
+        up.extend(down.iter().rev());
+        Some(summary(&self.graph, up))
+    }
+
+    /// Stores the routes from a vertex of the core, unless they are stored.
+    fn compute(&mut self, from: u32) {
+        if self.trees.contains_key(&from) {
+            return;
         }
-        links.reverse();
-        Some(summary(&self.graph, links))
+        if self.trees.len() >= self.most
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.trees.remove(&oldest);
+        }
+        self.trees.insert(from, shortest(&self.graph, &self.branches, from));
+        self.order.push_back(from);
+        self.computed += 1;
     }
 }
 
@@ -109,23 +119,24 @@ fn summary(graph: &Graph, links: Vec<u32>) -> Route {
     }
 }
 
-/// Dijkstra's algorithm. Among equal delays fewer links win, then the lower vertex.
-fn shortest(graph: &Graph, from: u32) -> Box<[u32]> {
-    let count = graph.vertices().len();
-    let mut best = vec![(u128::MAX, u32::MAX); count];
-    let mut via = vec![NONE; count].into_boxed_slice();
+/// Dijkstra's algorithm in the core. Among equal delays fewer links win, then the lower vertex.
+fn shortest(graph: &Graph, branches: &Branches, from: u32) -> Box<[u32]> {
+    let number = |vertex| branches.core_number(vertex).expect("the search stays in the core");
+    let mut best = vec![(u128::MAX, u32::MAX); branches.core_size()];
+    let mut via = vec![NONE; best.len()].into_boxed_slice();
     let mut heap = BinaryHeap::from([Reverse((0u128, 0u32, from))]);
-    best[from as usize] = (0, 0);
+    best[number(from)] = (0, 0);
     while let Some(Reverse((delay, hops, vertex))) = heap.pop() {
-        if (delay, hops) > best[vertex as usize] {
+        if (delay, hops) > best[number(vertex)] {
             continue;
         }
-        for &number in graph.leaving(vertex) {
-            let link = &graph.links()[number as usize];
+        for &leaving in graph.leaving(vertex) {
+            let link = &graph.links()[leaving as usize];
+            let Some(next) = branches.core_number(link.to) else { continue };
             let reached = (delay + link.latency.as_nanos(), hops + 1);
-            if reached < best[link.to as usize] {
-                best[link.to as usize] = reached;
-                via[link.to as usize] = number;
+            if reached < best[next] {
+                best[next] = reached;
+                via[next] = leaving;
                 heap.push(Reverse((reached.0, reached.1, link.to)));
             }
         }

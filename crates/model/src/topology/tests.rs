@@ -1,5 +1,6 @@
 use super::*;
 use crate::quantity::duration;
+use crate::seed::SplitMix64;
 
 const MODELNET: &str = r#"<?xml version="1.0"?>
 <topology>
@@ -148,34 +149,83 @@ fn unconnected_places_are_errors() {
     );
 }
 
-#[test]
-fn paths_are_the_shortest_and_remembered_within_bounds() {
-    let made: Generator = "scale-free:n=60,m=2".parse().unwrap();
-    let graph = made.generate(1, 5).unwrap();
+/// A graph with trees, cycles, separate parts, and many routes of equal delay.
+fn random_graph(seed: u64) -> Graph {
+    let mut random = SplitMix64::new(seed);
+    let count = 2 + random.below(24);
+    let vertex = |number: u32| Vertex { name: number.to_string(), role: Role::Host, at: None };
+    let mut links = std::collections::BTreeMap::new();
+    for _ in 0..count + random.below(count) {
+        let (from, to, latency) = (random.below(count), random.below(count), ms(random.below_u64(3)));
+        let link = Link { from, to, latency, bandwidth_bps: None, loss: 0.0, queue_packets: None };
+        links.extend((from != to).then_some(((from, to), link)));
+    }
+    Graph::new((0..count).map(vertex).collect(), links.into_values().collect(), (0..count).collect()).unwrap()
+}
+
+/// Floyd and Warshall's algorithm: the least delay between all vertices, and then the fewest links.
+fn distances(graph: &Graph) -> Vec<Vec<Option<(Duration, u32)>>> {
     let count = graph.vertices().len();
-    // Floyd and Warshall's algorithm computes the expected answers.
-    let mut best = vec![vec![u128::MAX / 4; count]; count];
-    (0..count).for_each(|vertex| best[vertex][vertex] = 0);
+    let mut best = vec![vec![None; count]; count];
+    (0..count).for_each(|vertex| best[vertex][vertex] = Some((Duration::ZERO, 0)));
     for link in graph.links() {
-        best[link.from as usize][link.to as usize] = link.latency.as_nanos();
+        best[link.from as usize][link.to as usize] = Some((link.latency, 1));
     }
     for middle in 0..count {
         for from in 0..count {
             for to in 0..count {
-                best[from][to] = best[from][to].min(best[from][middle] + best[middle][to]);
+                let through = best[from][middle].zip(best[middle][to]).map(|(a, b)| (a.0 + b.0, a.1 + b.1));
+                best[from][to] = best[from][to].into_iter().chain(through).min();
             }
         }
     }
-    let places = graph.places().to_vec();
-    let mut routes = Routes::with_sources(graph, 7);
-    for &from in &places {
-        for &to in &places {
-            let path = routes.route(from, to).unwrap();
-            assert_eq!(path.latency.as_nanos(), best[from as usize][to as usize]);
+    best
+}
+
+#[test]
+fn routes_are_the_shortest_and_break_ties_by_one_rule() {
+    for seed in 0..300 {
+        let graph = random_graph(seed);
+        let mut routes = Routes::with_sources(graph.clone(), 3);
+        for (from, best) in distances(&graph).iter().enumerate() {
+            for to in 0..best.len() {
+                // Backwards from the destination: the neighbour that is nearest to the source, then the lowest.
+                let (mut expected, mut at) = (Vec::new(), to);
+                while at != from && best[at].is_some() {
+                    let before = |link: &Link| best[link.from as usize];
+                    let is_on_a_route = |link: &Link| {
+                        link.to as usize == at
+                            && before(link).map(|(delay, hops)| (delay + link.latency, hops + 1)) == best[at]
+                    };
+                    let candidates = (0..).zip(graph.links()).filter(|(_, link)| is_on_a_route(link));
+                    let (number, link) =
+                        candidates.min_by_key(|(_, link)| (before(link), link.from)).unwrap();
+                    expected.insert(0, number);
+                    at = link.from as usize;
+                }
+                let found = routes.route(from as u32, to as u32).map(|route| (route.latency, route.links));
+                assert_eq!(
+                    found,
+                    best[to].map(|(delay, _)| (delay, expected)),
+                    "seed {seed}: {from} to {to}"
+                );
+            }
+            assert!(routes.remembered() <= 3);
         }
-        assert!(routes.remembered() <= 7);
     }
-    assert_eq!(routes.computed(), places.len() as u64);
+}
+
+#[test]
+fn hosts_of_one_router_share_its_routes() {
+    for (text, searches) in [("star", 0), ("dumbbell", 0), ("regions:regions=4", 4)] {
+        let graph = text.parse::<Generator>().unwrap().generate(40, 1).unwrap();
+        let hosts = graph.places().to_vec();
+        let mut routes = Routes::new(graph);
+        for &from in &hosts {
+            assert!(hosts.iter().all(|&to| routes.route(from, to).is_some()));
+        }
+        assert_eq!(routes.computed(), searches, "{text}");
+    }
 }
 
 #[test]
