@@ -6,11 +6,38 @@ use std::sync::Arc;
 /// Events of a schedule whose starts share a chunk.
 const CHUNK_EVENTS: usize = 2048;
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 struct Chunk {
     /// Number of nodes in earlier chunks.
     before: u32,
     nodes: Arc<Vec<u32>>,
+    /// No node is outside these bounds, so that a search can skip the chunk.
+    lowest: u32,
+    highest: u32,
+}
+
+impl Chunk {
+    fn empty(before: u32) -> Chunk {
+        Chunk { before, nodes: Arc::default(), lowest: u32::MAX, highest: 0 }
+    }
+
+    fn push(&mut self, node: u32) {
+        Arc::make_mut(&mut self.nodes).push(node);
+        (self.lowest, self.highest) = (self.lowest.min(node), self.highest.max(node));
+    }
+
+    fn index_of(&self, node: u32) -> Option<u32> {
+        if !(self.lowest..=self.highest).contains(&node) {
+            return None;
+        }
+        // Scripts start nodes in ascending order.
+        let found = self
+            .nodes
+            .binary_search(&node)
+            .ok()
+            .or_else(|| self.nodes.iter().position(|other| *other == node));
+        Some(self.before + found? as u32)
+    }
 }
 
 /// The positions of the live nodes.
@@ -21,7 +48,9 @@ pub struct LiveSet {
 
 impl From<Vec<u32>> for LiveSet {
     fn from(nodes: Vec<u32>) -> LiveSet {
-        LiveSet { chunks: vec![Chunk { before: 0, nodes: Arc::new(nodes) }] }
+        let mut chunk = Chunk::empty(0);
+        nodes.into_iter().for_each(|node| chunk.push(node));
+        LiveSet { chunks: vec![chunk] }
     }
 }
 
@@ -42,8 +71,7 @@ impl LiveSet {
 
     /// Searches from the end, where the nodes are that have just started.
     pub fn index_of(&self, node: u32) -> Option<u32> {
-        let chunk = self.chunks.iter().rfind(|chunk| chunk.nodes.contains(&node))?;
-        Some(chunk.before + chunk.nodes.iter().rposition(|other| *other == node)? as u32)
+        self.chunks.iter().rev().find_map(|chunk| chunk.index_of(node))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = u32> {
@@ -53,8 +81,8 @@ impl LiveSet {
     /// Appends the node that an event starts. No earlier call had a later event.
     pub(super) fn add(&mut self, event: usize, node: u32) {
         let before = self.len();
-        self.chunks.resize_with(event / CHUNK_EVENTS + 1, || Chunk { before, nodes: Arc::default() });
-        Arc::make_mut(&mut self.chunks[event / CHUNK_EVENTS].nodes).push(node);
+        self.chunks.resize_with(event / CHUNK_EVENTS + 1, || Chunk::empty(before));
+        self.chunks[event / CHUNK_EVENTS].push(node);
     }
 
     /// Removes the node that an event has started.
@@ -78,8 +106,10 @@ mod tests {
                 let (started_by, node) = list.remove(random.below(list.len() as u32) as usize);
                 set.remove(started_by, node);
             } else {
-                list.push((event, event as u32));
-                set.add(event, event as u32);
+                // Traces start nodes in any order.
+                let node = event as u32 ^ 0x155;
+                list.push((event, node));
+                set.add(event, node);
             }
             earlier.push((set.clone(), list.clone()));
         }
