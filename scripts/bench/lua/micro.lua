@@ -14,7 +14,7 @@ local function best(round)
   return least
 end
 
---- Processor time of `f`, divided by `count`.
+--- CPU time of `f`, divided by `count`.
 local function cpu(count, f)
   local start = os.clock()
   f()

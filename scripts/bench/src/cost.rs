@@ -1,4 +1,4 @@
-//! The cost of some work: processor time of the whole process, and real time.
+//! The cost of some work: CPU time of the whole process, and real time.
 
 use std::time::{Duration, Instant};
 
@@ -7,16 +7,16 @@ use rustix::time::{ClockId, clock_gettime};
 /// Mean cost of one call.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Cost {
-    /// Processor time of all threads, user and system.
+    /// CPU time of all threads, user and system.
     pub cpu: Duration,
     /// Real time.
     pub wall: Duration,
 }
 
-/// Processor time of this process so far.
+/// CPU time of this process so far.
 fn process_cpu() -> Duration {
     let now = clock_gettime(ClockId::ProcessCPUTime);
-    let seconds = u64::try_from(now.tv_sec).expect("processor time is never negative");
+    let seconds = u64::try_from(now.tv_sec).expect("CPU time is never negative");
     let nanoseconds = u32::try_from(now.tv_nsec).expect("a fraction of a second fits");
     Duration::new(seconds, nanoseconds)
 }

@@ -63,10 +63,10 @@ enum Section {
     /// Remote calls beside plain Rust
     Calls,
     /// Codec, threads, timers, pure Lua
-    Pieces,
+    Micro,
     /// Start times and memory
     Size,
-    /// Processor time and memory that the sandbox costs
+    /// CPU time and memory that the sandbox costs
     Sandbox,
     /// Events of the simulator, and a simulated Chord
     Simulation,
@@ -85,8 +85,8 @@ fn main() -> anyhow::Result<()> {
     let effort = Effort { rounds, crowd, ring };
     let mut chosen = arguments.sections;
     if chosen.is_empty() {
-        use Section::{Calls, Pieces, Sandbox, Simulation, Size, Testbed, Traffic};
-        chosen = vec![Calls, Pieces, Size, Sandbox, Simulation, Testbed, Traffic];
+        use Section::{Calls, Micro, Sandbox, Simulation, Size, Testbed, Traffic};
+        chosen = vec![Calls, Micro, Size, Sandbox, Simulation, Testbed, Traffic];
     }
     let binary = match arguments.splay {
         Some(binary) => binary,
@@ -102,7 +102,7 @@ fn main() -> anyhow::Result<()> {
         let text = match section {
             Section::Baseline => sections::calls(None, effort),
             Section::Calls => sections::calls(Some(&splay), effort),
-            Section::Pieces => sections::pieces(&splay),
+            Section::Micro => sections::micro(&splay),
             Section::Size => sections::size(&splay, effort),
             Section::Sandbox => sections::sandbox(&splay, effort),
             Section::Testbed => testbed::testbed(splay.binary(), sessions),

@@ -25,7 +25,7 @@ pub struct Splay {
 
 /// A line `BENCH name value unit`.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Figure {
+pub struct Metric {
     /// Name.
     pub name: String,
     /// Value.
@@ -56,13 +56,13 @@ impl Simulated {
     }
 }
 
-impl Figure {
-    /// Finds the figure in a line of output, behind any prefix.
-    pub fn parse(line: &str) -> Option<Figure> {
+impl Metric {
+    /// Finds the metric in a line of output, after any prefix.
+    pub fn parse(line: &str) -> Option<Metric> {
         let (_, rest) = line.split_once("BENCH ")?;
         let mut words = rest.split_whitespace();
         let name = words.next()?.to_owned();
-        Some(Figure { name, value: words.next()?.parse().ok()?, unit: words.next()?.to_owned() })
+        Some(Metric { name, value: words.next()?.parse().ok()?, unit: words.next()?.to_owned() })
     }
 }
 
@@ -113,24 +113,24 @@ impl Splay {
         command
     }
 
-    /// Runs a program to its end and returns its figures.
-    pub fn figures(
+    /// Runs a program to its end and returns its metrics.
+    pub fn metrics(
         &self,
         program: &str,
         options: &[&str],
         arguments: &[&str],
-    ) -> anyhow::Result<Vec<Figure>> {
+    ) -> anyhow::Result<Vec<Metric>> {
         let output = self.command(program, options, arguments).output()?;
         let text = String::from_utf8_lossy(&output.stdout);
-        let figures: Vec<Figure> = text.lines().filter_map(Figure::parse).collect();
-        if figures.is_empty() {
+        let metrics: Vec<Metric> = text.lines().filter_map(Metric::parse).collect();
+        if metrics.is_empty() {
             let errors = String::from_utf8_lossy(&output.stderr);
             bail!(
-                "`{program}` {arguments:?} ended with {} and told no figures\n{text}{errors}",
+                "`{program}` {arguments:?} ended with {} and printed no metrics\n{text}{errors}",
                 output.status
             );
         }
-        Ok(figures)
+        Ok(metrics)
     }
 
     /// Simulates a program and returns the results.
@@ -160,13 +160,13 @@ impl Splay {
         let name = file.file_stem().context("a program has a name")?;
         let path = self.runs.join(name).join("latest/simulation.json");
         let text = fs::read(&path).with_context(|| format!("`{program}` ended with {status}"))?;
-        let figures: serde_json::Value = serde_json::from_slice(&text)?;
-        let figure = |name: &str| figures[name].as_f64().with_context(|| format!("no figure `{name}`"));
+        let metrics: serde_json::Value = serde_json::from_slice(&text)?;
+        let metric = |name: &str| metrics[name].as_f64().with_context(|| format!("no metric `{name}`"));
         Ok(Simulated {
-            messages: figure("messages")?,
-            virtual_seconds: figure("virtual_seconds")?,
-            start_seconds: figure("start_seconds")?,
-            real_seconds: figure("real_seconds")?,
+            messages: metric("messages")?,
+            virtual_seconds: metric("virtual_seconds")?,
+            start_seconds: metric("start_seconds")?,
+            real_seconds: metric("real_seconds")?,
             resident_bytes,
         })
     }
@@ -233,7 +233,7 @@ impl Drop for Running {
     }
 }
 
-/// A memory figure of a process in bytes.
+/// A memory size of a process in bytes.
 pub fn memory(process: u32, name: &str) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status"))?;
     let line =
@@ -260,9 +260,9 @@ mod tests {
 
     #[test]
     fn a_figure_is_found_behind_a_prefix() {
-        let figure = Figure::parse("00.012 2| BENCH cpu 3.25 us").unwrap();
-        assert_eq!(figure, Figure { name: "cpu".to_owned(), value: 3.25, unit: "us".to_owned() });
-        assert_eq!(Figure::parse("BENCH cpu many us"), None);
-        assert_eq!(Figure::parse("hello world"), None);
+        let metric = Metric::parse("00.012 2| BENCH cpu 3.25 us").unwrap();
+        assert_eq!(metric, Metric { name: "cpu".to_owned(), value: 3.25, unit: "us".to_owned() });
+        assert_eq!(Metric::parse("BENCH cpu many us"), None);
+        assert_eq!(Metric::parse("hello world"), None);
     }
 }

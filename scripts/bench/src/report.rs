@@ -1,8 +1,8 @@
-//! Markdown tables with figures and targets.
+//! Markdown tables with metrics and targets.
 
 use std::fmt::Write as _;
 
-/// Target of a figure.
+/// Target of a metric.
 #[derive(Debug, Clone, Copy)]
 pub enum Target {
     /// An upper bound.
@@ -27,15 +27,15 @@ impl Target {
     /// Formats the target for a table.
     pub fn text(self, unit: &str) -> String {
         match self {
-            Target::AtMost(limit) => format!("≤ {}", figure(limit, unit)),
-            Target::AtLeast(limit) => format!("≥ {}", figure(limit, unit)),
+            Target::AtMost(limit) => format!("≤ {}", with_unit(limit, unit)),
+            Target::AtLeast(limit) => format!("≥ {}", with_unit(limit, unit)),
             Target::None => String::new(),
         }
     }
 }
 
-/// Formats a figure with three significant digits and its unit.
-pub fn figure(value: f64, unit: &str) -> String {
+/// Formats a value with three significant digits and its unit.
+pub fn with_unit(value: f64, unit: &str) -> String {
     let decimals = match value.abs() {
         v if v >= 100.0 => 0,
         v if v >= 10.0 => 1,
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn figures_have_three_digits() {
-        assert_eq!(figure(1234.5, "us"), "1234 µs");
-        assert_eq!(figure(12.345, "ms"), "12.3 ms");
-        assert_eq!(figure(0.456, ""), "0.46");
+        assert_eq!(with_unit(1234.5, "us"), "1234 µs");
+        assert_eq!(with_unit(12.345, "ms"), "12.3 ms");
+        assert_eq!(with_unit(0.456, ""), "0.46");
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use crate::baseline::{self, Mode};
-use crate::program::{Figure, Splay};
-use crate::report::{Table, Target, figure};
+use crate::program::{Metric, Splay};
+use crate::report::{Table, Target, with_unit};
 
 /// Extent of the measurements.
 #[derive(Debug, Clone, Copy)]
@@ -26,9 +26,9 @@ fn microseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e6
 }
 
-fn named(figures: &[Figure], name: &str) -> anyhow::Result<f64> {
-    let found = figures.iter().find(|figure| figure.name == name);
-    Ok(found.with_context(|| format!("no figure `{name}`"))?.value)
+fn named(metrics: &[Metric], name: &str) -> anyhow::Result<f64> {
+    let found = metrics.iter().find(|metric| metric.name == name);
+    Ok(found.with_context(|| format!("no metric `{name}`"))?.value)
 }
 
 /// Remote calls beside plain Rust that sends the same bytes. `None`: only plain Rust.
@@ -40,15 +40,15 @@ pub fn calls(splay: Option<&Splay>, effort: Effort) -> anyhow::Result<String> {
         "SPLAY, CPU",
         "ratio",
         "target",
-        "plain Rust, clock",
-        "SPLAY, clock",
+        "plain Rust, wall time",
+        "SPLAY, wall time",
         "SPLAY on two workers, CPU",
     ]);
     for mode in Mode::ALL {
         for flight in [1, 50] {
             let plain = baseline::run(mode, flight, effort.rounds)?;
             let plain_cpu = microseconds(plain.cpu);
-            let mut row = vec![mode.name().to_owned(), flight.to_string(), figure(plain_cpu, "us")];
+            let mut row = vec![mode.name().to_owned(), flight.to_string(), with_unit(plain_cpu, "us")];
             let (one, two) = match splay {
                 Some(splay) => (
                     Some(call(splay, mode, flight, effort.rounds, &["--workers", "1"])?),
@@ -60,12 +60,12 @@ pub fn calls(splay: Option<&Splay>, effort: Effort) -> anyhow::Result<String> {
                 (Mode::Rpcq, 50) => (Target::AtMost(1.5), "≤ 1.5 µs".to_owned()),
                 _ => (Target::AtMost(2.0 * plain_cpu), "≤ 2 times".to_owned()),
             };
-            let show = |value: Option<f64>| value.map_or(String::new(), |value| figure(value, "us"));
+            let show = |value: Option<f64>| value.map_or(String::new(), |value| with_unit(value, "us"));
             let cpu = one.map(|(cpu, _)| cpu);
-            row.push(cpu.map_or(String::new(), |cpu| format!("{}{}", figure(cpu, "us"), bound.mark(cpu))));
+            row.push(cpu.map_or(String::new(), |cpu| format!("{}{}", with_unit(cpu, "us"), bound.mark(cpu))));
             row.push(cpu.map_or(String::new(), |cpu| format!("{:.2}", cpu / plain_cpu)));
             row.push(text);
-            row.push(figure(microseconds(plain.wall), "us"));
+            row.push(with_unit(microseconds(plain.wall), "us"));
             row.push(show(one.map(|(_, wall)| wall)));
             row.push(show(two.map(|(cpu, _)| cpu)));
             table.row(row);
@@ -74,19 +74,19 @@ pub fn calls(splay: Option<&Splay>, effort: Effort) -> anyhow::Result<String> {
     Ok(format!("## Remote calls, both sides together\n\n{}", table.text()))
 }
 
-/// Processor time and real time of a call in microseconds.
+/// CPU time and real time of a call in microseconds.
 fn call(splay: &Splay, mode: Mode, flight: u32, rounds: u32, options: &[&str]) -> anyhow::Result<(f64, f64)> {
     let pause = if mode == Mode::Rpc { "1.1" } else { "0" };
-    let figures = splay.figures(
+    let metrics = splay.metrics(
         "call.lua",
         &[&["-n", "2"], options].concat(),
         &[mode.name(), &mode.calls().to_string(), &flight.to_string(), &rounds.to_string(), pause],
     )?;
-    Ok((named(&figures, "cpu")?, named(&figures, "wall")?))
+    Ok((named(&metrics, "cpu")?, named(&metrics, "wall")?))
 }
 
-/// Small pieces of work, with LuaJIT's compiler on and off.
-pub fn pieces(splay: &Splay) -> anyhow::Result<String> {
+/// Microbenchmarks, with LuaJIT's compiler on and off.
+pub fn micro(splay: &Splay) -> anyhow::Result<String> {
     use Target::{AtLeast, AtMost};
     let cases = [
         ("benc_small", "benc encode and decode of `{\"call\", 1, \"two\", {3}}`", AtMost(0.6)),
@@ -104,15 +104,15 @@ pub fn pieces(splay: &Splay) -> anyhow::Result<String> {
         let mut cells = vec![title.to_owned()];
         let mut unit = String::new();
         for jit in ["off", "on"] {
-            let figures = splay.figures("micro.lua", &["--jit", jit], &[name])?;
-            let value = named(&figures, name)?;
-            unit.clone_from(&figures[0].unit);
-            cells.push(format!("{}{}", figure(value, &unit), target.mark(value)));
+            let metrics = splay.metrics("micro.lua", &["--jit", jit], &[name])?;
+            let value = named(&metrics, name)?;
+            unit.clone_from(&metrics[0].unit);
+            cells.push(format!("{}{}", with_unit(value, &unit), target.mark(value)));
         }
         cells.push(target.text(&unit));
         table.row(cells);
     }
-    Ok(format!("## Pieces\n\n{}", table.text()))
+    Ok(format!("## Microbenchmarks\n\n{}", table.text()))
 }
 
 /// Starts bare instances. Returns the time until all exist, and the memory of their process.
@@ -125,20 +125,20 @@ fn crowd(splay: &Splay, count: u32, options: &[&str]) -> anyhow::Result<(Duratio
 /// The cost of the sandbox, beside the same program without it. Both are measured in turns, so that other
 /// load affects both, and the fastest round of each counts.
 pub fn sandbox(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
-    const PLACES: [&[&str]; 2] = [&[], &["--sandbox"]];
+    const VARIANTS: [&[&str]; 2] = [&[], &["--sandbox"]];
     /// Number of instances for the comparison of memory.
     const CROWD: u32 = 1000;
     let mut table = Table::new(&["what", "without", "in the sandbox", "ratio", "target"]);
     let mut add = |title: String, [without, inside]: [f64; 2], unit: &str, target: f64| {
         let (ratio, target) = (inside / without, Target::AtMost(target));
         let shown = format!("{ratio:.2}{}", target.mark(ratio));
-        table.row([title, figure(without, unit), figure(inside, unit), shown, target.text("")]);
+        table.row([title, with_unit(without, unit), with_unit(inside, unit), shown, target.text("")]);
     };
     for mode in Mode::ALL {
         for flight in [1, 50] {
             let mut least = [f64::INFINITY; 2];
             for _ in 0..effort.rounds {
-                for (least, options) in least.iter_mut().zip(PLACES) {
+                for (least, options) in least.iter_mut().zip(VARIANTS) {
                     let options = [&["--workers", "1"], options].concat();
                     *least = least.min(call(splay, mode, flight, 2, &options)?.0);
                 }
@@ -147,19 +147,19 @@ pub fn sandbox(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
         }
     }
     let mut each = [0.0; 2];
-    for (each, options) in each.iter_mut().zip(PLACES) {
+    for (each, options) in each.iter_mut().zip(VARIANTS) {
         let (one, many) = (crowd(splay, 1, options)?.1, crowd(splay, CROWD, options)?.1);
         *each = many.saturating_sub(one) as f64 / 1e3 / f64::from(CROWD - 1);
     }
-    add("a bare instance more, resident".to_owned(), each, "kB", 1.2);
-    Ok(format!("## Price of the sandbox\n\n{}", table.text()))
+    add("per additional bare instance, resident".to_owned(), each, "kB", 1.2);
+    Ok(format!("## Sandbox overhead\n\n{}", table.text()))
 }
 
 /// Start times and memory of instances.
 pub fn size(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
-    let mut table = Table::new(&["what", "figure", "target"]);
+    let mut table = Table::new(&["what", "value", "target"]);
     let mut add = |title: String, value: f64, unit: &str, target: Target| {
-        let shown = format!("{}{}", figure(value, unit), target.mark(value));
+        let shown = format!("{}{}", with_unit(value, unit), target.mark(value));
         table.row([title, shown, target.text(unit)]);
     };
     let timeout = TIMEOUT;
@@ -184,9 +184,9 @@ pub fn size(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
     add(title.clone(), many.as_secs_f64(), "s", Target::AtMost(10.0));
     add(format!("{title}, resident"), many_bytes as f64 / 1e6, "MB", Target::AtMost(1000.0));
     let each = many.saturating_sub(one).as_secs_f64() * 1e3 / others;
-    add("a bare instance more, time".to_owned(), each, "ms", Target::AtMost(1.0));
+    add("per additional bare instance, time".to_owned(), each, "ms", Target::AtMost(1.0));
     let each = many_bytes.saturating_sub(one_bytes) as f64 / 1e3 / others;
-    add("a bare instance more, resident".to_owned(), each, "kB", Target::None);
+    add("per additional bare instance, resident".to_owned(), each, "kB", Target::None);
 
     let ring = |count: u32| -> anyhow::Result<u64> {
         let mut running =
@@ -196,7 +196,8 @@ pub fn size(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
     };
     let (small, large) = (ring(effort.ring)?, ring(2 * effort.ring)?);
     let each = large.saturating_sub(small) as f64 / 1e3 / f64::from(effort.ring);
-    let title = format!("a Chord instance more, ring formed ({} against {})", effort.ring, 2 * effort.ring);
+    let title =
+        format!("per additional Chord instance, ring formed ({} against {})", effort.ring, 2 * effort.ring);
     add(title, each, "kB", Target::AtMost(150.0));
     Ok(format!("## Size and start\n\n{}", table.text()))
 }

@@ -13,7 +13,7 @@ use splay_simulator::{NetworkConfig, VirtualDriver};
 
 use crate::coroutines;
 use crate::program::{Simulated, Splay};
-use crate::report::{Table, Target, figure};
+use crate::report::{Table, Target, with_unit};
 
 /// Events of a measurement without Lua.
 const EVENTS: u64 = 2_000_000;
@@ -106,7 +106,7 @@ fn driver(nodes: u32, recorded: bool) -> anyhow::Result<f64> {
 
 fn millions(per_second: f64, target: Target) -> String {
     let value = per_second / 1e6;
-    format!("{}{}", figure(value, "M/s"), target.mark(value))
+    format!("{}{}", with_unit(value, "M/s"), target.mark(value))
 }
 
 /// Returns the tables. `nodes`: sizes of the curve; `ring`: nodes of the Chord.
@@ -148,8 +148,8 @@ pub fn simulation(splay: &Splay, nodes: &[u32], ring: u32) -> anyhow::Result<Str
             millions(recorded, Target::None),
             millions(events, target),
             format!("{:.2}", events / plain),
-            figure(lua.start_seconds, "s"),
-            figure(lua.resident_bytes as f64 / 1e6, "MB"),
+            with_unit(lua.start_seconds, "s"),
+            with_unit(lua.resident_bytes as f64 / 1e6, "MB"),
         ]);
     }
     let mut text = format!("## Simulation, events a second\n\n{}", table.text());
@@ -182,10 +182,10 @@ fn chord(splay: &Splay, ring: u32) -> anyhow::Result<String> {
             format!("{:.0}", run.virtual_seconds),
             format!("{:.1}", run.running_seconds()),
             format!("{speed:.1}{}", fast.mark(speed)),
-            format!("{}{}", figure(run.start_seconds, "s"), start.mark(run.start_seconds)),
+            format!("{}{}", with_unit(run.start_seconds, "s"), start.mark(run.start_seconds)),
             format!("{:.0}", run.messages / f64::from(count)),
             format!("{:.2}", run.running_seconds() * 1e6 / run.messages),
-            format!("{}{}", figure(resident, "MB"), small.mark(resident)),
+            format!("{}{}", with_unit(resident, "MB"), small.mark(resident)),
         ]);
     }
     Ok(table.text().to_owned())

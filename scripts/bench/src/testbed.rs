@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use crate::report::{Table, Target, figure};
+use crate::report::{Table, Target, with_unit};
 
-/// Rows with name, figure and target.
+/// Rows with name, value and target.
 struct Rows(Table);
 
 impl Rows {
     fn new() -> Rows {
-        Rows(Table::new(&["what", "figure", "target"]))
+        Rows(Table::new(&["what", "value", "target"]))
     }
 
     fn add(&mut self, what: impl Into<String>, value: f64, unit: &str, target: Target) {
-        let shown = format!("{}{}", figure(value, unit), target.mark(value));
+        let shown = format!("{}{}", with_unit(value, unit), target.mark(value));
         self.0.row([what.into(), shown, target.text(unit)]);
     }
 }
@@ -36,7 +36,7 @@ pub fn testbed(splay: &Path, sessions: u32) -> anyhow::Result<String> {
     Ok(format!("## Testbed\n\n{}", rows.0.text()))
 }
 
-/// Processor time of all threads of a process, to a hundredth of a second.
+/// CPU time of all threads of a process, to a hundredth of a second.
 fn cpu(process: u32) -> anyhow::Result<Duration> {
     let text = fs::read_to_string(format!("/proc/{process}/stat"))?;
     let rest = text.rsplit_once(')').context("a process has a name")?.1;

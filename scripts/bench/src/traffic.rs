@@ -13,7 +13,7 @@ use anyhow::{Context as _, ensure};
 use rustix::event::epoll::{self, EventData, EventFlags};
 
 use crate::program::Splay;
-use crate::report::{Table, Target, figure};
+use crate::report::{Table, Target, with_unit};
 
 /// Ports that nothing else of the benchmark uses.
 const CONTROL_PORT: &str = "9866";
@@ -39,7 +39,7 @@ impl Work {
         }
     }
 
-    /// Unit of the figure.
+    /// Unit of the metric.
     fn unit(self) -> &'static str {
         match self {
             Work::Requests => "/s",
@@ -76,15 +76,15 @@ pub fn traffic(splay: &Splay, rounds: u32) -> anyhow::Result<String> {
         }
         let (enough, nearly) = (Target::AtLeast(0.95), Target::AtLeast(0.85));
         let reported =
-            |value: Option<f64>| value.map_or("not measured".to_owned(), |v| figure(v, work.unit()));
+            |value: Option<f64>| value.map_or("not measured".to_owned(), |v| with_unit(v, work.unit()));
         table.row([
             work.workload().to_owned(),
-            figure(plain, work.unit()),
-            figure(native, work.unit()),
-            format!("{}{}", figure(native / plain, ""), enough.mark(native / plain)),
+            with_unit(plain, work.unit()),
+            with_unit(native, work.unit()),
+            format!("{}{}", with_unit(native / plain, ""), enough.mark(native / plain)),
             enough.text(""),
-            figure(hooked, work.unit()),
-            format!("{}{}", figure(hooked / native, ""), nearly.mark(hooked / native)),
+            with_unit(hooked, work.unit()),
+            format!("{}{}", with_unit(hooked / native, ""), nearly.mark(hooked / native)),
             nearly.text(""),
             reported(iperf3),
             reported(qperf),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use crate::program::{Figure, Splay};
+use crate::program::{Metric, Splay};
 use crate::report::Table;
 use link::{CLIENT, Host, Link, SERVER};
 
@@ -95,8 +95,8 @@ impl<'a> Exchange<'a> {
 }
 
 fn seconds(output: &str) -> anyhow::Result<f64> {
-    let figure = output.lines().find_map(Figure::parse);
-    Ok(figure.with_context(|| format!("the exchange printed no time: {output}"))?.value)
+    let metric = output.lines().find_map(Metric::parse);
+    Ok(metric.with_context(|| format!("the exchange printed no time: {output}"))?.value)
 }
 
 /// Measures all exchanges. The kernel's times also go to `csv`, in the form of [`EXCHANGES`].

@@ -125,7 +125,7 @@ fn number(value: &Value) -> anyhow::Result<f64> {
     value.as_f64().with_context(|| format!("`{value}` is no number"))
 }
 
-/// Takes the figures.
+/// Takes the metrics.
 pub fn measure(splay: &Path, rows: &mut Rows) -> anyhow::Result<()> {
     let testbed = Testbed::start(splay)?;
     starts(&testbed, rows)?;
@@ -200,12 +200,7 @@ fn logs(testbed: &Testbed, rows: &mut Rows) -> anyhow::Result<()> {
         "thousand a second",
         AtLeast(0.95 * (SPLAYDS * LINES_PER_SECOND) as f64 / 1000.0),
     );
-    rows.add(
-        "processor time of the controller for a line",
-        used.as_secs_f64() * 1e6 / lines,
-        "us",
-        AtMost(10.0),
-    );
+    rows.add("CPU time of the controller for a line", used.as_secs_f64() * 1e6 / lines, "us", AtMost(10.0));
     let bytes = number(&job["logs"]["stored_bytes"])? / lines;
     rows.add("a line as the controller stores it", bytes, "bytes", None);
     Ok(())

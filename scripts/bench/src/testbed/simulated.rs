@@ -91,7 +91,7 @@ impl Drop for Controller {
     }
 }
 
-/// Takes the figures. `sessions` is the greatest number of sessions, and of nodes of a job.
+/// Takes the metrics. `sessions` is the greatest number of sessions, and of nodes of a job.
 pub fn measure(program: &Path, sessions: u32, rows: &mut Rows) -> anyhow::Result<()> {
     splay_controller::server::raise_descriptor_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -110,12 +110,7 @@ async fn idle(program: &Path, count: u32, rows: &mut Rows) -> anyhow::Result<()>
     let before = controller.cpu()?;
     tokio::time::sleep(IDLE).await;
     let share = (controller.cpu()? - before).as_secs_f64() / IDLE.as_secs_f64() * 100.0;
-    rows.add(
-        format!("{count} idle sessions, processor time of the controller"),
-        share,
-        "% of a core",
-        AtMost(5.0),
-    );
+    rows.add(format!("{count} idle sessions, CPU time of the controller"), share, "% of a core", AtMost(5.0));
     let resident = controller.resident_megabytes()?;
     rows.add("the same, memory of the controller", resident, "MB", AtMost(100.0));
     Ok(())
@@ -150,7 +145,7 @@ async fn placed(program: &Path, splayds: u32, seats: u32, rows: &mut Rows) -> an
     let what =
         format!("a job of {nodes} nodes on {splayds} splayds, from the submission until all have its list");
     rows.add(what, took.as_secs_f64(), "s", AtMost(5.0));
-    rows.add("the same, processor time of the controller", used.as_secs_f64(), "s", None);
+    rows.add("the same, CPU time of the controller", used.as_secs_f64(), "s", None);
     let path = format!("/jobs/{id}");
     controller.until(async || Ok(controller.client.get(&path).await["running"] == nodes)).await?;
     rows.add("the same, until all run", begun.elapsed().as_secs_f64(), "s", None);
