@@ -23,7 +23,7 @@ use crate::sections::Effort;
 
 /// Measures SPLAY beside plain Rust doing the same work in the same run.
 ///
-/// Prints Markdown, ready for docs/performance.md. `scripts/bench/run` builds everything first.
+/// Prints Markdown. `scripts/bench/run` builds everything first.
 #[derive(Debug, Parser)]
 #[command(name = "splay-bench", version)]
 struct Arguments {
