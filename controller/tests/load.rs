@@ -81,7 +81,7 @@ async fn many_log_lines() {
     .await;
     let lines = f64::from(batches) * 1000.0;
     println!(
-        "{lines} lines in {:?}: {:.0} a second, {:.3} us of processor time each, both sides",
+        "{lines} lines in {:?}: {:.0} a second, {:.3} us of CPU time each, both sides",
         begin.elapsed(),
         lines / begin.elapsed().as_secs_f64(),
         (cpu() - before).as_secs_f64() * 1e6 / lines

@@ -280,8 +280,8 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<Option
             // Controllers of releases 0.1.0 and 0.2.0 send the user's file, in any format.
             let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
             let shuffled = (order.shuffled == 1).then_some(seed);
-            let places = placement(nodes.nodes.len(), topology.places(), shuffled);
-            Some(EmulatedNetwork::new(Arc::new(topology), &nodes.nodes, limits.ports, places, seed))
+            let sites = placement(nodes.nodes.len(), topology.sites(), shuffled);
+            Some(EmulatedNetwork::new(Arc::new(topology), &nodes.nodes, limits.ports, sites, seed))
         }
     };
     let rates = [

@@ -277,7 +277,7 @@ fn parsed_topology(submission: &Submission) -> Result<Option<String>, String> {
     let Some(text) = &submission.topology else { return Ok(None) };
     let topology =
         splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
-    let (places, instances) = (topology.places(), submission.instances);
+    let (places, instances) = (topology.sites(), submission.instances);
     if places < instances as usize && submission.churn.is_none() {
         return Err(format!("submission.topology: has sites for {places} instances, not for {instances}"));
     }

@@ -19,7 +19,7 @@ fn generated_topologies_can_be_checked_shown_and_drawn() {
     splay(folder, &["topology", "generate", spec, "-o", "bell.xml"]).success();
     splay(folder, &["topology", "check", "bell.xml"])
         .success()
-        .stdout("bell.xml: valid, 6 places, 8 vertices, 14 links\n");
+        .stdout("bell.xml: valid, 6 sites, 8 vertices, 14 links\n");
     // 1 + 20 + 1 ms; 1 - 0.99^2 of loss.
     splay(folder, &["topology", "show", "bell.xml", "1", "6"])
         .success()

@@ -1,5 +1,5 @@
 //! Measures the time from a change of a key until the last of many watchers has its whole answer: `watchers
-//! HOST:PORT [COUNT [PID]]`. PID is the server, whose processor time is printed too. The connections stay
+//! HOST:PORT [COUNT [PID]]`. PID is the server, whose CPU time is printed too. The connections stay
 //! open until then, as those of clients that continue to watch.
 //!
 //! `watchers --bare THREADS` is a server for comparison. It knows no key, no protocol and no other client,
@@ -40,7 +40,7 @@ fn until(stream: &mut TcpStream, end: &[u8]) -> Result<Vec<u8>> {
     Ok(have)
 }
 
-/// Processor time of all threads of a process, including the time that the kernel spends for them.
+/// CPU time of all threads of a process, including the time that the kernel spends for them.
 fn processor_time(process: Option<&str>) -> Result<Duration> {
     let mut nanoseconds = 0;
     for thread in fs::read_dir(format!("/proc/{}/task", process.unwrap_or("self")))? {
@@ -50,7 +50,7 @@ fn processor_time(process: Option<&str>) -> Result<Duration> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
-/// The time until all watchers had the event, and the server's processor time for it.
+/// The time until all watchers had the event, and the server's CPU time for it.
 fn measure(address: &str, count: usize, process: Option<&str>) -> Result<(Duration, Duration)> {
     let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     let mut watching = Vec::with_capacity(count);
@@ -131,7 +131,7 @@ fn run(words: &[&str]) -> Result<()> {
     };
     print!("{count} watchers told after, in ms: {}", list(rounds.iter().map(|round| round.0).collect()));
     if words.len() > 2 {
-        print!("; the server's processor time: {}", list(rounds.iter().map(|round| round.1).collect()));
+        print!("; the server's CPU time: {}", list(rounds.iter().map(|round| round.1).collect()));
     }
     println!();
     Ok(())

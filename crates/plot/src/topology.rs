@@ -117,8 +117,8 @@ mod tests {
     fn every_vertex_and_link_is_drawn_once() {
         let graph = "dumbbell:n=6".parse::<Generator>().unwrap().generate(6, 1).unwrap();
         let mut routes = Routes::new(graph);
-        let places = routes.graph().places().to_vec();
-        let path = routes.route(places[0], places[5]).unwrap();
+        let sites = routes.graph().sites().to_vec();
+        let path = routes.route(sites[0], sites[5]).unwrap();
         let svg = draw(routes.graph(), &path.links);
         assert_eq!(svg.matches("<circle").count(), 8);
         assert_eq!(svg.matches("<line").count(), 7);

@@ -67,7 +67,7 @@ pub struct Submission {
     pub churn: Option<String>,
     /// Text of a topology for the emulated network, in any format that `splay topology` reads.
     pub topology: Option<String>,
-    /// Assignment of instances to the places of the topology.
+    /// Assignment of instances to the sites of the topology.
     pub topology_places: PlaceOrder,
     /// Seed of placement, node lists, churn and `math.random`; absent: the controller chooses one and reports
     /// it.
@@ -86,14 +86,14 @@ pub struct Submission {
 /// Path of the topology among a job's files.
 pub const TOPOLOGY_FILE: &str = ".topology";
 
-/// Assignment of instances to the places of a topology.
+/// Assignment of instances to the sites of a topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "lowercase")]
 pub enum PlaceOrder {
-    /// Position n is at place n, as in a simulation.
+    /// Position n is at site n, as in a simulation.
     #[default]
     Ordered,
-    /// The places are shuffled by the job's seed first.
+    /// The sites are shuffled by the job's seed first.
     Shuffled,
 }
 

@@ -205,8 +205,8 @@ impl JobWorker {
         }
         let setup = &self.context.setup;
         let limits = &setup.limits;
-        if let Some(place) = self.context.traffic.as_ref().and_then(|traffic| traffic.place(position)) {
-            let text = format!("[splayd] at site {place} of the topology");
+        if let Some(site) = self.context.traffic.as_ref().and_then(|traffic| traffic.site(position)) {
+            let text = format!("[splayd] at site {site} of the topology");
             self.reports.borrow_mut().output.add_system_line(local_us(), position, &text);
         }
         let first = job.me().port;

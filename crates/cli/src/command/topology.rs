@@ -95,7 +95,7 @@ enum TopologyCommand {
         source: Source,
         /// Two sites, given as positions of instances.
         #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
-        places: Vec<u32>,
+        sites: Vec<u32>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -109,7 +109,7 @@ enum TopologyCommand {
         source: Source,
         /// Mark the path between these two sites.
         #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
-        places: Vec<u32>,
+        sites: Vec<u32>,
         /// Write the picture to this file [default: standard output].
         #[arg(short, long, value_name = "FILE.svg")]
         output: Option<PathBuf>,
@@ -178,10 +178,10 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
             }
             write(output, &source.graph()?.to_modelnet())?;
         }
-        TopologyCommand::Show { source, places, json } => {
+        TopologyCommand::Show { source, sites, json } => {
             let (topology, reading) =
                 if json { (source.load()?, String::new()) } else { source.load_for_description()? };
-            match places[..] {
+            match sites[..] {
                 [from, to] => {
                     let paths = RoutePair::of(topology, &source.topology, from, to)?;
                     print(&if json { as_json(&paths) } else { paths.text() + &reading })?;
@@ -192,11 +192,11 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
                 }
             }
         }
-        TopologyCommand::Plot { source, places, output } => {
+        TopologyCommand::Plot { source, sites, output } => {
             let mut routes = Routes::new(source.graph()?);
-            let marked = match places[..] {
+            let marked = match sites[..] {
                 [from, to] => {
-                    let ends = [from, to].map(|position| place(&routes, &source.topology, position));
+                    let ends = [from, to].map(|position| site(&routes, &source.topology, position));
                     let [from, to] = ends;
                     routes.route(from?, to?).map_or_else(Vec::new, |path| path.links)
                 }
@@ -224,24 +224,25 @@ fn as_json(value: &impl Serialize) -> String {
     text + "\n"
 }
 
-fn no_place(topology: &str, position: u32, places: usize) -> Failure {
-    Failure::Usage(format!("{topology} has sites 1 to {places}, not {position}"))
+fn no_site(topology: &str, position: u32, sites: usize) -> Failure {
+    Failure::Usage(format!("{topology} has sites 1 to {sites}, not {position}"))
 }
 
 /// The vertex of a position.
-fn place(routes: &Routes, topology: &str, position: u32) -> Result<u32, Failure> {
-    let places = routes.graph().places();
-    let found = places.get(position as usize - 1).copied();
-    found.ok_or_else(|| no_place(topology, position, places.len()))
+fn site(routes: &Routes, topology: &str, position: u32) -> Result<u32, Failure> {
+    let sites = routes.graph().sites();
+    let found = sites.get(position as usize - 1).copied();
+    found.ok_or_else(|| no_site(topology, position, sites.len()))
 }
 
 #[derive(Debug, Serialize)]
 struct Summary {
     kind: &'static str,
-    places: usize,
+    #[serde(rename = "places")]
+    sites: usize,
     vertices: usize,
     links: usize,
-    /// Latencies of links, or between places of a matrix.
+    /// Latencies of links, or between sites of a matrix.
     latency_ms: Spread,
     least_bandwidth_bps: Option<u64>,
     greatest_loss: f64,
@@ -269,7 +270,7 @@ impl Summary {
         match topology {
             Topology::Graph(graph) => Summary {
                 kind: "graph",
-                places: graph.places().len(),
+                sites: graph.sites().len(),
                 vertices: graph.vertices().len(),
                 links: graph.links().len(),
                 latency_ms: Spread::of(graph.links().iter().map(|link| link.latency)),
@@ -278,8 +279,8 @@ impl Summary {
             },
             Topology::Matrix(matrix) => Summary {
                 kind: "matrix",
-                places: matrix.places(),
-                vertices: matrix.places(),
+                sites: matrix.sites(),
+                vertices: matrix.sites(),
                 links: 0,
                 latency_ms: Spread::of(pairs(matrix)),
                 least_bandwidth_bps: None,
@@ -290,20 +291,20 @@ impl Summary {
 
     fn in_one_line(&self) -> String {
         match self.kind {
-            "graph" => format!("{} places, {} vertices, {} links", self.places, self.vertices, self.links),
-            _ => format!("{} places", self.places),
+            "graph" => format!("{} sites, {} vertices, {} links", self.sites, self.vertices, self.links),
+            _ => format!("{} sites", self.sites),
         }
     }
 
     fn text(&self) -> String {
         let Spread { least, median, greatest } = self.latency_ms;
         let bandwidth = self.least_bandwidth_bps.map_or("not limited".to_owned(), rate_text);
-        let what = if self.kind == "graph" { "of a link" } else { "between places" };
+        let what = if self.kind == "graph" { "of a link" } else { "between sites" };
         format!(
             "{:<16}{}\n{:<16}{}\n{:<16}{}\n{:<16}{:.3} / {:.3} / {:.3} ms {what} (min / median / max)\n\
              {:<16}{bandwidth} at the least\n{:<16}{} at the most\n",
-            "places",
-            self.places,
+            "sites",
+            self.sites,
             "vertices",
             self.vertices,
             "links",
@@ -320,7 +321,7 @@ impl Summary {
 }
 
 fn pairs(matrix: &Matrix) -> impl Iterator<Item = Duration> + '_ {
-    let count = matrix.places();
+    let count = matrix.sites();
     let all = (0..count).flat_map(move |from| (0..count).map(move |to| (from, to)));
     all.filter(|(from, to)| from != to).map(|(from, to)| matrix.latency(from, to))
 }
@@ -370,7 +371,7 @@ impl RoutePair {
         let [there, back] = match topology {
             Topology::Graph(graph) => {
                 let mut routes = Routes::new(graph);
-                let ends = [place(&routes, name, from)?, place(&routes, name, to)?];
+                let ends = [site(&routes, name, from)?, site(&routes, name, to)?];
                 let mut way = |from: u32, to: u32| {
                     let path = routes.route(from, to);
                     let path = path.ok_or_else(|| Failure::Usage(format!("{name}: no path leads there")))?;
@@ -380,8 +381,8 @@ impl RoutePair {
             }
             Topology::Matrix(matrix) => {
                 for position in [from, to] {
-                    if position as usize > matrix.places() {
-                        return Err(no_place(name, position, matrix.places()));
+                    if position as usize > matrix.sites() {
+                        return Err(no_site(name, position, matrix.sites()));
                     }
                 }
                 [(from, to), (to, from)].map(|(from, to)| RouteFigures {

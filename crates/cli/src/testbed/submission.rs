@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::churn::{load, read, read_toml_file};
-use splay_engines::input::network_options::{check_places, load_topology};
+use splay_engines::input::network_options::{check_sites, load_topology};
 use splay_model::churn;
 use splay_model::topology::Generator;
 use splay_protocol::submission::Submission;
@@ -155,7 +155,7 @@ pub fn collect_options(
         let churn = submission.churn.is_some();
         let seed = submission.seed.unwrap_or_else(rand::random);
         let loaded = load_topology(&topology, submission.instances, seed)?;
-        check_places(&topology, &loaded.topology, if churn { 0 } else { submission.instances })?;
+        check_sites(&topology, &loaded.topology, if churn { 0 } else { submission.instances })?;
         submission.topology = Some(loaded.topology.to_text());
     }
     Ok(JobRequest { submission, native })
@@ -257,7 +257,7 @@ mod tests {
         let words = ["-n", "4", "--topology", "star:latency=7ms", "--topology-places", "shuffled"];
         let submission = ask(&header("bad.csv"), &words).unwrap().submission;
         let made = splay_model::topology::Topology::parse(&submission.topology.unwrap()).unwrap();
-        assert_eq!(made.places(), 4);
+        assert_eq!(made.sites(), 4);
         assert_eq!(submission.topology_places, splay_protocol::submission::PlaceOrder::Shuffled);
     }
 

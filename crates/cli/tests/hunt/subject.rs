@@ -157,7 +157,7 @@ impl Subject {
         }
     }
 
-    /// Checks that a hunt finds a violation, and prints a row for the table in `docs/performance.md`.
+    /// Checks that a hunt finds a violation, and prints a row for a table.
     fn finds(&self, what: &str, bug: Option<&Bug>, more: &[&str]) {
         let begun = cpu_seconds();
         let (outcome, report) = self.hunt(bug, &[more, &["--seeds", &MAX_RUNS.to_string()]].concat());

@@ -182,7 +182,7 @@ impl NetworkOptions {
             return Ok(NetworkConfig { latency: *latency, loopback, tcp, ..NetworkConfig::default() });
         }
         if let DelaySource::Topology(topology) = &base {
-            check_places(self.topology.as_deref().unwrap_or_default(), topology, instances)?;
+            check_sites(self.topology.as_deref().unwrap_or_default(), topology, instances)?;
         }
         let model = ModelConfig {
             jitter: jitter.unwrap_or_default(),
@@ -201,11 +201,11 @@ fn value<T: Copy>(option: &Option<OptionValue<T>>) -> Option<T> {
     option.as_ref().map(|option| option.value)
 }
 
-/// Rejects a topology with fewer places than instances.
-pub fn check_places(name: &str, topology: &Topology, instances: u32) -> Result<(), Failure> {
-    let places = topology.places();
-    if places < instances as usize {
-        return Err(Failure::Usage(format!("{name} has sites for {places} instances, not for {instances}")));
+/// Rejects a topology with fewer sites than instances.
+pub fn check_sites(name: &str, topology: &Topology, instances: u32) -> Result<(), Failure> {
+    let sites = topology.sites();
+    if sites < instances as usize {
+        return Err(Failure::Usage(format!("{name} has sites for {sites} instances, not for {instances}")));
     }
     Ok(())
 }
@@ -228,9 +228,9 @@ fn check_generator_units(topology: &str) -> Result<(), Failure> {
 }
 
 /// Does the same as `read_topology` for a topology that the user has just written.
-pub fn load_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopology, Failure> {
+pub fn load_topology(topology: &str, sites: u32, seed: u64) -> Result<LoadedTopology, Failure> {
     check_generator_units(topology)?;
-    read_topology(topology, places, seed)
+    read_topology(topology, sites, seed)
 }
 
 /// Messages about topologies that were printed; `None`: another process prints them.
@@ -253,9 +253,9 @@ fn tell_once(message: String) {
 }
 
 /// Reads a topology's file, or makes the one that a text like `star:n=5` describes.
-fn read_topology(topology: &str, places: u32, seed: u64) -> Result<LoadedTopology, Failure> {
+fn read_topology(topology: &str, sites: u32, seed: u64) -> Result<LoadedTopology, Failure> {
     if Generator::is_named(topology) {
-        let made = topology.parse::<Generator>().and_then(|generator| generator.generate(places, seed));
+        let made = topology.parse::<Generator>().and_then(|generator| generator.generate(sites, seed));
         let graph = made.map_err(|error| Failure::Usage(error.to_string()))?;
         return Ok(LoadedTopology { text: graph.to_modelnet(), topology: Topology::Graph(graph) });
     }

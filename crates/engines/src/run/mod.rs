@@ -27,7 +27,7 @@ use splay_services::etcd::job_store;
 
 use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
-use crate::input::network_options::{check_places, load_topology};
+use crate::input::network_options::{check_sites, load_topology};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource};
 use crate::interrupt;
 use crate::report::counters::RunCounters;
@@ -157,7 +157,7 @@ fn prepare(args: &RunArgs, seed: u64) -> Result<(Scenario, Options, Option<Fault
 pub fn check(args: &RunArgs) -> Result<(), Failure> {
     let (_, options, _) = prepare(args, args.seed.unwrap_or_default())?;
     let Some(name) = &options.topology else { return Ok(()) };
-    check_places(name, &load_topology(name, options.instances, options.seed)?.topology, options.instances)
+    check_sites(name, &load_topology(name, options.instances, options.seed)?.topology, options.instances)
 }
 
 /// Creates the emulated network and stores its topology in the results.
@@ -172,16 +172,16 @@ fn traffic(
         return Ok(faults.then(|| Arc::new(JobTraffic::new(0, 0, Some(perfect())))));
     };
     let loaded = load_topology(name, options.instances, options.seed)?;
-    check_places(name, &loaded.topology, options.instances)?;
+    check_sites(name, &loaded.topology, options.instances)?;
     results.write("topology.txt", loaded.text.as_bytes())?;
     let shuffled = (options.topology_places == PlaceOrder::Shuffled).then_some(options.seed);
-    let places = placement(nodes.len(), loaded.topology.places(), shuffled);
-    let net = EmulatedNetwork::new(Arc::new(loaded.topology), nodes, 1, places, options.seed);
+    let sites = placement(nodes.len(), loaded.topology.sites(), shuffled);
+    let net = EmulatedNetwork::new(Arc::new(loaded.topology), nodes, 1, sites, options.seed);
     let traffic = JobTraffic::new(0, 0, Some(if faults { net.with_faults() } else { net }));
     let mut table = String::from("position,place\n");
     for position in 1..=options.instances {
-        let place = traffic.place(position).unwrap_or_default();
-        table.push_str(&format!("{position},\"{}\"\n", place.replace('"', "\"\"")));
+        let site = traffic.site(position).unwrap_or_default();
+        table.push_str(&format!("{position},\"{}\"\n", site.replace('"', "\"\"")));
     }
     results.write("places.csv", table.as_bytes())?;
     Ok(Some(Arc::new(traffic)))

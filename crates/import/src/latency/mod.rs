@@ -178,7 +178,7 @@ fn from_p2psim(text: &str) -> Option<String> {
 
 /// Writes a matrix with the names of its sites, as a table that has one reading.
 pub fn named_csv(matrix: &Matrix) -> String {
-    let names: Vec<String> = (0..matrix.places()).map(|site| format!("\"{}\"", matrix.name(site))).collect();
+    let names: Vec<String> = (0..matrix.sites()).map(|site| format!("\"{}\"", matrix.name(site))).collect();
     let values = matrix.to_csv();
     let rows: String =
         names.iter().zip(values.lines()).map(|(name, row)| format!("{name},{row}\n")).collect();

@@ -33,7 +33,7 @@ fn matrices_of_both_forms() {
     assert_eq!((square.latency(0, 1), square.latency(1, 0)), (ms(10), ms(11)));
     assert_eq!(square.latency(1, 2), ms(30), "taken from the other direction");
     let triples = matrix("# rtt\n# unit us\n1 2 30000\n1 3 40000\n3 2 50000\n");
-    assert_eq!(triples.places(), 3);
+    assert_eq!(triples.sites(), 3);
     assert_eq!((triples.latency(0, 1), triples.latency(1, 2)), (ms(15), ms(25)));
     let cases = [
         ("0,1\n1,x\n", "line 2: row 2, column 2: `x` is not a number"),
@@ -83,7 +83,7 @@ fn matrices_as_programs_write_them() {
     ];
     for (name, text) in cases {
         let (matrix, warnings) = read(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert_eq!((matrix.places(), warnings), (3, vec![]), "{name}");
+        assert_eq!((matrix.sites(), warnings), (3, vec![]), "{name}");
         let found =
             [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)].map(|(from, to)| matrix.latency(from, to));
         assert_eq!(found, [4000, 4000, 6000, 6000, 5500, 5500].map(Duration::from_micros), "{name}");
@@ -174,7 +174,7 @@ fn programs_write_lists_in_their_ways() {
     ];
     for (name, text) in cases {
         let (matrix, warnings) = read(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert_eq!((matrix.places(), warnings), (3, vec![]), "{name}");
+        assert_eq!((matrix.sites(), warnings), (3, vec![]), "{name}");
         let found = [(0, 1), (0, 2), (1, 2), (2, 1)].map(|(from, to)| matrix.latency(from, to));
         assert_eq!(found, [4000, 6000, 5500, 5500].map(Duration::from_micros), "{name}");
     }
@@ -300,7 +300,7 @@ fn options_override_headers_and_comments() {
     assert_eq!((matrix.name(0), matrix.latency(0, 1), matrix.latency(1, 0)), ("b".to_owned(), ms(4), ms(1)));
     for (header, sites) in [(true, 2), (false, 3)] {
         let options = LatencyOptions { header: Some(header), ..LatencyOptions::default() };
-        assert_eq!(read_with(",40,50\n40,0,9\n50,9,0", &options).unwrap().0.places(), sites);
+        assert_eq!(read_with(",40,50\n40,0,9\n50,9,0", &options).unwrap().0.sites(), sites);
     }
 }
 

@@ -89,7 +89,7 @@ impl RawGraph {
         let mut unread = BTreeMap::new();
         let mut meanings = Meanings::default();
         let mut numbers = HashMap::new();
-        let (mut vertices, mut places) = (Vec::new(), Vec::new());
+        let (mut vertices, mut sites) = (Vec::new(), Vec::new());
         let mut any_role = false;
         for node in &self.nodes {
             if numbers.insert(node.id.as_str(), vertices.len() as u32).is_some() {
@@ -102,7 +102,7 @@ impl RawGraph {
             };
             any_role |= role.is_some();
             if role == Some(Role::Host) {
-                places.push(vertices.len() as u32);
+                sites.push(vertices.len() as u32);
             }
             note_unread(&mut unread, &node.origin, &node.attributes, |name| {
                 let name = name.to_ascii_lowercase();
@@ -116,7 +116,7 @@ impl RawGraph {
             });
         }
         if !any_role {
-            places = (0..vertices.len() as u32).collect();
+            sites = (0..vertices.len() as u32).collect();
             vertices.iter_mut().for_each(|vertex| vertex.role = Role::Host);
         }
         let mut ends = Vec::with_capacity(self.edges.len());
@@ -156,7 +156,7 @@ impl RawGraph {
             warnings.push(TopologyError::new(None, format!("{guessed} nodes"), problem));
         }
         warnings.extend(unread.into_values());
-        Graph::new(vertices, links.into_values().collect(), places)
+        Graph::new(vertices, links.into_values().collect(), sites)
     }
 }
 

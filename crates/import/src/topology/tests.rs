@@ -83,7 +83,7 @@ fn graphml_of_two_kinds() {
     let mut routes = routes(text);
     let path = routes.route(0, 2).unwrap();
     assert_eq!((path.latency, path.bandwidth_bps), (ms(13), Some(512_000)));
-    assert_eq!(routes.graph().places(), [0, 2]);
+    assert_eq!(routes.graph().sites(), [0, 2]);
     // Geneva to Zurich, 224 km: 1.12 ms of fibre.
     let zoo = r#"<graphml><key id="x" for="node" attr.name="Longitude"/><key id="y" for="node" attr.name="Latitude"/>
       <graph edgedefault="undirected"><node id="0"><data key="x">6.147</data><data key="y">46.202</data></node>
@@ -183,13 +183,13 @@ fn nodes_without_coordinates_are_between_their_neighbours() {
 }
 
 #[test]
-fn groups_of_yed_are_no_places() {
+fn groups_of_yed_are_no_sites() {
     let text = r#"<graphml><key id="l" for="edge" attr.name="latency"><default>9</default></key><key id="g" for="node"/>
       <graph edgedefault="directed"><node id="a"><data key="g"><y><NodeLabel>Oslo</NodeLabel></y></data></node>
       <node id="group"><graph edgedefault="directed"><node id="group::b"/></graph></node>
       <edge source="a" target="group::b"/></graph></graphml>"#;
     let (mut routes, warnings) = with_warnings(text);
-    assert_eq!((routes.graph().places().len(), routes.graph().vertices()[0].name.as_str()), (2, "Oslo"));
+    assert_eq!((routes.graph().sites().len(), routes.graph().vertices()[0].name.as_str()), (2, "Oslo"));
     assert_eq!((routes.route(0, 1).unwrap().latency, warnings), (ms(9), vec![]));
 }
 
@@ -216,7 +216,7 @@ fn the_written_text_of_a_graph_has_the_same_links() {
     let text = "graph [ node [ id 5 lon 7.45 lat 46.95 ] node [ id 2 lon 7.69 lat 45.07 ] node [ id 9 lon 9 lat 45 ]\n\
                 edge [ source 5 target 2 bandwidth_bps 1234567 loss 0.013 ] edge [ source 9 target 2 rtt 7 queue 5 ] ]";
     let (read, again) = (graph(text), graph(&parse(text).unwrap().to_text()));
-    assert_eq!((again.links(), again.places()), (read.links(), read.places()));
+    assert_eq!((again.links(), again.sites()), (read.links(), read.sites()));
 }
 
 mod hostile {

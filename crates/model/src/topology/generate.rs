@@ -17,15 +17,15 @@ const MAX_VERTICES: u64 = 10_000_000;
 /// Kinds of generated topologies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// Every place is connected to one router.
+    /// Every site is connected to one router.
     Star,
-    /// Half of the places are connected to each of two routers, with one narrow link between these.
+    /// Half of the sites are connected to each of two routers, with one narrow link between these.
     Dumbbell,
-    /// Stub domains, whose routers have the places, are connected to domains of transit routers.
+    /// Stub domains, whose routers have the sites, are connected to domains of transit routers.
     TransitStub,
-    /// Each router joins others, preferably those with many links (Barabási and Albert), and has one place.
+    /// Each router joins others, preferably those with many links (Barabási and Albert), and has one site.
     ScaleFree,
-    /// Places are distributed over regions of the world with the distances of [`region_rtt_ms`].
+    /// Sites are distributed over regions of the world with the distances of [`region_rtt_ms`].
     Regions,
 }
 
@@ -68,9 +68,9 @@ pub struct Link {
 pub struct Generator {
     /// Kind.
     pub shape: Shape,
-    /// Number of places; `None`: the number of instances.
-    pub places: Option<u32>,
-    /// Links between a place and its router.
+    /// Number of sites; `None`: the number of instances.
+    pub sites: Option<u32>,
+    /// Links between a site and its router.
     pub access: Link,
     /// Dumbbell: link between the routers.
     pub bottleneck: Link,
@@ -111,7 +111,7 @@ impl Generator {
         let bottleneck = Link { bandwidth_bps: Some(10_000_000), ..milliseconds(20_000) };
         Generator {
             shape,
-            places: None,
+            sites: None,
             access,
             bottleneck,
             transits: 2,
@@ -123,11 +123,11 @@ impl Generator {
         }
     }
 
-    /// Makes the topology. It has `places` places unless the parameters set their number.
-    pub fn generate(&self, places: u32, seed: u64) -> Result<Graph, TopologyError> {
-        let places = self.places.unwrap_or(places);
+    /// Makes the topology. It has `sites` sites unless the parameters set their number.
+    pub fn generate(&self, sites: u32, seed: u64) -> Result<Graph, TopologyError> {
+        let sites = self.sites.unwrap_or(sites);
         let wrong = |field: &str, problem: &str| Err(TopologyError::new(None, field, problem));
-        if places == 0 {
+        if sites == 0 {
             return wrong("n", "must be at least 1");
         }
         let routers = match self.shape {
@@ -135,13 +135,13 @@ impl Generator {
                 let parts = [self.transits, self.transit_size, 1 + self.stubs.saturating_mul(self.stub_size)];
                 parts.iter().map(|&part| u64::from(part)).fold(1, u64::saturating_mul)
             }
-            Shape::ScaleFree => u64::from(places),
+            Shape::ScaleFree => u64::from(sites),
             _ => u64::from(self.regions),
         };
-        if routers + u64::from(places) > MAX_VERTICES {
+        if routers + u64::from(sites) > MAX_VERTICES {
             return wrong("n", &format!("more than {MAX_VERTICES} vertices would be made"));
         }
-        shapes::make(self, places, seed)
+        shapes::make(self, sites, seed)
     }
 }
 
@@ -176,7 +176,7 @@ impl FromStr for Generator {
                 Ok(count) => Ok(count),
             };
             match key {
-                "n" => made.places = Some(count()?),
+                "n" => made.sites = Some(count()?),
                 "latency" => made.access.latency = duration(value).map_err(wrong)?,
                 "bandwidth" => made.access.bandwidth_bps = Some(rate(value).map_err(wrong)?),
                 "loss" => made.access.loss = share(value).map_err(wrong)?,

@@ -7,7 +7,7 @@ use super::TopologyError;
 /// A one-way delay for every ordered pair of sites.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Matrix {
-    places: usize,
+    sites: usize,
     /// Names of the sites; empty: they have none.
     names: Vec<String>,
     /// Milliseconds, row by row: from, then to.
@@ -17,14 +17,14 @@ pub struct Matrix {
 impl Matrix {
     /// Makes a matrix of a square of one-way milliseconds, row by row. `names` may be empty.
     pub fn new(milliseconds: Vec<f32>, names: Vec<String>) -> Matrix {
-        let places = milliseconds.len().isqrt();
-        assert_eq!(places * places, milliseconds.len(), "readers check that their values are a square");
-        Matrix { places, names, milliseconds }
+        let sites = milliseconds.len().isqrt();
+        assert_eq!(sites * sites, milliseconds.len(), "readers check that their values are a square");
+        Matrix { sites, names, milliseconds }
     }
 
     /// Number of sites.
-    pub fn places(&self) -> usize {
-        self.places
+    pub fn sites(&self) -> usize {
+        self.sites
     }
 
     /// The name of a site, numbered from 0: that in the file, or its number from 1.
@@ -34,14 +34,14 @@ impl Matrix {
 
     /// One-way delay between two sites, numbered from 0, to the microsecond.
     pub fn latency(&self, from: usize, to: usize) -> Duration {
-        let milliseconds = f64::from(self.milliseconds[from * self.places + to]);
+        let milliseconds = f64::from(self.milliseconds[from * self.sites + to]);
         Duration::from_micros((milliseconds * 1e3).round() as u64)
     }
 
     /// Writes a line of one-way milliseconds for each site, with commas between them.
     pub fn to_csv(&self) -> String {
         let line = |row: &[f32]| row.iter().map(f32::to_string).collect::<Vec<String>>().join(",") + "\n";
-        self.milliseconds.chunks(self.places.max(1)).map(line).collect()
+        self.milliseconds.chunks(self.sites.max(1)).map(line).collect()
     }
 
     /// Parses what [`Matrix::to_csv`] writes.

@@ -1,7 +1,7 @@
 //! Topologies: graphs of vertices and directed links, or matrices of latencies. Their own text forms,
 //! generators, and the shortest paths. `splay-import` reads all other formats. Pure.
 //!
-//! A *place* is a vertex that hosts an instance: the instance at position 1 is at the first place and so on.
+//! A *site* is a vertex that hosts an instance: the instance at position 1 is at the first site and so on.
 
 mod branches;
 mod generate;
@@ -89,20 +89,16 @@ pub struct Link {
 pub struct Graph {
     vertices: Vec<Vertex>,
     links: Vec<Link>,
-    places: Vec<u32>,
+    sites: Vec<u32>,
     /// The links from vertex v are `leaving[first[v]..first[v + 1]]`.
     first: Vec<u32>,
     leaving: Vec<u32>,
 }
 
 impl Graph {
-    /// Makes a graph with these places, in the order of positions. A link without a reverse gets one with the
+    /// Makes a graph with these sites, in the order of positions. A link without a reverse gets one with the
     /// same properties.
-    pub fn new(
-        vertices: Vec<Vertex>,
-        mut links: Vec<Link>,
-        places: Vec<u32>,
-    ) -> Result<Graph, TopologyError> {
+    pub fn new(vertices: Vec<Vertex>, mut links: Vec<Link>, sites: Vec<u32>) -> Result<Graph, TopologyError> {
         let count = u32::try_from(vertices.len()).ok().filter(|&count| count < u32::MAX);
         let count = count.ok_or_else(|| TopologyError::new(None, "graph", "too many vertices"))?;
         let named = |index: u32| vertices[index as usize].name.as_str();
@@ -135,7 +131,7 @@ impl Graph {
             leaving[*slot as usize] = number as u32;
             *slot += 1;
         }
-        Ok(Graph { vertices, links, places, first, leaving })
+        Ok(Graph { vertices, links, sites, first, leaving })
     }
 
     /// All vertices.
@@ -149,8 +145,8 @@ impl Graph {
     }
 
     /// Vertices that host instances, in the order of positions.
-    pub fn places(&self) -> &[u32] {
-        &self.places
+    pub fn sites(&self) -> &[u32] {
+        &self.sites
     }
 
     /// Indices of the links from a vertex.
@@ -158,9 +154,9 @@ impl Graph {
         &self.leaving[self.first[vertex as usize] as usize..self.first[vertex as usize + 1] as usize]
     }
 
-    /// Returns a place that the first one does not reach, if there is one.
+    /// Returns a site that the first one does not reach, if there is one.
     pub fn unreachable(&self) -> Option<&Vertex> {
-        let &start = self.places.first()?;
+        let &start = self.sites.first()?;
         let mut seen = vec![false; self.vertices.len()];
         let mut left = vec![start];
         seen[start as usize] = true;
@@ -172,8 +168,8 @@ impl Graph {
                 }
             }
         }
-        let place = self.places.iter().find(|&&place| !seen[place as usize])?;
-        Some(&self.vertices[*place as usize])
+        let site = self.sites.iter().find(|&&site| !seen[site as usize])?;
+        Some(&self.vertices[*site as usize])
     }
 
     /// Parses ModelNet XML. `warnings` gets what the text says without effect.
@@ -195,7 +191,7 @@ pub const FORMATS: &str = "SPLAY reads ModelNet XML, GraphML, GML, BRITE, and ta
 pub enum Topology {
     /// Vertices and links.
     Graph(Graph),
-    /// Latencies between places only.
+    /// Latencies between sites only.
     Matrix(Matrix),
 }
 
@@ -209,14 +205,14 @@ impl Topology {
         }
     }
 
-    /// Checks that a graph has places, and that they reach each other.
+    /// Checks that a graph has sites, and that they reach each other.
     pub fn of_graph(graph: Graph) -> Result<Topology, TopologyError> {
-        if graph.places.is_empty() {
+        if graph.sites.is_empty() {
             return Err(TopologyError::new(None, "graph", "has no vertex that could host an instance"));
         }
         if let Some(vertex) = graph.unreachable() {
             let element = format!("vertex {}", vertex.name);
-            return Err(TopologyError::new(None, element, "cannot be reached from the first place"));
+            return Err(TopologyError::new(None, element, "cannot be reached from the first site"));
         }
         Ok(Topology::Graph(graph))
     }
@@ -229,11 +225,11 @@ impl Topology {
         }
     }
 
-    /// Number of places.
-    pub fn places(&self) -> usize {
+    /// Number of sites.
+    pub fn sites(&self) -> usize {
         match self {
-            Topology::Graph(graph) => graph.places.len(),
-            Topology::Matrix(matrix) => matrix.places(),
+            Topology::Graph(graph) => graph.sites.len(),
+            Topology::Matrix(matrix) => matrix.sites(),
         }
     }
 }

@@ -71,7 +71,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
     for spec in root.child("specs").into_iter().flat_map(Element::elements) {
         specs.insert(spec.0.tag_name().name().to_owned(), Spec::read(spec)?);
     }
-    let (vertices, places, numbers) = read_vertices(section("vertices")?, warnings)?;
+    let (vertices, sites, numbers) = read_vertices(section("vertices")?, warnings)?;
     let mut links: Vec<Link> = Vec::new();
     let mut seen = BTreeMap::new();
     let mut removed = Repeated::default();
@@ -91,7 +91,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
             });
             continue;
         };
-        // Measurements of PlanetLab have an edge from each place to itself.
+        // Measurements of PlanetLab have an edge from each site to itself.
         if from == to {
             continue;
         }
@@ -132,10 +132,10 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
         }
     }
     let linked: HashSet<u32> = links.iter().flat_map(|link| [link.from, link.to]).collect();
-    let graph = Graph::new(vertices, links, places)?;
-    // If a place has lost its links, the edge has a wrong number, and no vertex was removed.
+    let graph = Graph::new(vertices, links, sites)?;
+    // If a site has lost its links, the edge has a wrong number, and no vertex was removed.
     let is_complete =
-        || graph.places().iter().all(|place| linked.contains(place)) && graph.unreachable().is_none();
+        || graph.sites().iter().all(|site| linked.contains(site)) && graph.unreachable().is_none();
     if let Some(error) = removed.first.take_if(|_| !is_complete()) {
         return Err(error);
     }
@@ -192,30 +192,30 @@ fn read_vertices(
         };
         if role == Role::Host {
             vertex.required("int_vn")?;
-            let place: u32 = vertex.number("int_vn")?.expect("it has just been found");
-            if virtual_nodes.insert(place, index).is_some() {
+            let site: u32 = vertex.number("int_vn")?.expect("it has just been found");
+            if virtual_nodes.insert(site, index).is_some() {
                 return Err(vertex.wrong("another virtnode has the same int_vn"));
             }
         }
         let at = vertex.number("dbl_x")?.zip(vertex.number("dbl_y")?);
         vertices.push(Vertex { name: number.to_string(), role, at });
     }
-    let places = virtual_nodes.values().copied().collect();
-    Ok((vertices, places, numbers))
+    let sites = virtual_nodes.values().copied().collect();
+    Ok((vertices, sites, numbers))
 }
 
 pub(super) fn write(graph: &Graph) -> String {
     let mut text = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<topology>\n<vertices>\n");
     let mut position = vec![0; graph.vertices().len()];
-    for (index, &place) in graph.places().iter().enumerate() {
-        position[place as usize] = index + 1;
+    for (index, &site) in graph.sites().iter().enumerate() {
+        position[site as usize] = index + 1;
     }
     // Writing to a string cannot fail.
     for (index, vertex) in graph.vertices().iter().enumerate() {
         let _ = write!(text, "  <vertex int_idx=\"{}\"", index + 1);
         let _ = match position[index] {
             0 => write!(text, " role=\"gateway\""),
-            place => write!(text, " role=\"virtnode\" int_vn=\"{place}\""),
+            site => write!(text, " role=\"virtnode\" int_vn=\"{site}\""),
         };
         if let Some((x, y)) = vertex.at {
             let _ = write!(text, " dbl_x=\"{x:.3}\" dbl_y=\"{y:.3}\"");

@@ -1,4 +1,4 @@
-//! The properties of the path between two places of a topology, for the simulated and the emulated network. Pure.
+//! The properties of the path between two sites of a topology, for the simulated and the emulated network. Pure.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::seed::SplitMix64;
 /// Datagrams that a limited link queues, where neither the topology nor an option says how many.
 pub const DEFAULT_QUEUE_PACKETS: u32 = 100;
 
-/// The path from one place to another, in one direction.
+/// The path from one site to another, in one direction.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NetworkPath {
     /// One-way delay.
@@ -23,7 +23,7 @@ pub struct NetworkPath {
 }
 
 impl NetworkPath {
-    /// The path to a place that cannot be reached: all packets are lost.
+    /// The path to a site that cannot be reached: all packets are lost.
     pub const UNREACHABLE: NetworkPath =
         NetworkPath { latency: Duration::ZERO, loss: 1.0, links: Vec::new(), queue_packets: None };
 
@@ -37,7 +37,7 @@ impl NetworkPath {
     }
 }
 
-/// The paths between the places of a topology, computed when they are first needed.
+/// The paths between the sites of a topology, computed when they are first needed.
 #[derive(Debug)]
 pub struct PathTable {
     topology: Arc<Topology>,
@@ -54,28 +54,28 @@ impl PathTable {
         PathTable { topology, routes }
     }
 
-    /// Number of places.
-    pub fn places(&self) -> usize {
-        self.topology.places()
+    /// Number of sites.
+    pub fn sites(&self) -> usize {
+        self.topology.sites()
     }
 
-    /// The name of a place in its file: that of its vertex, or its number from 1.
-    pub fn name(&self, place: usize) -> String {
+    /// The name of a site in its file: that of its vertex, or its number from 1.
+    pub fn name(&self, site: usize) -> String {
         match &*self.topology {
-            Topology::Graph(graph) => graph.vertices()[graph.places()[place] as usize].name.clone(),
-            Topology::Matrix(matrix) => matrix.name(place),
+            Topology::Graph(graph) => graph.vertices()[graph.sites()[site] as usize].name.clone(),
+            Topology::Matrix(matrix) => matrix.name(site),
         }
     }
 
-    /// Returns the path from one place to another. Places are numbered from 0.
+    /// Returns the path from one site to another. Sites are numbered from 0.
     pub fn between(&mut self, from: usize, to: usize) -> NetworkPath {
         let Some(routes) = &mut self.routes else {
             let Topology::Matrix(matrix) = &*self.topology else { unreachable!("graphs have routes") };
             let latency = matrix.latency(from, to);
             return NetworkPath { latency, loss: 0.0, links: Vec::new(), queue_packets: None };
         };
-        let places = routes.graph().places();
-        let (from, to) = (places[from], places[to]);
+        let sites = routes.graph().sites();
+        let (from, to) = (sites[from], sites[to]);
         let Some(route) = routes.route(from, to) else { return NetworkPath::UNREACHABLE };
         let rate = |link: &u32| routes.graph().links()[*link as usize].bandwidth_bps;
         let links = route.links.iter().filter_map(|link| Some((*link, rate(link)?))).collect();
@@ -83,17 +83,17 @@ impl PathTable {
     }
 }
 
-/// Assigns places, numbered from 0, to the positions from 1 on. Position n gets place n; with more instances than
-/// places, the places repeat. `shuffled_by`: the places are shuffled by this seed first.
-pub fn placement(instances: usize, places: usize, shuffled_by: Option<u64>) -> Vec<u32> {
-    let mut order: Vec<u32> = (0..places as u32).collect();
+/// Assigns sites, numbered from 0, to the positions from 1 on. Position n gets site n; with more instances than
+/// sites, the sites repeat. `shuffled_by`: the sites are shuffled by this seed first.
+pub fn placement(instances: usize, sites: usize, shuffled_by: Option<u64>) -> Vec<u32> {
+    let mut order: Vec<u32> = (0..sites as u32).collect();
     if let Some(seed) = shuffled_by {
         let mut random = SplitMix64::stream(seed, 0x706c_6163_6573);
         for index in (1..order.len()).rev() {
             order.swap(index, random.below(index as u32 + 1) as usize);
         }
     }
-    order.iter().copied().cycle().take(if places == 0 { 0 } else { instances }).collect()
+    order.iter().copied().cycle().take(if sites == 0 { 0 } else { instances }).collect()
 }
 
 #[cfg(test)]
@@ -120,11 +120,11 @@ mod tests {
         assert_eq!(paths.between(1, 0).latency, path.latency);
         let mut paths = PathTable::new(Arc::new(Topology::parse("0,7\n9,0").unwrap()));
         assert_eq!(paths.between(1, 0).latency, Duration::from_millis(9));
-        assert_eq!((paths.places(), paths.name(1)), (2, "2".to_owned()));
+        assert_eq!((paths.sites(), paths.name(1)), (2, "2".to_owned()));
     }
 
     #[test]
-    fn places_are_in_order_or_shuffled_by_the_seed() {
+    fn sites_are_in_order_or_shuffled_by_the_seed() {
         assert_eq!(placement(5, 3, None), [0, 1, 2, 0, 1]);
         assert_eq!(placement(5, 0, None), [0u32; 0]);
         let shuffled = placement(20, 40, Some(7));

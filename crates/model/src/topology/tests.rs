@@ -37,7 +37,7 @@ fn ms(milliseconds: u64) -> Duration {
 #[test]
 fn edges_override_specs_and_get_reverses() {
     let mut routes = routes(MODELNET);
-    let [one, two] = routes.graph().places() else { panic!("two places") };
+    let [one, two] = routes.graph().sites() else { panic!("two sites") };
     let (one, two) = (*one, *two);
     let there = routes.route(one, two).unwrap();
     assert_eq!((there.latency, there.bandwidth_bps), (ms(12), Some(768_000)));
@@ -51,11 +51,11 @@ fn edges_override_specs_and_get_reverses() {
 #[test]
 fn virtual_nodes_count_from_zero_or_one() {
     let zero = MODELNET.replace("int_vn=\"1\"", "int_vn=\"0\"").replace("int_vn=\"2\"", "int_vn=\"1\"");
-    assert_eq!(graph(&zero).places(), graph(MODELNET).places());
+    assert_eq!(graph(&zero).sites(), graph(MODELNET).sites());
     // Positions are in the order of the numbers, not in that of the file.
     let turned = MODELNET.replace("\"virtnode\" int_vn=\"1\"", "\"virtnode\" int_vn=\"x\"");
     let turned = turned.replace("int_vn=\"2\"", "int_vn=\"1\"").replace("int_vn=\"x\"", "int_vn=\"2\"");
-    assert_eq!(graph(&turned).places(), [1, 0]);
+    assert_eq!(graph(&turned).sites(), [1, 0]);
 }
 
 #[test]
@@ -133,19 +133,19 @@ fn modelnet_files_lose_machines() {
         <edge int_idx="3" int_src="2" int_dst="4" int_delayms="11"/>
         <edge int_idx="4" int_src="1" int_dst="4" int_delayms="18"/></edges></topology>"#;
     let (mut routes, warnings) = with_warnings(text);
-    assert_eq!(routes.graph().places(), [0, 1, 2]);
+    assert_eq!(routes.graph().sites(), [0, 1, 2]);
     assert_eq!(routes.route(0, 2).unwrap().latency, ms(18));
     let expected = "line 5: <edge int_idx=\"1\">: `int_dst` is 2, which is no vertex's int_idx (2 such edges have no effect)";
     assert_eq!(warnings, [expected]);
 }
 
 #[test]
-fn unconnected_places_are_errors() {
+fn unconnected_sites_are_errors() {
     let cut = MODELNET.replace("<edge int_idx=\"2\" int_src=\"2\" int_dst=\"3\" specs=\"client-stub\"/>", "");
     let cut = cut.replace("<edge int_idx=\"3\" int_src=\"3\" int_dst=\"2\" specs=\"client-stub\" int_delayms=\"7\" dbl_kbps=\"768\"/>", "");
     assert_eq!(
         Topology::parse(&cut).unwrap_err().to_string(),
-        "vertex 2: cannot be reached from the first place"
+        "vertex 2: cannot be reached from the first site"
     );
 }
 
@@ -219,7 +219,7 @@ fn routes_are_the_shortest_and_break_ties_by_one_rule() {
 fn hosts_of_one_router_share_its_routes() {
     for (text, searches) in [("star", 0), ("dumbbell", 0), ("regions:regions=4", 4)] {
         let graph = text.parse::<Generator>().unwrap().generate(40, 1).unwrap();
-        let hosts = graph.places().to_vec();
+        let hosts = graph.sites().to_vec();
         let mut routes = Routes::new(graph);
         for &from in &hosts {
             assert!(hosts.iter().all(|&to| routes.route(from, to).is_some()));
@@ -230,7 +230,7 @@ fn hosts_of_one_router_share_its_routes() {
 
 #[test]
 fn generators_follow_their_parameters() {
-    for (text, places, vertices) in [
+    for (text, sites, vertices) in [
         ("star", 9, 10),
         ("dumbbell:n=5", 5, 7),
         ("transit-stub:n=40,transits=3,transit-size=2,stubs=2,stub-size=3", 40, 40 + 3 * 2 * 7),
@@ -239,12 +239,12 @@ fn generators_follow_their_parameters() {
     ] {
         let made: Generator = text.parse().unwrap();
         let graph = made.generate(9, 3).unwrap();
-        assert_eq!((graph.places().len(), graph.vertices().len()), (places, vertices), "{text}");
+        assert_eq!((graph.sites().len(), graph.vertices().len()), (sites, vertices), "{text}");
         assert_eq!(graph.unreachable(), None, "{text}");
         assert_eq!(graph, made.generate(9, 3).unwrap(), "{text}");
         // The written text is parsed into the same graph, except for names and coordinates.
         let again = self::graph(&graph.to_modelnet());
-        assert_eq!((again.links(), again.places()), (graph.links(), graph.places()), "{text}");
+        assert_eq!((again.links(), again.sites()), (graph.links(), graph.sites()), "{text}");
     }
     let seeded = |seed| "scale-free:n=30".parse::<Generator>().unwrap().generate(1, seed).unwrap();
     assert_ne!(seeded(1), seeded(2));
@@ -274,13 +274,13 @@ fn regions_are_as_far_apart_as_documented() {
         }
     }
     let graph = "regions".parse::<Generator>().unwrap().generate(16, 1).unwrap();
-    let places = graph.places().to_vec();
+    let sites = graph.sites().to_vec();
     let mut routes = Routes::new(graph);
     // us-east to eu-west: 68 ms for a round trip, and four times a quarter of a millisecond.
     let (there, back) =
-        (routes.route(places[0], places[2]).unwrap(), routes.route(places[2], places[0]).unwrap());
+        (routes.route(sites[0], sites[2]).unwrap(), routes.route(sites[2], sites[0]).unwrap());
     assert_eq!(there.latency + back.latency, ms(69));
-    assert_eq!(routes.route(places[0], places[8]).unwrap().latency, duration("500us").unwrap());
+    assert_eq!(routes.route(sites[0], sites[8]).unwrap().latency, duration("500us").unwrap());
 }
 
 #[test]

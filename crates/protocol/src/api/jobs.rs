@@ -289,6 +289,6 @@ pub struct JobCounters {
     pub bytes: u64,
     /// Remote calls made.
     pub calls: u64,
-    /// Processor time.
+    /// CPU time.
     pub cpu_seconds: f64,
 }

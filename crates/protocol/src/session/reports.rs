@@ -299,7 +299,7 @@ pub enum Ending {
 /// Resources that an instance used over its life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 pub struct UsageTotals {
-    /// Processor time in microseconds.
+    /// CPU time in microseconds.
     pub cpu_us: u64,
     /// Lua heap at the end.
     pub memory_bytes: u64,
@@ -412,7 +412,7 @@ pub struct CounterRow {
     pub sent_bytes: u64,
     /// Remote calls made.
     pub calls: u64,
-    /// Processor time in microseconds.
+    /// CPU time in microseconds.
     pub cpu_us: u64,
 }
 

@@ -52,13 +52,13 @@ impl JobTraffic {
         self.emulation.as_ref()
     }
 
-    /// Name of an instance's place in the topology; `None`: there is no network, or it is outside.
-    pub fn place(&self, position: u32) -> Option<String> {
+    /// Name of an instance's site in the topology; `None`: there is no network, or it is outside.
+    pub fn site(&self, position: u32) -> Option<String> {
         let network = self.emulation.as_ref().filter(|network| network.knows(position))?;
-        Some(lock(network.ways.as_ref()?).name(network.places[position as usize - 1] as usize))
+        Some(lock(network.ways.as_ref()?).name(network.sites[position as usize - 1] as usize))
     }
 
-    /// Sets new addresses of the instances. Their places stay.
+    /// Sets new addresses of the instances. Their sites stay.
     pub fn set_nodes(&self, nodes: &[Node]) {
         if let Some(network) = &self.emulation {
             *network.book.write().unwrap_or_else(PoisonError::into_inner) = AddressBook::new(nodes);
@@ -135,7 +135,7 @@ impl AddressBook {
 pub struct EmulatedNetwork {
     book: RwLock<AddressBook>,
     ports: u16,
-    places: Vec<u32>,
+    sites: Vec<u32>,
     seed: u64,
     /// `None`: only faults affect the instances.
     ways: Option<Mutex<PathTable>>,
@@ -147,23 +147,18 @@ pub struct EmulatedNetwork {
 }
 
 impl EmulatedNetwork {
-    /// Makes the network of `topology`, with the instance of position n at `places[n - 1]`. Each node has
+    /// Makes the network of `topology`, with the instance of position n at `sites[n - 1]`. Each node has
     /// `ports` consecutive ports. Random choices follow from the seed. A node whose address is a name is not
     /// known.
     pub fn new(
         topology: Arc<Topology>,
         nodes: &[Node],
         ports: u16,
-        places: Vec<u32>,
+        sites: Vec<u32>,
         seed: u64,
     ) -> EmulatedNetwork {
         let ways = Some(Mutex::new(PathTable::new(topology)));
-        EmulatedNetwork {
-            ways,
-            places,
-            follows_all: false,
-            ..EmulatedNetwork::for_faults(nodes, ports, seed)
-        }
+        EmulatedNetwork { ways, sites, follows_all: false, ..EmulatedNetwork::for_faults(nodes, ports, seed) }
     }
 
     /// Allows faults on every connection.
@@ -176,7 +171,7 @@ impl EmulatedNetwork {
         EmulatedNetwork {
             book: RwLock::new(AddressBook::new(nodes)),
             ports: ports.max(1),
-            places: vec![0; nodes.len()],
+            sites: vec![0; nodes.len()],
             seed,
             ways: None,
             follows_all: true,
@@ -185,9 +180,9 @@ impl EmulatedNetwork {
         }
     }
 
-    /// Whether an instance has a place.
+    /// Whether an instance has a site.
     pub(super) fn knows(&self, position: u32) -> bool {
-        self.address(position).is_some() && self.places.len() >= position as usize
+        self.address(position).is_some() && self.sites.len() >= position as usize
     }
 
     fn book(&self) -> RwLockReadGuard<'_, AddressBook> {
@@ -219,8 +214,8 @@ impl EmulatedNetwork {
 
     /// The way between two instances.
     pub(super) fn way(&self, from: u32, to: u32) -> NetworkPath {
-        let place = |position: u32| self.places[position as usize - 1] as usize;
-        self.ways.as_ref().map_or(NetworkPath::DIRECT, |ways| lock(ways).between(place(from), place(to)))
+        let site = |position: u32| self.sites[position as usize - 1] as usize;
+        self.ways.as_ref().map_or(NetworkPath::DIRECT, |ways| lock(ways).between(site(from), site(to)))
     }
 
     /// Whether connections are emulated even if their path has no effect.
@@ -286,13 +281,13 @@ mod tests {
         let network = EmulatedNetwork::new(topology, &nodes(("0.0.0.0", 1)), 1, vec![0, 1, 2], 1);
         let traffic = JobTraffic::new(0, 0, Some(network));
         let at = |text: &str| traffic.emulation().unwrap().position_of(text.parse().unwrap(), 1);
-        assert_eq!((traffic.place(3), at("127.0.0.1:1")), (None, None), "nobody hosts it");
+        assert_eq!((traffic.site(3), at("127.0.0.1:1")), (None, None), "nobody hosts it");
         traffic.set_nodes(&nodes(("192.0.2.2", 300)));
-        let place = traffic.place(3);
-        assert_eq!((place.is_some(), at("192.0.2.2:300")), (true, Some(3)));
+        let site = traffic.site(3);
+        assert_eq!((site.is_some(), at("192.0.2.2:300")), (true, Some(3)));
         traffic.set_nodes(&nodes(("192.0.2.9", 100)));
         assert_eq!((at("192.0.2.2:300"), at("192.0.2.9:100")), (None, Some(3)));
-        assert_eq!(traffic.place(3), place);
+        assert_eq!(traffic.site(3), site);
         assert_eq!(traffic.emulation().unwrap().way(1, 3).latency, Duration::from_millis(9));
     }
 

@@ -35,7 +35,7 @@ use crate::time::{Time, nanoseconds};
 pub enum DelaySource {
     /// One distribution for every pair.
     AllPairs(Latency),
-    /// Paths through a topology. The instance of owner n is at place n.
+    /// Paths through a topology. The instance of owner n is at site n.
     Topology(Arc<Topology>),
 }
 
@@ -101,7 +101,7 @@ struct Way {
 pub(crate) struct NetworkModel {
     config: ModelConfig,
     paths: Option<PathTable>,
-    /// Paths through a graph by their places. Never iterated.
+    /// Paths through a graph by their sites. Never iterated.
     known_paths: FxHashMap<(u32, u32), NetworkPath>,
     generators: Generators,
     /// The delay of all packets, while nothing is random or limited.
@@ -127,9 +127,9 @@ impl Generators {
     }
 }
 
-/// The place of a host in a topology.
-fn place(topology: &Topology, host: Owner) -> usize {
-    if host == NO_OWNER { 0 } else { host.0 as usize % topology.places() }
+/// The site of a host in a topology.
+fn site(topology: &Topology, host: Owner) -> usize {
+    if host == NO_OWNER { 0 } else { host.0 as usize % topology.sites() }
 }
 
 /// Distribution of a fault's delay. A constant takes nothing from the generator.
@@ -178,7 +178,7 @@ impl NetworkModel {
         let (DelaySource::Topology(topology), Some(paths)) = (&self.config.base, &mut self.paths) else {
             return None;
         };
-        let (from, to) = (place(topology, from), place(topology, to));
+        let (from, to) = (site(topology, from), site(topology, to));
         Some(self.known_paths.entry((from as u32, to as u32)).or_insert_with(|| paths.between(from, to)))
     }
 
@@ -189,7 +189,7 @@ impl NetworkModel {
             DelaySource::AllPairs(latency) => plain(*latency),
             DelaySource::Topology(topology) => match &**topology {
                 Topology::Matrix(matrix) => {
-                    plain(Latency::Constant(matrix.latency(place(topology, from), place(topology, to))))
+                    plain(Latency::Constant(matrix.latency(site(topology, from), site(topology, to))))
                 }
                 Topology::Graph(_) => {
                     let path = self.path(from, to).expect("a graph has paths");

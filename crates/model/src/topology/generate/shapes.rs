@@ -57,7 +57,7 @@ struct Draft {
     vertices: Vec<Vertex>,
     links: Vec<Link>,
     joined: BTreeSet<(u32, u32)>,
-    places: Vec<u32>,
+    sites: Vec<u32>,
 }
 
 /// A link without limit or loss.
@@ -83,12 +83,12 @@ impl Draft {
         }
     }
 
-    /// Adds a place to a router.
-    fn place(&mut self, router: u32, at: (f64, f64), access: Quality) {
-        let name = format!("p{}", self.places.len() + 1);
-        let place = self.vertex(name, Role::Host, at);
-        self.places.push(place);
-        self.join(place, router, access);
+    /// Adds a site to a router.
+    fn site(&mut self, router: u32, at: (f64, f64), access: Quality) {
+        let name = format!("p{}", self.sites.len() + 1);
+        let site = self.vertex(name, Role::Host, at);
+        self.sites.push(site);
+        self.join(site, router, access);
     }
 
     /// Links routers in a ring with some chords, so that no single link carries all traffic.
@@ -108,40 +108,40 @@ fn around(center: (f64, f64), radius: f64, index: u32, count: u32) -> (f64, f64)
     (center.0 + radius * angle.cos(), center.1 + radius * angle.sin())
 }
 
-pub(super) fn make(wanted: &Generator, places: u32, seed: u64) -> Result<Graph, TopologyError> {
+pub(super) fn make(wanted: &Generator, sites: u32, seed: u64) -> Result<Graph, TopologyError> {
     let mut draft =
-        Draft { vertices: Vec::new(), links: Vec::new(), joined: BTreeSet::new(), places: Vec::new() };
+        Draft { vertices: Vec::new(), links: Vec::new(), joined: BTreeSet::new(), sites: Vec::new() };
     let mut random = SplitMix64::stream(seed, 0x746f_706f);
     match wanted.shape {
-        Shape::Star => star(&mut draft, wanted, places),
-        Shape::Dumbbell => dumbbell(&mut draft, wanted, places),
-        Shape::TransitStub => transit_stub(&mut draft, wanted, places, &mut random),
-        Shape::ScaleFree => scale_free(&mut draft, wanted, places, &mut random),
-        Shape::Regions => regions(&mut draft, wanted, places),
+        Shape::Star => star(&mut draft, wanted, sites),
+        Shape::Dumbbell => dumbbell(&mut draft, wanted, sites),
+        Shape::TransitStub => transit_stub(&mut draft, wanted, sites, &mut random),
+        Shape::ScaleFree => scale_free(&mut draft, wanted, sites, &mut random),
+        Shape::Regions => regions(&mut draft, wanted, sites),
     }
-    Graph::new(draft.vertices, draft.links, draft.places)
+    Graph::new(draft.vertices, draft.links, draft.sites)
 }
 
-fn star(draft: &mut Draft, wanted: &Generator, places: u32) {
+fn star(draft: &mut Draft, wanted: &Generator, sites: u32) {
     let hub = draft.vertex("hub".to_owned(), Role::Router, (0.0, 0.0));
-    for index in 0..places {
-        draft.place(hub, around((0.0, 0.0), 100.0, index, places), wanted.access);
+    for index in 0..sites {
+        draft.site(hub, around((0.0, 0.0), 100.0, index, sites), wanted.access);
     }
 }
 
-fn dumbbell(draft: &mut Draft, wanted: &Generator, places: u32) {
+fn dumbbell(draft: &mut Draft, wanted: &Generator, sites: u32) {
     let sides = [-60.0, 60.0].map(|x| (draft.vertex(format!("r{x:+}"), Role::Router, (x, 0.0)), x));
     draft.join(sides[0].0, sides[1].0, wanted.bottleneck);
-    let half = places.div_ceil(2);
-    for index in 0..places {
+    let half = sites.div_ceil(2);
+    for index in 0..sites {
         let (router, x) = sides[(index >= half) as usize];
-        let count = if index < half { half } else { places - half };
+        let count = if index < half { half } else { sites - half };
         let row = f64::from(index % half) - f64::from(count - 1) / 2.0;
-        draft.place(router, (x * 2.0, row * 20.0), wanted.access);
+        draft.site(router, (x * 2.0, row * 20.0), wanted.access);
     }
 }
 
-fn transit_stub(draft: &mut Draft, wanted: &Generator, places: u32, random: &mut SplitMix64) {
+fn transit_stub(draft: &mut Draft, wanted: &Generator, sites: u32, random: &mut SplitMix64) {
     let mut domains: Vec<Vec<u32>> = Vec::new();
     let mut stub_routers = Vec::new();
     for domain in 0..wanted.transits {
@@ -176,13 +176,13 @@ fn transit_stub(draft: &mut Draft, wanted: &Generator, places: u32, random: &mut
         let there = pick(&domains[(index + 1) % domains.len()], random);
         draft.join(here, there, backbone(TRANSIT_DOMAINS));
     }
-    for index in 0..places {
+    for index in 0..sites {
         let (router, at) = stub_routers[random.below(stub_routers.len() as u32) as usize];
-        draft.place(router, around(at, 6.0, index, 7), wanted.access);
+        draft.site(router, around(at, 6.0, index, 7), wanted.access);
     }
 }
 
-fn scale_free(draft: &mut Draft, wanted: &Generator, places: u32, random: &mut SplitMix64) {
+fn scale_free(draft: &mut Draft, wanted: &Generator, sites: u32, random: &mut SplitMix64) {
     // A router is listed once per link, so that a random choice prefers routers with many links.
     let mut ends: Vec<u32> = Vec::new();
     let mut routers = Vec::new();
@@ -190,7 +190,7 @@ fn scale_free(draft: &mut Draft, wanted: &Generator, places: u32, random: &mut S
         let span = SCALE_FREE_MS.end() - SCALE_FREE_MS.start() + 1;
         backbone(Duration::from_millis(u64::from(SCALE_FREE_MS.start() + random.below(span))))
     };
-    for index in 0..places {
+    for index in 0..sites {
         // A sunflower: the oldest routers, with the most links, are in the middle.
         let at = (12.0 * f64::from(index).sqrt(), f64::from(index) * 2.399_963);
         let at = (at.0 * at.1.cos(), at.0 * at.1.sin());
@@ -213,11 +213,11 @@ fn scale_free(draft: &mut Draft, wanted: &Generator, places: u32, random: &mut S
     }
     for router in routers {
         let at = draft.vertices[router as usize].at.unwrap_or_default();
-        draft.place(router, (at.0 + 4.0, at.1 + 4.0), wanted.access);
+        draft.site(router, (at.0 + 4.0, at.1 + 4.0), wanted.access);
     }
 }
 
-fn regions(draft: &mut Draft, wanted: &Generator, places: u32) {
+fn regions(draft: &mut Draft, wanted: &Generator, sites: u32) {
     let count = wanted.regions as usize;
     let named = REGIONS[..count].iter();
     let hubs: Vec<u32> =
@@ -229,10 +229,10 @@ fn regions(draft: &mut Draft, wanted: &Generator, places: u32) {
             draft.join(hubs[a], hubs[b], backbone(one_way));
         }
     }
-    for index in 0..places {
+    for index in 0..sites {
         let region = index as usize % count;
         let (_, x, y) = REGIONS[region];
         let turn = index / wanted.regions;
-        draft.place(hubs[region], around((x, y), 6.0 + f64::from(turn / 12), turn, 12), wanted.access);
+        draft.site(hubs[region], around((x, y), 6.0 + f64::from(turn / 12), turn, 12), wanted.access);
     }
 }

@@ -8,9 +8,9 @@ use crate::traffic::engine::figures::Latency;
 /// Resources that the process has used: `getrusage(2)`.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Usage {
-    /// Processor time in the program.
+    /// CPU time in the program.
     pub utime: Duration,
-    /// Processor time in the system.
+    /// CPU time in the system.
     pub stime: Duration,
     /// Greatest resident memory in KiB.
     pub maxrss: i64,
