@@ -187,18 +187,26 @@ local function remove_and_add_leader()
   ask("change_config", leader, true)
 end
 
+-- Adds the last server to the configuration. Returns nil if it does not answer.
+local function add_newcomer()
+  if not rpc.ping(job.nodes[raft.server_count], raft.timeout) then return end
+  ask("change_config", raft.server_count, true)
+  return true
+end
+
 local function inject_faults()
   events.sleep(2 * raft.timeout)
   begin_round()
   events.sleep(run_time / 4)
-  local newcomer = raft.server_count
-  if rpc.ping(job.nodes[newcomer], raft.timeout) then ask("change_config", newcomer, true) end
+  local has_newcomer = add_newcomer()
   events.sleep(run_time / 4)
   crash_minority()
   events.sleep(6 * raft.timeout + raft.spread)
   remove_and_add_leader()
   if proof.after_faults() then -- the faults of a hunt may have left servers outside
     for server = 1, raft.server_count do ask("change_config", server, true) end
+  elseif not has_newcomer then -- a partition may have hidden it
+    add_newcomer()
   end
   faults_are_over = true
 end

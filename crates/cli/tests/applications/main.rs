@@ -123,3 +123,12 @@ fn applications_over_services_repeat_themselves() {
         Outcome::of(command).ended(0);
     }
 }
+
+#[test]
+fn raft_adds_a_server_that_a_partition_has_hidden() {
+    let workspace = Workspace::new();
+    workspace.write("split.faults", "from 3s to 6s partition {1, 2} from rest\n");
+    let outcome =
+        Outcome::of(workspace.splay(&["sim", "raft", "-n", "5", "--faults", "split.faults"])).ended(0);
+    assert!(outcome.out.contains("log correct: 5 nodes"), "{outcome:#?}");
+}
