@@ -321,7 +321,7 @@ impl State {
     }
 
     /// Counts a step that was executed, and its lateness.
-    pub(super) fn count_carried_out_step(job: &mut Job, number: u64, start: bool, late: i64) {
+    pub(super) fn count_executed_step(job: &mut Job, number: u64, start: bool, late: i64) {
         let Some(replay) = &job.churn else { return };
         if number & ((1 << EXTRA_START_BITS) - 1) != 0 {
             if start {

@@ -196,7 +196,7 @@ impl State {
             // The initial starts are events of the schedule too.
             job.progress.churn_done += u64::from(first && job.churn.is_some());
         } else {
-            State::count_carried_out_step(job, event.step, true, late);
+            State::count_executed_step(job, event.step, true, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
@@ -227,7 +227,7 @@ impl State {
                 *counts;
         }
         if event.step > 0 {
-            State::count_carried_out_step(job, event.step, false, late);
+            State::count_executed_step(job, event.step, false, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());

@@ -44,6 +44,19 @@ fn missing_reports_are_told_and_the_next_ones_count() {
 }
 
 #[test]
+fn a_job_counts_a_bounded_number_of_kinds_and_loses_no_message() {
+    let mut sim = running();
+    for position in [1, 2] {
+        let counts = MessageCounts { sent: 1, ..MessageCounts::default() };
+        let messages = (0..300).map(|kind| (format!("kind{kind}"), counts)).collect();
+        let event = InstanceEnded { messages, ..ended("j", position, Ending::Finished, 0, 0) };
+        sim.report("s1", sim.now, Event::Ended(event));
+    }
+    let messages = &sim.state.jobs()["j"].progress.messages;
+    assert_eq!((messages.len(), messages["kind0"].sent, messages["(unknown)"].sent), (257, 2, 88));
+}
+
+#[test]
 fn a_job_whose_end_is_among_the_missing_reports_ends() {
     let mut sim = running();
     let last = sim.state.splayds()["s1"].sequence;
