@@ -501,7 +501,8 @@ impl Driver for EmulatedDriver {
             self.report_readable(now);
             wakes.append(&mut self.pending);
             let next = self.timers.peek().map(|timer| timer.0.0.saturating_sub(self.offset));
-            let limit = match (wakes.len() == before, next, until) {
+            let is_drained = owed && !self.has_unsent_data();
+            let limit = match (wakes.len() == before && !is_drained, next, until) {
                 (false, ..) => Some(Duration::ZERO),
                 (true, Some(next), Some(until)) => Some(next.min(until)),
                 (true, next, until) => next.or(until),
