@@ -430,3 +430,13 @@ fn interrupt_ends_a_hunt_while_its_runs_compute() {
     assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());
     assert_eq!(json(&workspace.result("hunt.json"))["runs"], 0);
 }
+
+#[test]
+fn the_last_of_many_instances_is_not_charged_for_the_others() {
+    let workspace =
+        Workspace::with("require 'splay.base' events.run(function() events.sleep(job.position) end)");
+    Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "300"])).ended(0);
+    let summary: serde_json::Value = serde_json::from_str(&workspace.result("summary.json")).unwrap();
+    let memory = |index: usize| summary["instances"][index]["usage"]["memory_bytes"].as_u64().unwrap();
+    assert!(memory(299) < 2 * memory(0), "{} and {}", memory(0), memory(299));
+}

@@ -77,6 +77,7 @@ pub struct SharedState {
     /// Address that all coroutines of the state share, which identifies the state.
     state: *const u8,
     live: Cell<usize>,
+    most_live: Cell<usize>,
     /// Bytes in use after the last collection that a program requested.
     collected: Cell<usize>,
     watch: OnceCell<Arc<SliceWatch>>,
@@ -207,6 +208,7 @@ impl SharedState {
             // SAFETY: the state is open.
             state: unsafe { state_of(stack.raw()) },
             live: Cell::new(0),
+            most_live: Cell::new(0),
             collected: Cell::new(0),
             watch: OnceCell::new(),
             addresses: Cell::new(0),
@@ -227,6 +229,7 @@ impl SharedState {
         }
         self.opened.set(self.opened.get() + 1);
         self.live.set(self.live.get() + 1);
+        self.most_live.set(self.most_live.get().max(self.live.get()));
         if self.live.get() == MANY_INSTANCES {
             self.collector.set_garbage_percent(self.garbage_percent.unwrap_or(LOW_GARBAGE_PERCENT));
         }
@@ -504,9 +507,9 @@ impl SharedInstance {
         if self.load(stack, &bytecode, &name) { Ok(()) } else { Err(stack.text(-1).unwrap_or_default()) }
     }
 
-    /// An instance's part of the bytes in use.
+    /// An instance's part of the bytes in use. Instances that have ended leave garbage, so they keep their parts.
     pub fn used(&self) -> usize {
-        self.vm.heap.used() / self.vm.live.get().max(1)
+        self.vm.heap.used() / self.vm.most_live.get().max(1)
     }
 
     /// Collects garbage at a program's request, if an eighth of the heap may be garbage. Otherwise thousands
