@@ -18,6 +18,9 @@ pub struct LatencyArgs {
     /// Take the latency from this column.
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     value: Option<String>,
+    /// Read only the rows that have this cell in this column.
+    #[arg(long, value_name = "COLUMN=CELL", value_parser = condition, help_heading = HEADING)]
+    only: Option<(String, String)>,
     /// Read numbers in this unit: s, ms, us or ns [default: that of the header, or ms].
     #[arg(long, value_name = "UNIT", value_parser = unit, help_heading = HEADING)]
     unit: Option<f64>,
@@ -37,6 +40,7 @@ impl From<LatencyArgs> for LatencyOptions {
             from: args.from,
             to: args.to,
             value: args.value,
+            only: args.only,
             unit: args.unit,
             round_trip: either(args.round_trip, args.one_way),
             header: either(args.first_row.header, args.first_row.no_header),
@@ -120,6 +124,12 @@ struct HeaderArgs {
 /// The value of two opposite flags; `None`: neither is given.
 fn either(yes: bool, no: bool) -> Option<bool> {
     (yes || no).then_some(yes)
+}
+
+fn condition(text: &str) -> Result<(String, String), String> {
+    let (column, cell) =
+        text.split_once('=').ok_or("it must have the form COLUMN=CELL, such as status=ok")?;
+    Ok((column.to_owned(), cell.to_owned()))
 }
 
 fn unit(text: &str) -> Result<f64, String> {

@@ -94,7 +94,8 @@ enum TopologyCommand {
         #[command(flatten)]
         source: Source,
         /// Two sites, given as positions of instances.
-        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(value_names = ["A", "B"], num_args = 2, action = clap::ArgAction::Set)]
+        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
         sites: Vec<u32>,
         /// Print JSON.
         #[arg(long)]
@@ -108,7 +109,8 @@ enum TopologyCommand {
         #[command(flatten)]
         source: Source,
         /// Mark the path between these two sites.
-        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(value_names = ["A", "B"], num_args = 2, action = clap::ArgAction::Set)]
+        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
         sites: Vec<u32>,
         /// Write the picture to this file [default: standard output].
         #[arg(short, long, value_name = "FILE.svg")]
@@ -298,11 +300,12 @@ impl Summary {
 
     fn text(&self) -> String {
         let Spread { least, median, greatest } = self.latency_ms;
-        let bandwidth = self.least_bandwidth_bps.map_or("not limited".to_owned(), rate_text);
+        let bandwidth =
+            self.least_bandwidth_bps.map_or("not limited".to_owned(), |rate| rate_text(rate) + " (min)");
         let what = if self.kind == "graph" { "of a link" } else { "between sites" };
         format!(
             "{:<16}{}\n{:<16}{}\n{:<16}{}\n{:<16}{:.3} / {:.3} / {:.3} ms {what} (min / median / max)\n\
-             {:<16}{bandwidth} at the least\n{:<16}{} at the most\n",
+             {:<16}{bandwidth}\n{:<16}{} (max)\n",
             "sites",
             self.sites,
             "vertices",

@@ -87,7 +87,7 @@ impl Scenario {
         let script = if splay_import::churn::trace::is_trace(&text) {
             None
         } else {
-            Some(Script::parse(&text).map_err(wrong)?)
+            Some(churn::parse_script(&text).map_err(wrong)?)
         };
         let has_churn = script.as_ref().is_none_or(|script| !script.churn.is_empty());
         if has_churn || Some(path) == source.churn {

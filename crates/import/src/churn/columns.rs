@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::UptimeOptions;
 use super::states::{self, is_state};
-use crate::table::cell::{is_text, is_value, number};
+use crate::table::cell::{is_text, is_total, is_value, number};
 use crate::table::header::Word;
 use crate::table::time::{is_date, time};
 use crate::table::{Column, Row, Table, TableError, candidates, keep_finest, narrow};
@@ -294,6 +294,10 @@ impl<'a> Roles<'a> {
                 };
                 let is_outage = [time, duration].iter().any(|column| column.has(&[Word::Down, Word::Repair]));
                 found.push((bounds, is_outage && !is_chosen));
+                // A counter of uptime is read at the end of its period.
+                if !is_end && !is_chosen && self.is(time, Role::Time) && duration.header.has_word("uptime") {
+                    found.push((Bounds::EndDuration(time, duration), false));
+                }
             }
         }
         found
@@ -312,7 +316,8 @@ impl<'a> Roles<'a> {
         for time in self.times().into_iter().filter(|time| self.is(time, Role::Time) || self.options.wide) {
             let mut nodes = self.columns.clone();
             nodes.retain(|node| {
-                node.index != time.index && !node.has(&[Word::Remark]) && node.values().next().is_some()
+                let is_extra = node.has(&[Word::Remark]) || is_total(node.name);
+                node.index != time.index && !is_extra && node.values().next().is_some()
             });
             if self.options.node.is_none() && !nodes.is_empty() && nodes.iter().all(|node| is_node(node)) {
                 forms.push(Form::Wide { time, nodes });

@@ -274,6 +274,39 @@ fn headers_name_columns() {
 }
 
 #[test]
+fn titles_and_headers_decide_units_and_directions() {
+    for (text, expected) in [
+        ("# times in minutes\nhost,start,end\na,0,10\nb,5,30\n", &["0 600", "300"][..]),
+        ("host,date,status\na,20260228,up\na,20260301,down\na,20260302,up\n", &["0 86400 172800"]),
+        (
+            "host,time,status\na,20260301100000,up\na,20260301110000,down\na,20260301120000,up\n",
+            &["0 3600 7200"],
+        ),
+        ("Rechner;Ausfall von;Ausfall bis\nb;0;10\na;60;120\n", &["0 60 120", "10"]),
+        ("time,a,total\n0,1,1\n60,0,0\n90,1,1\n", &["0 60 90"]),
+    ] {
+        assert_eq!(trace(text), expected, "{text}");
+    }
+    for (text, part) in [
+        ("Outages in March\nhost,start,end\na,100,200\nb,300,500\n", "--end end --outages"),
+        ("host,start,duration (ticks)\na,0,5\n", "--duration-unit h"),
+        (
+            "host,timestamp,uptime_s\nb,1772359200,60\nb,1772359800,660\n",
+            "--end timestamp --duration uptime_s",
+        ),
+    ] {
+        let error = parse(text).unwrap_err();
+        assert!(error.message.contains(part), "{text}: {error}");
+    }
+    for state in ["packet_loss", "exit_code", "en panne"] {
+        let options = UptimeOptions { state: Some(state.to_owned()), ..UptimeOptions::default() };
+        let text = format!("time,host,{state}\n0,a,0\n60,a,1\n");
+        let error = AvailabilityMeasurement::parse(&text, "t.csv", &options).unwrap_err();
+        assert!(error.message.contains("`--up` and `--down`"), "{text}: {error}");
+    }
+}
+
+#[test]
 fn options_read_any_table() {
     let name = |name: &str| Some(name.to_owned());
     let none = UptimeOptions::default;

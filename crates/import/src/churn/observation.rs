@@ -8,7 +8,7 @@ use super::UptimeOptions;
 use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
 use super::states::is_up;
 use crate::table::cell::{is_missing, is_total, number, unit_name};
-use crate::table::header::Word;
+use crate::table::header::{Header, Word};
 use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
 use crate::table::{Column, Reading, Row, Table, TableError, counted};
 
@@ -59,8 +59,20 @@ pub(super) fn read(
         columns = columns.into_iter().zip(FAILURE_TRACE).map(|(column, name)| column.named(name)).collect();
     }
     let forms = columns::forms(&table, &columns, options)?.into_iter();
+    let comments: Vec<Header> = table.comments.iter().map(|comment| Header::parse(comment.text)).collect();
+    let stated_unit = comments.iter().find_map(Header::introduced_unit);
+    // Under a title that speaks of outages, periods have two readings.
+    let is_chosen = options.start.is_some() || options.end.is_some();
+    let names_outages = |comment: &Header| comment.has(&[Word::Down]) && !comment.has(&[Word::Up]);
+    let may_be_outages = !is_chosen && comments.iter().any(names_outages);
+    let forms = forms.flat_map(|form| match form {
+        Form::Period { node, bounds, state: None, is_outage: false } if may_be_outages => {
+            vec![Form::Period { node, bounds, state: None, is_outage: true }, form]
+        }
+        _ => vec![form],
+    });
     let readings: Vec<UptimeReading<'_>> =
-        forms.map(|form| UptimeReading { form, columns: &columns, options }).collect();
+        forms.map(|form| UptimeReading { form, columns: &columns, options, stated_unit }).collect();
     table.only_reading(&readings, file)
 }
 
@@ -68,6 +80,8 @@ struct UptimeReading<'a> {
     form: Form<'a>,
     columns: &'a [Column<'a>],
     options: &'a UptimeOptions,
+    /// The unit that a comment or title gives numbers.
+    stated_unit: Option<f64>,
 }
 
 /// A column of times and the seconds of its unit.
@@ -77,6 +91,8 @@ struct Times<'a> {
     unit: Option<f64>,
     /// The next column, if it has the time of day.
     clock: Option<&'a Column<'a>>,
+    /// All cells are dates such as `20260301`.
+    is_compact: bool,
 }
 
 impl Times<'_> {
@@ -85,16 +101,18 @@ impl Times<'_> {
         let time = match self.clock.filter(|_| is_day(cell)) {
             _ if is_missing(cell) => Err("the time is missing".to_owned()),
             Some(clock) => time::time(&format!("{cell} {}", clock.cell(row)), None),
+            None if self.is_compact => time::time(&time::expand_compact(cell).unwrap_or_default(), None),
             None => time::time(cell, self.unit),
         };
         time.map_err(|problem| self.column.error(row, problem))
     }
 
     fn described(&self) -> String {
-        let Times { column, unit, clock } = self;
+        let Times { column, unit, clock, is_compact } = self;
         let is_short = |cell: &str| number(cell).is_some_and(|number| number >= MAX_SECONDS as f64);
         match (clock, unit) {
             (Some(clock), _) => format!("{column} and {clock}"),
+            _ if *is_compact => format!("{column} as dates"),
             _ if column.most(is_date) || column.most(|cell| number(cell).is_none()) => column.to_string(),
             (_, None) if column.most(is_short) => format!("{column} in ms, us or ns since 1970"),
             _ => format!("{column} in {}", unit_name(unit.unwrap_or(1.0))),
@@ -150,10 +168,21 @@ impl<'a> Nodes<'a> {
 impl<'a> UptimeReading<'a> {
     /// `related` are the columns with the same unit.
     fn times(&self, column: &'a Column<'a>, related: &[&Column<'_>]) -> Result<Times<'a>, TableError> {
-        let unit = if self.options.unit.is_some() { self.options.unit } else { time::unit(column, related)? };
+        let unit = match self.options.unit {
+            Some(unit) => Some(unit),
+            None => time::unit(column, related)?.or(self.stated_unit),
+        };
+        let is_compact = unit.is_none()
+            && related
+                .iter()
+                .flat_map(|column| column.values())
+                .all(|cell| time::expand_compact(cell).is_some());
+        if unit.is_none() && !is_compact {
+            time::check_unit(column, "--unit")?;
+        }
         let has_clock =
             |next: &&Column<'_>| !next.has(&[Word::Duration]) && next.most(is_clock) && column.most(is_day);
-        Ok(Times { column, unit, clock: self.columns.get(column.index + 1).filter(has_clock) })
+        Ok(Times { column, unit, clock: self.columns.get(column.index + 1).filter(has_clock), is_compact })
     }
 
     fn state(&self, column: &Column<'a>, row: &Row<'a>) -> Result<bool, TableError> {
@@ -173,7 +202,8 @@ impl<'a> UptimeReading<'a> {
     ) -> Result<String, TableError> {
         let starts = self.times(time, &[time])?;
         let ends = Times { column: state, clock: None, ..starts };
-        let has_only_states = !self.options.up.is_empty() || has_bits(time, state);
+        let has_only_states =
+            !self.options.up.is_empty() || self.options.state.is_some() || has_bits(time, state);
         for row in node.rows {
             let (own, at, cell) = (nodes.of(node, row)?, starts.at(row)?, state.cell(row));
             own.push(if cell.starts_with(|c: char| c.is_ascii_digit()) && !has_only_states {
@@ -204,7 +234,14 @@ impl<'a> UptimeReading<'a> {
             Bounds::StartDuration(time, duration) | Bounds::EndDuration(time, duration) => (time, duration),
         };
         let (times, is_start) = (self.times(time, &[time])?, matches!(bounds, Bounds::StartDuration(..)));
-        let unit = self.options.duration_unit.or_else(|| time::unit(duration, &[duration]).ok().flatten());
+        let unit = self
+            .options
+            .duration_unit
+            .or_else(|| time::unit(duration, &[duration]).ok().flatten())
+            .or(self.stated_unit);
+        if unit.is_none() {
+            time::check_unit(duration, "--duration-unit")?;
+        }
         let period = |row: &Row<'_>| {
             let (at, cell) = (times.at(row)?, duration.cell(row));
             // Next to times in milliseconds, durations can be seconds or not.
@@ -217,7 +254,7 @@ impl<'a> UptimeReading<'a> {
             let length = time::length(cell, unit).map_err(|problem| duration.error(row, problem))?;
             Ok(if is_start { (at, Some(at + length)) } else { (at.saturating_sub(length), Some(at)) })
         };
-        let lengths = Times { column: duration, unit, clock: None }.described();
+        let lengths = Times { column: duration, unit, clock: None, is_compact: false }.described();
         let note = format!("{} {} for {lengths}", if is_start { "from" } else { "until" }, times.described());
         Ok((time.rows.iter().map(period).collect::<Result<_, _>>()?, note))
     }

@@ -2,11 +2,8 @@
 
 use super::UptimeOptions;
 use crate::table::Column;
-use crate::table::cell::{is_one_of, number};
+use crate::table::cell::flag;
 use crate::table::header::{Word, meanings};
-
-const TRUE: [&str; 7] = ["true", "t", "yes", "y", "wahr", "ja", "vrai"];
-const FALSE: [&str; 7] = ["false", "f", "no", "n", "falsch", "nein", "faux"];
 
 fn letters(cell: &str) -> String {
     cell.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase()
@@ -21,17 +18,6 @@ pub(super) fn word(cell: &str) -> Option<bool> {
     })
 }
 
-/// Parses `true`, `no`, `1` and the like, whose meaning depends on the header.
-fn flag(cell: &str) -> Option<bool> {
-    match number(cell) {
-        Some(1.0) => Some(true),
-        Some(0.0) => Some(false),
-        Some(_) => None,
-        None if is_one_of(cell, &TRUE) => Some(true),
-        None => is_one_of(cell, &FALSE).then_some(false),
-    }
-}
-
 pub(super) fn is_state(cell: &str) -> bool {
     flag(cell).or_else(|| word(cell)).is_some()
 }
@@ -39,7 +25,13 @@ pub(super) fn is_state(cell: &str) -> bool {
 /// Whether a cell of a column says that the node is up. The user's lists replace all known words.
 pub(super) fn is_up(cell: &str, column: &Column<'_>, options: &UptimeOptions) -> Option<bool> {
     if options.up.is_empty() {
-        return flag(cell).map(|flag| flag != column.has(&[Word::Down])).or_else(|| word(cell));
+        // The header must say what is true. `packet_loss` and `exit_code` do not.
+        let is_unknown = column.header.has_unknown || column.has(&[Word::Loss]);
+        let has_meaning = !is_unknown || column.has(&[Word::Up, Word::Down, Word::State]);
+        return flag(cell)
+            .filter(|_| has_meaning)
+            .map(|flag| flag != column.has(&[Word::Down]))
+            .or_else(|| word(cell));
     }
     let is_in = |list: &[String]| list.iter().any(|word| word.eq_ignore_ascii_case(cell));
     if is_in(&options.up) { Some(true) } else { is_in(&options.down).then_some(false) }

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use splay_model::quantity::unit_seconds;
 use splay_model::statistics::median;
 
-use super::Latencies;
 use super::values::{Scale, Values};
-use crate::table::cell::{is_text, is_value, measured, whole_number};
-use crate::table::header::{Statistic, Word};
-use crate::table::{Column, Row, Table, TableError, candidates, counted, keep_finest, narrow};
+use super::{Latencies, LatencyReading};
+use crate::table::cell::{flag, is_lost, is_text, is_value, measured, whole_number};
+use crate::table::header::{Header, Statistic, Word};
+use crate::table::{
+    Column, Reading, Row, Table, TableError, candidates, counted, keep_finest, narrow, shell_word,
+};
 
 /// A table with more columns that could name sites is a matrix with a mistake. Their pairs would take long to try.
 const MAX_SITE_COLUMNS: usize = 16;
@@ -184,6 +186,39 @@ impl<'a> List<'a> {
         let [from, to, value] =
             [self.ends[0], self.ends[1], self.value].map(|column| column.argument(self.columns));
         format!("--from {from} --to {to} --value {value}")
+    }
+
+    /// Refuses a table in which a further column tells quantities, statistics or outcomes apart. Their median would mean nothing.
+    pub fn check_rows_are_alike(&self, table: &Table<'_>, file: &str) -> Result<(), TableError> {
+        let is_used = |column: &Column<'_>| {
+            [self.ends[0], self.ends[1], self.value].iter().any(|own| own.index == column.index)
+        };
+        for column in self.columns.iter().filter(|column| !is_used(column) && !has_units(column)) {
+            let has_outcomes =
+                column.has(&[Word::Up, Word::Down, Word::State]) && !column.has(&[Word::Loss, Word::Other]);
+            let is_kind = |cell: &str| {
+                let names_kind = is_text(cell)
+                    && (is_lost(cell)
+                        || Header::parse(cell).is_meaningful() && !Header::parse(cell).has_unknown);
+                names_kind || has_outcomes && flag(cell).is_some()
+            };
+            // A lost packet has no value, whatever the other columns say.
+            let measurements = column
+                .rows
+                .iter()
+                .filter(|row| measured(self.value.cell(row)).is_some_and(|(value, _)| value > 0.0));
+            let mut kinds = measurements.map(|row| column.cell(row));
+            let Some(first) = kinds.next().filter(|cell| is_kind(cell)) else { continue };
+            if let Some(other) = kinds.find(|cell| *cell != first).filter(|cell| is_kind(cell)) {
+                let command = format!("{} {} {}", LatencyReading::COMMAND, shell_word(file), self.options());
+                let only = format!("--only {}={}", column.argument(self.columns), shell_word(first));
+                let problem = format!(
+                    "has rows of `{first}` and of `{other}`. Choose some: {command} {only}  or all: {command}"
+                );
+                return Err(table.rows[0].error(format!("column {column}"), problem));
+            }
+        }
+        Ok(())
     }
 
     /// Whether the headers are those with which `ping` sums up its round trips.

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 
 use splay_model::topology::{Matrix, TopologyError};
 
+use crate::table::header::Header;
 use crate::table::{Reading, Row, Table, TableError};
 use list::List;
 use matrix::Layout;
@@ -32,6 +33,8 @@ pub struct LatencyOptions {
     pub to: Option<String>,
     /// The column of the latency.
     pub value: Option<String>,
+    /// A column, and the cell that the rows to read have in it.
+    pub only: Option<(String, String)>,
     /// Seconds of one unit.
     pub unit: Option<f64>,
     /// Whether the values are round trips.
@@ -148,14 +151,24 @@ pub(crate) fn read(
     warnings: &mut Vec<TopologyError>,
 ) -> Result<(Matrix, String), TopologyError> {
     let p2psim = from_p2psim(text);
-    let table = Table::read(p2psim.as_deref().unwrap_or(text), options.header)?;
-    let (scale, declared_column) = Scale::of_comments(&table, options, warnings)?;
+    let mut table = Table::read(p2psim.as_deref().unwrap_or(text), options.header)?;
+    let (mut scale, declared_column) = Scale::of_comments(&table, options, warnings)?;
+    if let Some((column, cell)) = &options.only {
+        table.keep_rows(column, cell)?;
+        // In a long table, the cell names the quantity: `metric=rtt_us`.
+        if Header::parse(cell).is_latency() {
+            scale.add_header(&table.rows[0], cell)?;
+        }
+    }
     let names_columns = options.from.is_some() || options.to.is_some() || options.value.is_some();
     let layouts = if names_columns { Vec::new() } else { matrix::layouts(&table, options.header) };
     // The headers of a matrix are sites, whatever else their words mean.
     let columns = if layouts.is_empty() { table.columns()? } else { Vec::new() };
     let value = options.value.as_deref().or(declared_column).filter(|_| layouts.is_empty());
     let lists = list::readings(&table, &columns, [options.from.as_deref(), options.to.as_deref(), value])?;
+    if let ([list], None) = (&lists[..], value) {
+        list.check_rows_are_alike(&table, file)?;
+    }
     let forms = layouts.into_iter().map(Form::Matrix).chain(lists.into_iter().map(Form::List));
     let readings: Vec<LatencyReading<'_>> = forms.map(|form| LatencyReading(form, scale)).collect();
     let mut latencies = table.only_reading(&readings, file)?;

@@ -270,6 +270,32 @@ fn a_single_line_is_a_list_too() {
 }
 
 #[test]
+fn rows_of_different_kinds_are_not_mixed() {
+    for (text, column, cell) in [
+        ("src,dst,metric,value\na,b,rtt_us,36000\na,b,jitter_ms,2\na,b,loss,0.1\n", "metric", "rtt_us"),
+        ("src,dst,stat,rtt_ms\na,b,mean,36\na,b,std,2\na,b,count,5\n", "stat", "mean"),
+        ("src,dst,rtt_ms,status\na,b,36,ok\na,b,1000,timeout\n", "status", "ok"),
+        ("src,dst,rtt_ms,success\na,b,36,1\na,b,1000,0\n", "success", "1"),
+    ] {
+        let error = read(text).unwrap_err();
+        assert!(error.contains(&format!("--only {column}={cell} ")), "{error}");
+        let only =
+            |cell: &str| LatencyOptions { only: Some((column.into(), cell.into())), ..Default::default() };
+        assert_eq!(read_with(text, &only(cell)).unwrap().0.latency(0, 1), ms(18), "{text}");
+        assert!(read_with(text, &only("x")).unwrap_err().contains("no row has `x`"));
+    }
+    for text in [
+        "src,dst,rtt_ms,status\na,b,36,ok\na,b,,timeout\n",
+        "src,dst,rtt_ms,proto\na,b,35,tcp\na,b,37,udp\n",
+        "src,dst,two_way_delay_ms\na,b,36\n",
+        "rtt,a,b,All\na,0,36,18\nb,36,0,18\nAll,18,18,18\n",
+    ] {
+        assert_eq!((matrix(text).sites(), matrix(text).latency(0, 1)), (2, ms(18)), "{text}");
+    }
+    assert!(read("src;dst;rtt_us\na;b;36.120\n").unwrap_err().contains("thousands or decimals"));
+}
+
+#[test]
 fn every_table_has_a_note() {
     for (text, note) in [
         (
@@ -278,7 +304,10 @@ fn every_table_has_a_note() {
              3 measurements of 2 pairs (line 3 repeats one), median",
         ),
         ("src,dst,cost\na,b,24\n", "from `src` to `dst`, `cost` taken as ms, one way; 1 measurement"),
-        ("Delays (s)\n0,1\n1,0\n", "a square of 2 sites, values in s, one way; the table begins in line 2"),
+        (
+            "Delays (s)\n0,1\n1,0\n",
+            "a square of 2 sites, values in s, taken as one way; the table begins in line 2",
+        ),
     ] {
         assert_eq!(read_with(text, &LatencyOptions::default()).unwrap().1, note);
     }

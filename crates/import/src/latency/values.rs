@@ -47,10 +47,7 @@ impl<'a> Scale<'a> {
             let has_number = header.words.iter().any(|word| word.parse::<u64>().is_ok());
             let names_sites = header.has(&[Word::From, Word::To, Word::Node, Word::Site, Word::Name]);
             let is_sentence = header.has_unknown || header.is_other_number() || names_sites || has_number;
-            let mut introduced =
-                header.words.windows(2).filter(|pair| ["in", "unit", "units"].contains(&&*pair[0]));
-            let clear_unit = introduced.find_map(|pair| unit_seconds(&pair[1]));
-            let clear_unit = clear_unit.or(header.unit.filter(|_| text.contains(['(', '['])));
+            let clear_unit = header.introduced_unit().or(header.unit.filter(|_| text.contains(['(', '['])));
             if clear_unit.is_some() || !is_sentence {
                 let stated = scale.add(clear_unit.or(header.unit), header.round_trip());
                 stated.map_err(|problem| comment.error(field, problem))?;
@@ -102,7 +99,7 @@ pub(super) struct Values<'a> {
 
 impl<'a> Values<'a> {
     pub fn new(table: &Table<'_>, scale: Scale<'a>) -> Values<'a> {
-        let marks = DecimalMarks::new(table.separator, false);
+        let marks = DecimalMarks::new(table.separator, scale.unit.is_some_and(|unit| unit < 1e-3));
         Values { scale, marks, has_own_units: false, first_without_unit: None, range: (f64::MAX, 0.0) }
     }
 
@@ -152,6 +149,11 @@ impl<'a> Values<'a> {
             Some(unit) => format!("in {}", crate::table::cell::unit_name(unit)),
             None => "taken as ms".to_owned(),
         };
-        Ok(unit + if self.scale.round_trip == Some(true) { ", round trips halved" } else { ", one way" })
+        let direction = match self.scale.round_trip {
+            Some(true) => "round trips halved",
+            None if !unit.starts_with("taken") => "taken as one way",
+            _ => "one way",
+        };
+        Ok(format!("{unit}, {direction}"))
     }
 }

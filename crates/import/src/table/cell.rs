@@ -6,6 +6,9 @@ use super::split::Separator;
 use super::time::{is_clock, is_date};
 use super::{Row, TableError};
 
+const TRUE: [&str; 7] = ["true", "t", "yes", "y", "wahr", "ja", "vrai"];
+const FALSE: [&str; 7] = ["false", "f", "no", "n", "falsch", "nein", "faux"];
+
 /// Whether a cell says that its value is missing.
 pub fn is_missing(cell: &str) -> bool {
     // `#NV` is Excel's `#N/A` in German. Word processors turn `-` into a longer dash.
@@ -42,6 +45,17 @@ pub fn whole_number(cell: &str) -> Option<u64> {
     cell.parse().ok().or_else(|| cell.parse().ok().filter(is_whole).map(|number| number as u64))
 }
 
+/// Parses `true`, `no`, `1` and the like, whose meaning depends on the header.
+pub fn flag(cell: &str) -> Option<bool> {
+    match number(cell) {
+        Some(1.0) => Some(true),
+        Some(0.0) => Some(false),
+        Some(_) => None,
+        None if is_one_of(cell, &TRUE) => Some(true),
+        None => is_one_of(cell, &FALSE).then_some(false),
+    }
+}
+
 /// Whether a cell says that a packet was lost.
 pub fn is_lost(cell: &str) -> bool {
     is_one_of(cell, &["timeout", "timed out", "unreachable", "lost", "fail", "failed"])
@@ -51,7 +65,7 @@ pub fn is_lost(cell: &str) -> bool {
 pub fn is_total(name: &str) -> bool {
     is_one_of(
         name,
-        &["total", "totals", "subtotal", "sum", "mean", "average", "gesamt", "summe", "mittelwert"],
+        &["all", "total", "totals", "subtotal", "sum", "mean", "average", "gesamt", "summe", "mittelwert"],
     )
 }
 

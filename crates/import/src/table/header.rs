@@ -57,7 +57,7 @@ const WORDS: &[(Word, &str)] = &[
     ),
     (Word::Name, "name"),
     (Word::Id, "id index idx row nr no"),
-    (Word::RoundTrip, "rtt rtts roundtrip roundtrips ping pings umlaufzeit"),
+    (Word::RoundTrip, "rtt rtts roundtrip roundtrips twoway ping pings umlaufzeit"),
     (Word::OneWay, "oneway owd half"),
     (Word::Latency, "latency latencies delay delays lag latenz latenzen verzögerung laufzeit"),
     (Word::Value, "value values weight cost result measurement wert lat"),
@@ -96,7 +96,7 @@ const WORDS: &[(Word, &str)] = &[
     (
         Word::Down,
         "down downtime off offline unavailable dead unreachable notready nodenotready unhealthy inactive absent \
-         closed fail failed failure outage crash crashed error lost aus",
+         closed fail failed failure outage outages crash crashed error lost aus ausfall",
     ),
     (Word::State, "state status event action type zustand"),
     (Word::Reason, "reason cause"),
@@ -122,7 +122,7 @@ const WORDS: &[(Word, &str)] = &[
 ];
 
 /// Words that have their meaning only together.
-const PHRASES: [[&str; 2]; 3] = [["round", "trip"], ["round", "trips"], ["one", "way"]];
+const PHRASES: [[&str; 2]; 4] = [["round", "trip"], ["round", "trips"], ["one", "way"], ["two", "way"]];
 
 /// The meanings of a word in lower case.
 pub(crate) fn meanings(word: &str) -> &'static [Word] {
@@ -249,6 +249,13 @@ impl Header {
 
     pub fn has_word(&self, word: &str) -> bool {
         self.words.iter().any(|own| own == word)
+    }
+
+    /// The unit after `in` or `unit` in a sentence.
+    pub fn introduced_unit(&self) -> Option<f64> {
+        let mut introduced =
+            self.words.windows(2).filter(|pair| ["in", "unit", "units"].contains(&&*pair[0]));
+        introduced.find_map(|pair| unit_seconds(&pair[1]))
     }
 
     /// Whether it says anything about its column.

@@ -279,6 +279,16 @@ impl<'a> Table<'a> {
         Err(self.rows[0].error("columns", problem))
     }
 
+    /// Removes the rows that have another cell in a column.
+    pub fn keep_rows(&mut self, column: &str, cell: &str) -> Result<(), TableError> {
+        let index = self.column(&self.columns()?, column)?.index;
+        let body = self.rows.split_off(usize::from(self.has_header));
+        let missing = body[0].error(format!("column `{column}`"), format!("no row has `{cell}`"));
+        let before = self.rows.len();
+        self.rows.extend(body.into_iter().filter(|row| row.cell(index) == cell));
+        if self.rows.len() > before { Ok(()) } else { Err(missing) }
+    }
+
     fn first_cells(&self) -> String {
         const MAX_SHOWN: usize = 20;
         let first = &self.rows[0];
@@ -345,7 +355,7 @@ pub(crate) trait Reading {
 }
 
 /// Quotes a word for a shell, if it needs that.
-fn shell_word(word: &str) -> String {
+pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = word.chars().all(|c| c.is_alphanumeric() || "_-./".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }

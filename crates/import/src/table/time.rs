@@ -32,6 +32,28 @@ fn date(cell: &str) -> Option<Timestamp> {
     text.parse().ok().or_else(in_utc)
 }
 
+/// Rewrites `20260301`, `202603011830` or `20260301183000` as ISO 8601.
+pub(crate) fn expand_compact(cell: &str) -> Option<String> {
+    let is_compact = [8, 12, 14].contains(&cell.len()) && cell.bytes().all(|byte| byte.is_ascii_digit());
+    let full =
+        Some(format!("{cell:0<14}")).filter(|_| is_compact && ("1990".."2100").contains(&&cell[..4]))?;
+    let [month, day, hours, minutes, seconds] = [4, 6, 8, 10, 12].map(|at| &full[at..at + 2]);
+    Some(format!("{}-{month}-{day} {hours}:{minutes}:{seconds}", &full[..4]))
+        .filter(|text| date(text).is_some())
+}
+
+/// Refuses small numbers under a header whose brackets have no known unit, such as `length (ticks)`.
+pub(crate) fn check_unit(column: &Column<'_>, option: &str) -> Result<(), TableError> {
+    let has_brackets = column.name.contains(['(', '[']);
+    let is_known =
+        column.header.unit.is_some() || column.header.has_word("min") || column.has_times_since_1970();
+    if has_brackets && !is_known && column.most(|cell| number(cell).is_some()) {
+        return Err(column
+            .error(&column.rows[0], format!("has no known unit of time: add one, such as `{option} h`")));
+    }
+    Ok(())
+}
+
 /// Whether a cell has a date in any order, also one that [`time`] refuses.
 pub(crate) fn is_date(cell: &str) -> bool {
     let day = cell.split([' ', 'T']).next().unwrap_or_default();

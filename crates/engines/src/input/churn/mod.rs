@@ -79,6 +79,17 @@ pub fn load(path: &Path, settings: &ExpandOptions) -> Result<ExpandedChurn, Fail
     interpret(&text, None, settings).map_err(|error| Failure::Source { path: path.to_owned(), error })
 }
 
+/// Parses a script. If the line of an error looks like a row of a table, the error names the command that reads tables.
+pub fn parse_script(text: &str) -> Result<Script, SourceError> {
+    Script::parse(text).map_err(|mut error| {
+        let line = text.lines().nth(error.line as usize - 1).unwrap_or_default();
+        if error.column == 1 && line.matches([',', ';', '\t']).count() >= 2 {
+            error.message += ". `splay churn convert` makes a trace of a table of uptimes";
+        }
+        error
+    })
+}
+
 /// Parses a trace, or parses and expands a script. The population of a script begins with `initial` nodes.
 pub fn interpret(
     text: &str,
@@ -89,7 +100,7 @@ pub fn interpret(
         let trace = splay_import::churn::trace::parse(text)?;
         return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new() });
     }
-    let mut script = Script::parse(text)?;
+    let mut script = parse_script(text)?;
     if script.churn.is_empty() {
         let rule = &script.faults[0];
         return Err(rule.span.error("the script has only faults: no node joins or leaves"));
