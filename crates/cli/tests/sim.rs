@@ -437,6 +437,6 @@ fn the_last_of_many_instances_is_not_charged_for_the_others() {
         Workspace::with("require 'splay.base' events.run(function() events.sleep(job.position) end)");
     Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "300"])).ended(0);
     let summary: serde_json::Value = serde_json::from_str(&workspace.result("summary.json")).unwrap();
-    let memory = |index: usize| summary["instances"][index]["usage"]["memory_bytes"].as_u64().unwrap();
+    let memory = |index: usize| summary["per_instance"][index]["usage"]["memory_bytes"].as_u64().unwrap();
     assert!(memory(299) < 2 * memory(0), "{} and {}", memory(0), memory(299));
 }
