@@ -317,6 +317,7 @@ fn every_table_has_a_note() {
 fn options_override_headers_and_comments() {
     let name = |name: &str| Some(name.to_owned());
     let options = LatencyOptions {
+        only: None,
         from: name("right"),
         to: name("1"),
         value: name("jitter_ms"),

@@ -1,6 +1,5 @@
 //! The values of a table of latencies: their unit, whether they are round trips, and lost packets.
 
-use splay_model::quantity::unit_seconds;
 use splay_model::topology::TopologyError;
 
 use super::LatencyOptions;
