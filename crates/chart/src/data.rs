@@ -52,11 +52,20 @@ impl Chart {
         }
     }
 
-    /// The data as CSV, with all digits.
+    /// The points and their margins, with all digits.
     pub fn csv(&self) -> Vec<u8> {
+        self.csv_without(4)
+    }
+
+    /// The same with everything else that the chart shows of a point.
+    pub fn tidy_csv(&self) -> Vec<u8> {
+        self.csv_without(if self.along.is_empty() { 2 } else { 0 })
+    }
+
+    /// Leaves out the last columns.
+    fn csv_without(&self, left_out: usize) -> Vec<u8> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         let first = usize::from(self.panels.len() <= 1);
-        let left_out = if self.along.is_empty() { 2 } else { 0 };
         let mut write = |cells: [String; 9]| {
             writer
                 .write_record(&cells[first..cells.len() - left_out])

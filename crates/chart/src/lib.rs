@@ -18,7 +18,7 @@ mod tests;
 mod text;
 mod ticks;
 
-pub use number::{number, with_margin};
+pub use number::{in_detail, number, with_margin};
 pub use picture::Picture;
 pub use svg::stacked_svg;
 pub use text::{one_line, spreadsheet_text};

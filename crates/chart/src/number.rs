@@ -53,6 +53,18 @@ pub fn with_margin(mean: f64, margin: Option<f64>) -> (String, String) {
     (text(mean), text(margin))
 }
 
+/// The same for the summary, which scripts read: each has four significant digits, without zeros at the end. The mean has more
+/// if its interval leaves them certain.
+pub fn in_detail(mean: f64, margin: Option<f64>) -> (String, String) {
+    match margin {
+        Some(margin) if margin.is_finite() && margin > mean.abs() * 10_f64.powi(-RELIABLE_DIGITS) => {
+            let certain_digits = power_of(mean) - power_of(margin) + 1;
+            (shortest(mean, certain_digits.max(DEFAULT_DIGITS)), shortest(margin, DEFAULT_DIGITS))
+        }
+        _ => with_margin(mean, margin),
+    }
+}
+
 /// Labels of the ticks of an axis, which are different and sorted. Each is far nearer to its tick than to the next one.
 pub fn tick_labels(ticks: &[f64]) -> Vec<String> {
     let label = |(at, &tick): (usize, &f64)| {
@@ -106,6 +118,19 @@ fn power_of(value: f64) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_summary_has_four_digits_and_all_that_are_certain() {
+        for (mean, margin, expected) in [
+            (0.023_626_4, 0.002_543_18, "0.02363 0.002543"),
+            (0.999_961_3, 0.000_021_963, "0.99996 0.00002196"),
+            (0.040_000_04, 0.000_000_568, "0.04 0.000000568"),
+            (0.999_999, 0.0, "0.999999 0"),
+        ] {
+            let (mean, margin) = in_detail(mean, Some(margin));
+            assert_eq!(format!("{mean} {margin}"), expected);
+        }
+    }
 
     #[test]
     fn numbers_keep_four_digits_or_all_of_a_short_decimal() {

@@ -1,4 +1,4 @@
-"""Draws the CSV file of the same name with matplotlib: python3 SCRIPT [PICTURE.pdf]"""
+"""Draws the tidy CSV file of the same name with matplotlib: python3 SCRIPT [PICTURE.pdf]"""
 
 import csv
 import sys
@@ -19,7 +19,7 @@ PANELS: list[tuple[str, list[tuple[dict[str, str], dict[str, Any]]]]] = []
 
 # Drawing
 script = Path(__file__)
-with script.with_suffix(".csv").open(encoding="utf-8", newline="") as file:
+with script.with_suffix(".tidy.csv").open(encoding="utf-8", newline="") as file:
     table = list(csv.DictReader(file))
 
 

@@ -35,7 +35,7 @@ fn texts(chart: &Chart) -> Vec<String> {
 }
 
 fn csv(chart: &Chart) -> String {
-    String::from_utf8(chart.csv()).unwrap()
+    String::from_utf8(chart.tidy_csv()).unwrap()
 }
 
 /// Left, top, right and bottom of the capitals of a text.

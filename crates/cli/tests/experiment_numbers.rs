@@ -44,7 +44,7 @@ impl Study {
 
     /// The cells of a column of a plot's data, with spaces between them.
     pub fn column(&self, plot: u32, name: &str) -> String {
-        let text = self.file(&format!("plot-{plot}.csv"));
+        let text = self.file(&format!("plot-{plot}.tidy.csv"));
         let mut reader = csv::Reader::from_reader(text.as_bytes());
         let column = reader.headers().unwrap().iter().position(|header| header == name).expect(&text);
         reader.records().map(|row| row.unwrap()[column].to_owned()).collect::<Vec<_>>().join(" ")
@@ -121,8 +121,9 @@ fn counters_do_not_fall_at_the_end() {
                 { x = 'time', y = 'live' }]";
     let study = Study::run(body, keys, &[]).ended(0);
     assert_eq!([study.column(1, "messages"), study.column(3, "live")], ["10 10 10 10 10", "1 1 1 1 1"]);
-    assert_eq!([study.column(2, "seconds"), study.column(2, "messages")], ["2 4", "10 10"]);
-    Study::run(body, &keys.replace("'2s'", "1.5"), &[]).ended(4).said("`every` must be whole seconds");
+    assert_eq!([study.column(2, "seconds"), study.column(2, "messages")], ["0 2 4", "10 10 10"]);
+    let uneven = Study::run(body, &keys.replace("'2s'", "1.5"), &[]).ended(0);
+    assert_eq!(uneven.column(2, "messages"), "10 10 10 10");
 }
 
 #[test]

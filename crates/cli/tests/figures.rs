@@ -40,7 +40,7 @@ fn throughput_of_raft() {
     let words =
         ["experiment", "run", "raft/throughput", "--seeds=1", "--only=clients=1,8", "--only=delay=1–2 ms"];
     Outcome::of(workspace.splay(&words)).ended(0);
-    let plot = workspace.read("runs/experiments/raft-throughput/plot-1.csv");
+    let plot = workspace.read("runs/experiments/raft-throughput/plot-1.tidy.csv");
     let in_flight =
         |row: &str| row.split(',').skip(1).take(2).map(|cell| cell.parse::<f64>().unwrap()).product();
     let milli_clients: Vec<f64> = plot.lines().skip(1).map(in_flight).collect();

@@ -102,7 +102,10 @@ fn tables_have_the_labels_and_units_of_the_plot() {
     assert_eq!(rows(&markdown)[0], "| Clients | protocol | runs | failed | Delay (ms) |");
     assert_eq!(rows(&markdown)[2], "| 2 | =push | 2 | 0 | 2 ± 0 |");
     workspace.write("e.toml", &format!("{EXPERIMENT}reference = 'x'\n"));
-    let csv = experiment(&workspace, "show", &["--format=csv"]).ended(0);
+    let cells = experiment(&workspace, "show", &["--format=csv"]).ended(0);
+    assert_eq!(rows(&cells)[..2], ["clients,protocol,runs,failed,delay", "2,'=push,2,0,0.002 ± 0"]);
+    assert!(workspace.read(&format!("{RESULTS}/plot-1.csv")).starts_with("line,clients,delay,margin\n"));
+    let csv = experiment(&workspace, "show", &["--format=tidy"]).ended(0);
     assert_eq!(
         rows(&csv)[..2],
         ["clients,protocol,runs,failed,delay,delay.margin,delay.n", "2,'=push,2,0,0.002,0,2"]

@@ -1,6 +1,6 @@
 //! The mean of a metric over the seeds, with its confidence interval.
 
-use splay_chart::with_margin;
+use splay_chart::{in_detail, with_margin};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
 /// Mean of some runs, and half the width of its 95 % confidence interval.
@@ -36,13 +36,21 @@ impl Estimate {
         });
         Some(Estimate { mean, margin, n: values.len() })
     }
+
+    /// The text with the digits of the summary.
+    pub fn in_detail(&self) -> String {
+        joined(in_detail(self.mean, self.margin))
+    }
 }
 
 impl std::fmt::Display for Estimate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (mean, margin) = with_margin(self.mean, self.margin);
-        if self.margin.is_some() { write!(f, "{mean} ± {margin}") } else { f.write_str(&mean) }
+        f.write_str(&joined(with_margin(self.mean, self.margin)))
     }
+}
+
+fn joined((mean, margin): (String, String)) -> String {
+    if margin.is_empty() { mean } else { format!("{mean} ± {margin}") }
 }
 
 #[cfg(test)]

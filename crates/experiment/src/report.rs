@@ -94,11 +94,11 @@ impl Report<'_> {
         let mut tables: Vec<Table> = specs.iter().map(|spec| self.paper_table(spec, format)).collect();
         if tables.is_empty() {
             tables.push(self.summary(format)?);
-        } else if tables.len() > 1 && format == Format::Csv {
+        } else if tables.len() > 1 && format.is_csv() {
             print_status("CSV holds only the first table; --table chooses another");
             tables.truncate(1);
         }
-        if name.is_none() && format != Format::Csv {
+        if name.is_none() && !format.is_csv() {
             let compared =
                 self.experiment.plots.iter().zip(comparisons).filter(|(_, all)| !all.rows.is_empty());
             tables.extend(compared.map(|(plot, all)| self.comparison(plot, &all.rows)));
@@ -135,6 +135,7 @@ impl Report<'_> {
             write("svg", svg.as_bytes())?;
             write("pdf", &picture.pdf())?;
             write("csv", &chart.csv())?;
+            write("tidy.csv", &chart.tidy_csv())?;
             if has_scripts {
                 write("py", chart.matplotlib().as_bytes())?;
             }

@@ -23,8 +23,16 @@ pub enum Format {
     Markdown,
     /// A `tabular` for a paper.
     Latex,
-    /// One table of plain numbers.
+    /// The cells of the summary as CSV; a `[[table]]` as with tidy.
     Csv,
+    /// CSV of plain numbers, with mean, margin and n apart.
+    Tidy,
+}
+
+impl Format {
+    pub fn is_csv(self) -> bool {
+        matches!(self, Format::Csv | Format::Tidy)
+    }
 }
 
 /// Cells, and headings above groups of columns.
@@ -47,7 +55,7 @@ impl Table {
             Format::Text => aligned(&self.with_one_header()),
             Format::Markdown => markdown(&self.with_one_header()),
             Format::Latex => latex::tabular(self),
-            Format::Csv => csv(&self.with_one_header()),
+            Format::Csv | Format::Tidy => csv(&self.with_one_header()),
         }
     }
 

@@ -327,9 +327,12 @@ impl Archived {
             wrong.push(format!("results/runs.csv lacks {missing} of the runs that the experiment asks for"));
         }
         for (at, plot) in loaded.experiment.plots.iter().enumerate() {
-            let name = format!("{RESULTS}/plot-{}.csv", at + 1);
-            if !are_same_tables(&read_file(&self.folder.join(&name))?, &report.picture(plot)?.0.csv()) {
-                wrong.push(format!("{name} does not follow from the results of the runs"));
+            let (chart, _) = report.picture(plot)?;
+            for (ending, data) in [("csv", chart.csv()), ("tidy.csv", chart.tidy_csv())] {
+                let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
+                if !are_same_tables(&read_file(&self.folder.join(&name))?, &data) {
+                    wrong.push(format!("{name} does not follow from the results of the runs"));
+                }
             }
         }
         for (name, text) in report.table_files() {

@@ -146,10 +146,10 @@ def measure_over_time(runs: list[Run], metric: str, every: float) -> list[Point]
 def counter_over_time(runs: list[Run], counter: str, every: int) -> list[Point]:
     def of_run(run: Run) -> dict[float, float]:
         rows = run.counters.assign(begin=run.counters.seconds.shift(fill_value=0))
-        rows = rows.assign(end=np.ceil(rows.seconds / every) * every, covered=rows.seconds - rows.begin)
+        rows = rows.assign(x=np.floor(rows.seconds / every) * every, covered=rows.seconds - rows.begin)
         rows = rows.iloc[:-1] if counter == "live" else rows
         rows = rows[rows.begin >= run.warm_up]
-        intervals = rows[(rows.end <= run.duration) | (rows.end.nunique() == 1)].groupby("end")
+        intervals = rows.groupby("x")
         if counter == "live":
             return intervals.live.mean().to_dict()
         return (intervals[counter].sum() / intervals.covered.sum()).to_dict()

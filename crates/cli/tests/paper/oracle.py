@@ -126,7 +126,7 @@ def read_csv(source: Any) -> Any:
 
 def check_plot(number: int, plot: dict[str, Any]) -> list[Point]:
     """Returns the expected points in the units of the plot, with the levels of their panel and line."""
-    table = read_csv(FOLDER / f"plot-{number}.csv")
+    table = read_csv(FOLDER / f"plot-{number}.tidy.csv")
     table = table if "panel" in table else table.assign(panel="")[["panel", *table.columns]]
     table = table.rename(columns={table.columns[2]: "x", table.columns[3]: "y"})
     runs_of_plot = having(all_runs(plot.get("warm_up", WARM_UP)), plot["only"])
@@ -203,7 +203,7 @@ def markdown_rows(text: str) -> list[dict[str, str]]:
 
 
 def check_summary(plots: list[dict[str, Any]]) -> None:
-    rows = read_csv(io.StringIO(splay("show", "--format=csv").stdout)).to_dict("records")
+    rows = read_csv(io.StringIO(splay("show", "--format=tidy").stdout)).to_dict("records")
     assert len(rows) == 12, rows
     statuses = read_csv(FOLDER / "runs.csv")
     for row in rows:

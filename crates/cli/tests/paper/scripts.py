@@ -11,7 +11,7 @@ scripts = sorted(Path(sys.argv.pop()).glob("plot-*.py"))
 for script in scripts:
     figure = runpy.run_path(str(script))["figure"]
     assert script.with_suffix(".matplotlib.pdf").stat().st_size > 0
-    table = pd.read_csv(script.with_suffix(".csv"))
+    table = pd.read_csv(script.with_suffix(".tidy.csv"))
     table = table if "panel" in table else table.assign(panel="")[["panel", *table.columns]]
     for axes, (_, rows) in zip(figure.axes, table.groupby("panel", sort=False), strict=True):
         # Steps begin with a point of their own, at 0.

@@ -51,12 +51,7 @@ impl Report<'_> {
         match (&plot.kind, Series::named(name, &measures)) {
             _ if measures.contains(name) => Ok(()),
             (PlotKind::Time { .. } | PlotKind::Key { .. }, Some(Series::Samples(..))) => Ok(()),
-            (PlotKind::Time { every, .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => {
-                let is_whole = every.subsec_nanos() == 0;
-                is_whole
-                    .then_some(())
-                    .ok_or(format!("`every` must be whole seconds for the counter `{name}`"))
-            }
+            (PlotKind::Time { .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => Ok(()),
             _ if names.contains(name) || self.undefined.contains(name) => Err(format!(
                 "`{name}` is a metric with one value for each run, and this plot needs samples or a counter"
             )),

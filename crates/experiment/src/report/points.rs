@@ -82,8 +82,8 @@ impl Intervals {
         statistics(values, statistic, self.whole(duration), self.seconds(1))
     }
 
-    /// A counter per second in each interval, by the number of intervals up to its end. A row has the end of its time and
-    /// the count since the row before.
+    /// A counter per second in each interval, by the number of intervals before it. A row counts as a sample at its time, and
+    /// has the count since the row before.
     pub fn of_counter(self, rows: &[(f64, f64)]) -> Values {
         let rate = |rows: Vec<(i64, f64)>| {
             let time: i64 = rows.iter().map(|row| row.0).sum();
@@ -97,11 +97,7 @@ impl Intervals {
 
     /// The same for the mean of the live instances. The last row counts them after they have been stopped.
     pub fn of_live_instances(self, rows: &[(f64, f64)]) -> Values {
-        let mut intervals = self.rows_by_interval(rows);
-        if let Some(last) = rows.last().and_then(|row| intervals.get_mut(&self.count_up(nanoseconds(row.0))))
-        {
-            last.pop();
-        }
+        let intervals = self.rows_by_interval(&rows[..rows.len().saturating_sub(1)]);
         let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
         intervals.into_iter().filter_map(|(number, rows)| Some((number, live(rows)?))).collect()
     }
@@ -113,12 +109,8 @@ impl Intervals {
         for &(seconds, value) in rows {
             let start = std::mem::replace(&mut end, nanoseconds(seconds));
             if start >= self.warm_up {
-                intervals.entry(self.count_up(end)).or_default().push((end - start, value));
+                intervals.entry((end + CLOCK_TICK) / self.length).or_default().push((end - start, value));
             }
-        }
-        // A rate from the last instants of a run would be a spike.
-        if intervals.len() > 1 {
-            intervals.retain(|number, _| *number <= (end + CLOCK_TICK) / self.length);
         }
         intervals
     }
@@ -196,15 +188,15 @@ mod tests {
     }
 
     #[test]
-    fn counters_are_rates_in_whole_intervals() {
-        let rows = [(1.0, 10.0), (2.0, 20.0), (3.0, 30.0), (4.0, 50.0), (4.2, 2.0)];
-        assert_eq!(intervals(1000, 2000).of_counter(&rows), [(3, 30.0), (4, 50.0)].into());
-        assert_eq!(intervals(2000, 0).of_counter(&rows), [(1, 15.0), (2, 40.0)].into());
-        assert_eq!(intervals(1000, 0).of_counter(&[(0.25, 5.0)]), [(1, 20.0)].into());
+    fn counters_are_rates_over_the_time_that_their_rows_cover() {
+        let rows = [(1.0, 10.0), (2.0, 20.0), (3.0, 30.0), (4.0, 50.0), (4.25, 10.0)];
+        assert_eq!(intervals(1000, 2000).of_counter(&rows), [(3, 30.0), (4, 48.0)].into());
+        assert_eq!(intervals(2000, 0).of_counter(&rows), [(0, 10.0), (1, 25.0), (2, 48.0)].into());
+        assert_eq!(intervals(1000, 0).of_counter(&[(0.25, 5.0)]), [(0, 20.0)].into());
         // After an hour, a row of a testbed covers a minute.
         assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
         let live = [(1.0, 4.0), (2.0, 6.0), (3.0, 8.0), (4.0, 0.0)];
-        assert_eq!(intervals(2000, 0).of_live_instances(&live), [(1, 5.0), (2, 8.0)].into());
+        assert_eq!(intervals(2000, 0).of_live_instances(&live), [(0, 4.0), (1, 7.0)].into());
     }
 
     #[test]

@@ -12,7 +12,6 @@ use super::view::{View, level_in};
 use crate::comparison::{Compared, Comparison};
 use crate::decimal::{floor, is_close};
 use crate::design::Combination;
-use crate::metrics::Series;
 use crate::plot::{PlotKind, ReferenceSource, Tolerance};
 use crate::reference::{compute, read_rows};
 
@@ -180,8 +179,7 @@ impl References<'_> {
             PlotKind::Versus { .. } => interpolate(points, x),
             PlotKind::Time { every, .. } => {
                 let length = every.as_secs_f64() * plot.x.times;
-                let is_at_end = matches!(self.view.series, Some(Series::Counter(_)));
-                at(length * if is_at_end { -floor(-x / length) } else { floor(x / length) })
+                at(length * floor(x / length))
             }
             PlotKind::Distribution { .. } => or_zero(last_up_to(x).map(|point| point.y)),
             PlotKind::Histogram { bin, .. } => or_zero(at(bar_of(x, bin * plot.x.times))),

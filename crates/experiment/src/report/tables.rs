@@ -28,6 +28,17 @@ struct Means {
     rows: Vec<Row>,
 }
 
+/// The way in which a table writes a mean.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Notation {
+    /// `0.0236 ± 0.0025`, for a paper.
+    Rounded,
+    /// `0.02363 ± 0.002543`.
+    Detailed,
+    /// Three columns with all digits.
+    Apart,
+}
+
 struct Row {
     levels: Vec<String>,
     /// The first is the n of all means that show none of their own.
@@ -99,7 +110,12 @@ impl Report<'_> {
             if has_labels { Heading::of_factor(experiment, name, None) } else { Heading::plain(name) }
         };
         let factors = factors.iter().map(heading).collect();
-        Ok(Means { factors, counts: &["runs", "failed"], groups: Vec::new(), metrics, rows }.table(format))
+        let notation = match format {
+            Format::Text | Format::Csv => Notation::Detailed,
+            Format::Markdown | Format::Latex => Notation::Rounded,
+            Format::Tidy => Notation::Apart,
+        };
+        Ok(Means { factors, counts: &["runs", "failed"], groups: Vec::new(), metrics, rows }.table(notation))
     }
 
     /// The metrics of the summary, with the warm-up after which the plots show them.
@@ -151,7 +167,7 @@ impl Report<'_> {
         let means = Means {
             factors: down.iter().map(of_factor).collect(),
             // CSV has an n for each mean.
-            counts: if format == Format::Csv { &[] } else { &["n"] },
+            counts: if format.is_csv() { &[] } else { &["n"] },
             groups: above
                 .iter()
                 .flat_map(|factor| groups.iter().map(|group| factor.level_above(group[0])))
@@ -159,7 +175,7 @@ impl Report<'_> {
             metrics: spec.columns.iter().map(of_metric).collect(),
             rows: self.in_order_of_axes(&planned, &down).into_iter().map(row).collect(),
         };
-        means.table(format)
+        means.table(if format.is_csv() { Notation::Apart } else { Notation::Rounded })
     }
 
     /// The different levels of these factors: quantities ascending, names in the order of the file.
@@ -190,7 +206,7 @@ impl Report<'_> {
 }
 
 impl Means {
-    fn table(&self, format: Format) -> Table {
+    fn table(&self, notation: Notation) -> Table {
         let factors = self.factors.iter().map(|factor| factor.text.clone());
         let mut header: Vec<String> =
             factors.chain(self.counts.iter().map(|count| (*count).to_owned())).collect();
@@ -210,15 +226,15 @@ impl Means {
         }
         groups.retain(|(_, span)| *span > 0 && !self.groups.is_empty());
         let mut table = Table { groups, rows: vec![header] };
-        if format == Format::Csv {
+        if notation == Notation::Apart {
             let names = table.with_one_header().remove(0);
             table = Table::from(vec![csv_header(names, self.factors.len() + self.counts.len())]);
         }
-        table.rows.extend(self.rows.iter().map(|row| self.cells(row, format)));
+        table.rows.extend(self.rows.iter().map(|row| self.cells(row, notation)));
         table
     }
 
-    fn cells(&self, row: &Row, format: Format) -> Vec<String> {
+    fn cells(&self, row: &Row, notation: Notation) -> Vec<String> {
         let levels = self.factors.iter().zip(&row.levels).map(|(factor, level)| factor.level(level));
         let counts = row.counts.iter().take(self.counts.len()).map(usize::to_string);
         let mut cells: Vec<String> = levels.chain(counts).collect();
@@ -228,15 +244,18 @@ impl Means {
                 margin: one.margin.map(|margin| margin * times),
                 ..one
             });
-            match (format, scaled) {
-                (Format::Csv, None) => cells.extend(["", "", "0"].map(str::to_owned)),
-                (Format::Csv, Some(Estimate { mean, margin, n })) => {
+            let text = |mean: Estimate| {
+                if notation == Notation::Detailed { mean.in_detail() } else { mean.to_string() }
+            };
+            match (notation, scaled) {
+                (Notation::Apart, None) => cells.extend(["", "", "0"].map(str::to_owned)),
+                (Notation::Apart, Some(Estimate { mean, margin, n })) => {
                     let margin = margin.map(|margin| margin.to_string()).unwrap_or_default();
                     cells.extend([mean.to_string(), margin, n.to_string()]);
                 }
                 (_, None) => cells.push(MISSING.to_owned()),
-                (_, Some(mean)) if mean.n == row.counts[0] => cells.push(mean.to_string()),
-                (_, Some(mean)) => cells.push(format!("{mean} (n = {})", mean.n)),
+                (_, Some(mean)) if mean.n == row.counts[0] => cells.push(text(mean)),
+                (_, Some(mean)) => cells.push(format!("{} (n = {})", text(mean), mean.n)),
             }
         }
         cells

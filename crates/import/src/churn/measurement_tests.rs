@@ -277,13 +277,16 @@ fn headers_name_columns() {
 fn titles_and_headers_decide_units_and_directions() {
     for (text, expected) in [
         ("# times in minutes\nhost,start,end\na,0,10\nb,5,30\n", &["0 600", "300"][..]),
-        ("host,date,status\na,20260228,up\na,20260301,down\na,20260302,up\n", &["0 86400 172800"]),
         (
-            "host,time,status\na,20260301100000,up\na,20260301110000,down\na,20260301120000,up\n",
+            "host,date,status\na,20260228,up\na,20260301,down\na,20260302,up\na,20260303,up\n",
+            &["0 86400 172800"],
+        ),
+        (
+            "host,time,status\na,20260301100000,up\na,20260301110000,down\na,20260301120000,up\na,20260301130000,up\n",
             &["0 3600 7200"],
         ),
-        ("Rechner;Ausfall von;Ausfall bis\nb;0;10\na;60;120\n", &["0 60 120", "10"]),
-        ("time,a,total\n0,1,1\n60,0,0\n90,1,1\n", &["0 60 90"]),
+        ("Rechner;Ausfall von;Ausfall bis\nb;0;10\na;60;120\nb;150;200\n", &["0 60 120", "10 150"]),
+        ("time,a,total\n0,1,1\n60,0,0\n90,1,1\n99,1,1\n", &["0 60 90"]),
     ] {
         assert_eq!(trace(text), expected, "{text}");
     }
