@@ -386,7 +386,7 @@ only = { size = 4 }
         "{near:#?}"
     );
     assert!(near.err.contains("paper.csv: `total` by `size` and `app`; 5 values"), "{near:#?}");
-    let panels = workspace.read("runs/experiments/cost/plot-2.csv");
+    let panels = workspace.read("runs/experiments/cost/plot-2.tidy.csv");
     assert!(panels.starts_with("panel,line,key,cost,margin,n,source\ncheap,,1,1,,1,measured\n"), "{panels}");
     assert!(workspace.read("runs/experiments/cost/report.html").contains("<h1>Costs</h1>"));
 

@@ -138,3 +138,11 @@ fn a_doubtful_formula_is_an_error() {
         formula(factors, plot, text).ended(4).said(message);
     }
 }
+
+#[test]
+fn a_counter_is_compared_in_the_second_that_it_covers() {
+    let body = "events.sleep(2.5) socket.udp():sendto('x', job.me.ip, 9) events.sleep(2)";
+    let keys = "plot = [{ x = 'time', y = 'messages', reference = 'exact.csv', tolerance = 0 }]";
+    let exact = "seconds,messages\n1.5,0\n2.5,1\n3.5,0\n";
+    Study::with_files(body, keys, &[("exact.csv", exact)], &[]).ended(0).said("3 of 3 values");
+}

@@ -94,8 +94,7 @@ enum TopologyCommand {
         #[command(flatten)]
         source: Source,
         /// Two sites, given as positions of instances.
-        #[arg(value_names = ["A", "B"], num_args = 2, action = clap::ArgAction::Set)]
-        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
         sites: Vec<u32>,
         /// Print JSON.
         #[arg(long)]
@@ -109,8 +108,7 @@ enum TopologyCommand {
         #[command(flatten)]
         source: Source,
         /// Mark the path between these two sites.
-        #[arg(value_names = ["A", "B"], num_args = 2, action = clap::ArgAction::Set)]
-        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
         sites: Vec<u32>,
         /// Write the picture to this file [default: standard output].
         #[arg(short, long, value_name = "FILE.svg")]

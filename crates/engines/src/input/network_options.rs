@@ -72,11 +72,11 @@ pub struct NetworkOptions {
     /// Drop this fraction of the packets, such as 1% or 0.01.
     ///
     /// TCP retransmits them.
-    #[arg(long, value_name = "FRACTION", value_parser = |text: &str| OptionValue::read(text, share))]
+    #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
     #[arg(help_heading = "Network")]
     loss: Option<OptionValue<f64>>,
     /// Duplicate this fraction of the datagrams.
-    #[arg(long, value_name = "FRACTION", value_parser = |text: &str| OptionValue::read(text, share))]
+    #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
     #[arg(help_heading = "Network", hide_short_help = true)]
     duplicate: Option<OptionValue<f64>>,
     /// Limit each instance's upload and download to this rate, such as 10Mbps.

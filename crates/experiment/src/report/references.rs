@@ -12,6 +12,7 @@ use super::view::{View, level_in};
 use crate::comparison::{Compared, Comparison};
 use crate::decimal::{floor, is_close};
 use crate::design::Combination;
+use crate::metrics::Series;
 use crate::plot::{PlotKind, ReferenceSource, Tolerance};
 use crate::reference::{compute, read_rows};
 
@@ -179,7 +180,10 @@ impl References<'_> {
             PlotKind::Versus { .. } => interpolate(points, x),
             PlotKind::Time { every, .. } => {
                 let length = every.as_secs_f64() * plot.x.times;
-                at(length * floor(x / length))
+                // The row of a counter has the end of its second.
+                let is_counter = matches!(self.view.series, Some(Series::Counter(_)));
+                let time = if is_counter { -floor(-x / plot.x.times) * plot.x.times } else { x };
+                at(length * floor(time / length))
             }
             PlotKind::Distribution { .. } => or_zero(last_up_to(x).map(|point| point.y)),
             PlotKind::Histogram { bin, .. } => or_zero(at(bar_of(x, bin * plot.x.times))),
