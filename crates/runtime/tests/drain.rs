@@ -19,6 +19,8 @@ fn a_poll_returns_if_the_last_datagram_is_due_at_its_start() {
     for _ in 0..15 {
         driver.send_to(socket, &[0; 1000], receiver.local_addr().unwrap()).unwrap();
     }
+    // The report of the limit would end the next poll.
+    driver.poll(Some(Duration::ZERO), &mut Vec::new()).unwrap();
     driver.close(socket);
     std::thread::sleep(Duration::from_millis(200));
 
