@@ -22,7 +22,8 @@ Graph.__index = Graph
 
 --- Makes a graph from the links of each node. A link is the position of another node. With `list`,
 --- links can have every form of `view.links`. Gaps, `false`, links of a node to itself, repeated
---- links and links to nodes outside the list do not count.
+--- links and links to nodes outside the list do not count. A node without an entry in `links` has
+--- no links; `without` removes it.
 ---
 --- `graph.new({ { job.nodes[2] }, {}, { job.nodes[2] } }, job.nodes).indegrees  --> { 0, 2, 0 }`
 ---
@@ -98,7 +99,8 @@ end
 --- `splay.measure`: the `indegree` of each node and its standard `deviation`, `clustering`, `path`,
 --- `diameter`, and `outside`: the fraction of nodes outside the largest connected component. For
 --- each percentage in `removed`, `outside` has a sample after removing that many random nodes;
---- the percentage is its key. Links have the forms of `view.links`, or are positions in the job.
+--- the percentage is its key, so plot it with `x = "key"`. Links have the forms of `view.links`, or
+--- are positions in the job.
 ---
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`

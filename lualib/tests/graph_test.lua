@@ -70,6 +70,8 @@ describe("graph", function()
     refused({ { node } }).errors "needs the argument `list`"
     refused({ a = {} }).errors "the keys of `links` must be positions from 1"
     refused({ {}, {} }, { node }).errors "`links` has 2 nodes, and `list` only 1"
+    local pair = graph.new { { 2 }, {} }
+    expect(function() pair:without { [2] = true } end).errors "each value must be a position"
     refused({}, { node, node }).errors "elements 1 and 2 of `list` are the same node"
   end)
 end)

@@ -36,6 +36,8 @@ pub struct Point {
     pub n: Option<usize>,
     /// Level of the factor [`Chart::along`].
     pub label: Option<String>,
+    /// Values are missing before it, so no line leads to it.
+    pub follows_gap: bool,
 }
 
 impl Point {
@@ -92,6 +94,13 @@ pub struct Line {
     pub source: Source,
     /// For a reference: index in [`Panel::lines`] of the measured line whose colour it takes.
     pub follows: Option<usize>,
+}
+
+impl Line {
+    /// Its points, divided at the gaps.
+    fn pieces(&self) -> impl Iterator<Item = &[Point]> {
+        self.points.chunk_by(|_, next| !next.follows_gap)
+    }
 }
 
 /// Where a line comes from.

@@ -32,7 +32,8 @@ pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, pan
             paths.into_iter().for_each(|path| picture.add_path(path, look.stroke));
         }
         // A curve of a single point has no length.
-        if let ([point], Style::Curve, None) = (&line.points[..], chart.style, look.mark) {
+        for piece in line.pieces() {
+            let ([point], Style::Curve, None) = (piece, chart.style, look.mark) else { continue };
             let dot = frame.pixel(point.x, point.y).filter(|at| frame.contains(*at));
             let paint = Paint::Fill(look.stroke.colour);
             picture.shapes.extend(dot.map(|at| Shape::Circle(at, look.stroke.width, paint)));
@@ -61,7 +62,10 @@ fn corners(line: &Line, style: Style, frame: &Frame) -> Vec<Option<Pixel>> {
         (Source::Measured, Style::Bars(width)) => {
             bars(&line.points, width).into_iter().map(from_edge).collect()
         }
-        _ => line.points.iter().map(|point| frame.pixel(point.x, point.y)).collect(),
+        _ => {
+            let pixel = |point: &Point| frame.pixel(point.x, point.y);
+            line.pieces().flat_map(|piece| piece.iter().map(pixel).chain([None])).collect()
+        }
     }
 }
 

@@ -28,9 +28,11 @@ def column(rows: list[dict[str, str]], name: str) -> list[float]:
 
 
 def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
+    for gap in reversed(style.pop("gaps", [])):  # an empty row interrupts the line
+        rows.insert(gap, {})
     y = column(rows, Y["column"])
     if CATEGORIES:
-        x = [float(list(CATEGORIES).index(row[X["column"]])) for row in rows]
+        x = [float(list(CATEGORIES).index(row[X["column"]]) if row else "nan") for row in rows]
     else:
         x = column(rows, X["column"])
     if "edgecolor" in style:
@@ -38,7 +40,9 @@ def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
     if "drawstyle" in style:  # steps rise from 0
         return axes.plot(x[:1] + x, [0.0][: len(x)] + y, **style)[0]
     if "marker" not in style:
-        return axes.plot(x, y, **style)[0]
+        has_row = [False, *map(bool, rows), False]
+        is_single = [not before and not after for before, after in zip(has_row, has_row[2:])]
+        return axes.plot(x, y, marker="." if any(is_single) else "", markevery=is_single or None, **style)[0]
     # The labels of neighbouring lines are on opposite sides.
     offset, side = ((-3, 3), "right") if len(axes.lines) % 2 else ((3, -8), "left")
     text = {"textcoords": "offset points", "ha": side, "color": style["color"], "size": 6.3, "parse_math": False}
@@ -53,12 +57,13 @@ plt.rcParams.update({"font.size": 7.5, "pdf.fonttype": 42, "axes.formatter.useof
 figure = plt.figure(figsize=INCHES, layout="constrained")
 handles = {}
 for number, (heading, lines) in enumerate(PANELS, start=1):
-    axes = figure.add_subplot(*GRID, number, title=heading)
+    first = figure.axes[0] if figure.axes else None
+    axes = figure.add_subplot(*GRID, number, title=heading, sharex=first, sharey=first)
     for cells, style in lines:
         rows = [row for row in table if cells.items() <= row.items()]
         handles[style["label"]] = draw(axes, rows, style)
-    axes.set(xscale=X["scale"], xlim=X["range"], xlabel=X["label"])
-    axes.set(yscale=Y["scale"], ylim=Y["range"])
+    axes.set(xscale=X["scale"], yscale=Y["scale"], xlabel=X["label"])
+    axes.set(**{key: axis["range"] for key, axis in [("xlim", X), ("ylim", Y)] if axis["range"]})
     axes.set_ylabel(Y["label"], wrap=True)
     if CATEGORIES:
         axes.set_xticks(range(len(CATEGORIES)), CATEGORIES.values(), rotation=X["rotation"])

@@ -99,18 +99,22 @@ impl Chart {
             style.push(("markersize", format!("{:.1}", 2.0 * look.radius() * POINTS)));
             style.extend(is_open.then(|| ("fillstyle", literal("none"))));
         }
+        if line.pieces().count() > 1 {
+            let gaps = line.points.iter().enumerate().filter(|(_, point)| point.follows_gap);
+            style.push(("gaps", format!("[{}]", joined(gaps.map(|(row, _)| row.to_string())))));
+        }
         joined(style.iter().map(|(key, value)| format!("\"{key}\": {value}")))
     }
 }
 
 fn axis(column: &str, axis: &ChartAxis, scale: &Scale) -> String {
     let kind = if scale.is_log { "log" } else { "linear" };
+    // Without a range, the axis fits the data of later runs too.
+    let range = axis.range.map_or("None".to_owned(), |_| format!("({:?}, {:?})", scale.first, scale.last));
     format!(
-        "\"column\": {}, \"label\": {}, \"scale\": \"{kind}\",\n     \"range\": ({:?}, {:?})",
+        "\"column\": {}, \"label\": {}, \"scale\": \"{kind}\",\n     \"range\": {range}",
         literal(column),
-        shown(&axis.label),
-        scale.first,
-        scale.last
+        shown(&axis.label)
     )
 }
 

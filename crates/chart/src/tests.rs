@@ -197,6 +197,14 @@ fn first_paths(chart: &Chart) -> Vec<Vec<(f64, f64)>> {
 }
 
 #[test]
+fn no_line_crosses_a_gap() {
+    let point = |x: f64| Point { follows_gap: x == 5.0, ..Point::new(x, x) };
+    let chart = Chart::curve("", ["seconds", "delay"], [1.0, 2.0, 5.0, 6.0].map(point).into());
+    assert_eq!(first_paths(&chart).iter().map(Vec::len).collect::<Vec<_>>(), [2, 2]);
+    assert!(chart.matplotlib().contains("\"gaps\": [2]"));
+}
+
+#[test]
 fn bars_stand_on_a_logarithmic_axis() {
     let points = vec![Point::new(10.0, 0.9), Point::new(20.0, 0.09), Point::new(40.0, 0.01)];
     let mut chart = Chart { style: Style::Bars(1.0), ..Chart::curve("", ["degree", "share"], points) };

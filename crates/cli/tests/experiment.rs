@@ -392,10 +392,7 @@ only = { size = 4 }
 
     workspace.write("paper.csv", "size,app,total\n1,cheap,100\n4,dear,5000\n");
     let far = experiment(&workspace, &["show", "cost.toml", "--format", "latex"]).ended(1);
-    assert!(
-        far.err.contains("plot 1: 1 of 2 values within 5 % of the reference; 1 further away"),
-        "{far:#?}"
-    );
+    assert!(far.err.contains("plot 1: 1 of 2 values within 5 % of the reference; 1 differs"), "{far:#?}");
     assert!(far.out.contains("  dear & 4 & 5000 & 6000 ! \\\\\n"), "{far:#?}");
     workspace.write("paper.csv", "size,apps,total\n1,cheap,many\n");
     let wrong = experiment(&workspace, &["show", "cost.toml"]).ended(4);

@@ -13,6 +13,7 @@ mod experiment_files;
 mod experiment_numbers;
 mod experiment_processes;
 mod experiment_references;
+mod experiment_verdicts;
 mod explore;
 mod faults;
 mod figures;

@@ -17,6 +17,7 @@ use splay_engines::input::program_files::read_file;
 use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::engine::Engine;
+use crate::file::is_shipped;
 use crate::loaded::Loaded;
 use crate::report::Report;
 use crate::store::DEFINITIONS;
@@ -30,8 +31,8 @@ pub const RESULTS: &str = "results";
 pub const INDEX: &str = "results/archive.json";
 
 /// Results that belong into the archive, if they are there.
-const TABLES: [&str; 5] =
-    ["runs.csv", "samples.csv.gz", "counters.csv.gz", "instances.csv.gz", "report.html"];
+const TABLES: [&str; 6] =
+    ["runs.csv", "samples.csv.gz", "counters.csv.gz", "instances.csv.gz", "comparison.json", "report.html"];
 
 #[derive(Debug, Args)]
 pub struct PackArgs {
@@ -49,11 +50,17 @@ pub struct Index {
     pub experiment: String,
     /// See [`DEFINITIONS`].
     pub definitions: u32,
+    /// The release that drew the plots. Archives of release 0.2.0 have none.
+    #[serde(default)]
+    pub packed_by: String,
     /// Names of the metrics, in the order of their columns in runs.csv.
     pub figures: Vec<String>,
     /// By run: the release that made it. Archives of release 0.2.0 have none.
     #[serde(default)]
     pub releases: BTreeMap<String, String>,
+    /// By run: the path of its program, which errors of Lua contain. Shipped programs have none.
+    #[serde(default)]
+    pub program_names: BTreeMap<String, String>,
     /// The folder in the archive from which the programs find their files. `None`: they read none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub working_folder: Option<PathBuf>,
@@ -98,7 +105,18 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let releases = report.records.iter().map(|record| (record.id.clone(), record.version.clone())).collect();
     let (file, working_folder) =
         (sources.experiment.to_string_lossy().into_owned(), sources.working_folder.clone());
-    let index = Index { experiment: file, definitions: DEFINITIONS, figures, releases, working_folder };
+    let own = loaded.finished().filter(|(run, _)| !is_shipped(&run.app));
+    let program_names =
+        own.filter_map(|(_, record)| Some((record.id, record.command.get(2)?.clone()))).collect();
+    let index = Index {
+        experiment: file,
+        definitions: DEFINITIONS,
+        packed_by: env!("CARGO_PKG_VERSION").to_owned(),
+        figures,
+        releases,
+        program_names,
+        working_folder,
+    };
     let versions =
         Vec::from_iter(BTreeSet::from_iter(index.releases.values().map(String::as_str))).join(" and ");
     let index = serde_json::to_vec_pretty(&index).expect("plain data always has a JSON form");

@@ -14,6 +14,7 @@ use crate::check::CommandLine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
 use crate::store::Store;
+use crate::variant::Variant;
 
 /// Folder with the paths of all files whose experiments have runs in the same folder: files of one name share it.
 const FILES: &str = "files";
@@ -42,7 +43,12 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
     for file in files(&loaded.store).iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.
         let store = Store::new(&args.file.runs, &loaded.store.name());
-        wanted.extend(Loaded::of(Experiment::load(file)?, store, cli)?.planned.into_iter().map(|run| run.id));
+        wanted.extend(
+            Loaded::of(Experiment::load(file, Variant::default())?, store, cli)?
+                .planned
+                .into_iter()
+                .map(|run| run.id),
+        );
     }
     let runs = loaded.store.run("");
     let stale = fs::read_dir(&runs).into_iter().flatten().flatten().map(|entry| entry.path());

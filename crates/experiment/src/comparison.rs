@@ -1,17 +1,50 @@
 //! The comparison of a plot with its references, and its verdict. Pure.
 
-use crate::plot::Tolerance;
+use splay_chart::{Point, number};
+
+use crate::tolerance::{Difference, Tolerance};
 
 /// A value of a reference, and the measured one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Compared {
+    /// Index of the reference in its plot.
+    pub source: usize,
     pub panel: String,
     pub line: String,
     pub x: String,
     pub reference: f64,
     /// `None`: the runs are planned, but none has a value.
-    pub measured: Option<f64>,
-    pub is_near: bool,
+    pub measured: Option<Point>,
+    pub verdict: Verdict,
+}
+
+/// The judgement of one value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    NotMeasured,
+    /// Beyond the tolerance, and the file does not expect it.
+    Differs,
+    /// Beyond the tolerance, as the file declares with this cause.
+    Declared(String),
+    Agrees,
+    /// The plot has no tolerance, or the reference is unverified.
+    None,
+}
+
+impl Verdict {
+    pub fn word(&self) -> &'static str {
+        match self {
+            Verdict::NotMeasured => "not measured",
+            Verdict::Differs => "differs",
+            Verdict::Declared(_) => "differs, as declared",
+            Verdict::Agrees => "agrees",
+            Verdict::None => "",
+        }
+    }
+
+    pub fn is_failure(&self) -> bool {
+        matches!(self, Verdict::NotMeasured | Verdict::Differs)
+    }
 }
 
 /// The result of comparing a plot with all of its references.
@@ -20,50 +53,78 @@ pub struct Comparison {
     /// The rows of its table. Of a formula along a curve, these are only the furthest points.
     pub rows: Vec<Compared>,
     pub tolerance: Option<Tolerance>,
-    near: usize,
-    far: usize,
-    unmeasured: usize,
+    declared: Vec<Difference>,
+    /// One for each value that was judged.
+    verdicts: Vec<Verdict>,
     /// Rows of files that belong to no run of the plot.
     pub not_planned: usize,
 }
 
 impl Comparison {
-    pub fn new(tolerance: Option<Tolerance>) -> Comparison {
-        Comparison { tolerance, ..Comparison::default() }
+    pub fn new(tolerance: Option<Tolerance>, declared: &[Difference]) -> Comparison {
+        Comparison { tolerance, declared: declared.to_vec(), ..Comparison::default() }
     }
 
-    /// Counts a pair of values. Returns whether they are near each other, which all are without a tolerance.
-    pub fn judge(&mut self, reference: f64, measured: Option<f64>) -> bool {
-        let is_near =
-            self.tolerance.is_none_or(|most| measured.is_some_and(|value| most.allows(reference, value)));
-        match measured {
-            None => self.unmeasured += 1,
-            Some(_) if is_near => self.near += 1,
-            Some(_) => self.far += 1,
-        }
-        is_near
+    /// Judges and counts a pair of values.
+    pub fn judge(&mut self, reference: f64, measured: Option<f64>) -> Verdict {
+        let Some(tolerance) = self.tolerance else { return Verdict::None };
+        let verdict = match measured {
+            None => Verdict::NotMeasured,
+            Some(value) if tolerance.allows(reference, value) => Verdict::Agrees,
+            Some(value) => {
+                // A file has the reference with the digits of the table.
+                let applies = |known: &&Difference| {
+                    number(known.reference) == number(reference) && tolerance.allows(known.measured, value)
+                };
+                let known = self.declared.iter().find(applies);
+                known.map_or(Verdict::Differs, |known| Verdict::Declared(known.cause.clone()))
+            }
+        };
+        self.verdicts.push(verdict.clone());
+        verdict
+    }
+
+    /// The number of values with a verdict of this kind.
+    pub fn count(&self, kind: &Verdict) -> usize {
+        self.verdicts.iter().filter(|verdict| verdict.word() == kind.word()).count()
     }
 
     pub fn has_failed(&self) -> bool {
-        self.tolerance.is_some() && (self.near == 0 || self.far > 0 || self.unmeasured > 0)
+        self.tolerance.is_some()
+            && (self.verdicts.is_empty() || self.verdicts.iter().any(Verdict::is_failure))
     }
 
     /// The verdict in one line; `None` without a tolerance.
     pub fn verdict(&self) -> Option<String> {
-        let (tolerance, near) = (self.tolerance?, self.near);
-        let mut verdict = match near + self.far + self.unmeasured {
+        let (tolerance, near) = (self.tolerance?, self.count(&Verdict::Agrees));
+        let mut verdict = match self.verdicts.len() {
             0 => "no value was compared with the reference".to_owned(),
             all => format!("{near} of {all} values within {tolerance} of the reference"),
         };
-        let rows = if self.not_planned == 1 { "row not planned" } else { "rows not planned" };
-        for (count, what) in
-            [(self.far, "further away"), (self.unmeasured, "not measured"), (self.not_planned, rows)]
-        {
+        for (count, one, several) in [
+            (self.count(&Verdict::Differs), "differs", "differ"),
+            (self.count(&Verdict::Declared(String::new())), "differs, as declared", "differ, as declared"),
+            (self.count(&Verdict::NotMeasured), "not measured", "not measured"),
+            (self.not_planned, "row not planned", "rows not planned"),
+        ] {
             if count > 0 {
-                verdict += &format!("; {count} {what}");
+                verdict += &format!("; {count} {}", if count == 1 { one } else { several });
             }
         }
         Some(verdict)
+    }
+
+    /// The causes of the declared differences that occurred, each once.
+    pub fn causes(&self) -> Vec<&str> {
+        let mut causes = Vec::new();
+        for verdict in &self.verdicts {
+            if let Verdict::Declared(cause) = verdict
+                && !causes.contains(&cause.as_str())
+            {
+                causes.push(cause.as_str());
+            }
+        }
+        causes
     }
 }
 
@@ -73,13 +134,19 @@ mod tests {
 
     #[test]
     fn only_a_complete_comparison_passes() {
+        let declared = [
+            Difference { reference: 100.0, measured: 50.0, cause: "no disk".to_owned() },
+            Difference { reference: 101.0, measured: 70.0, cause: "of another value".to_owned() },
+        ];
         for (measured, has_failed, verdict) in [
             (&[Some(95.0), Some(105.0)][..], false, "2 of 2 values within 5 % of the reference"),
-            (&[Some(100.0), Some(106.0)], true, "1 of 2 values within 5 % of the reference; 1 further away"),
+            (&[Some(100.0), Some(106.0)], true, "1 of 2 values within 5 % of the reference; 1 differs"),
             (&[Some(100.0), None], true, "1 of 2 values within 5 % of the reference; 1 not measured"),
             (&[], true, "no value was compared with the reference"),
+            (&[Some(52.0)], false, "0 of 1 values within 5 % of the reference; 1 differs, as declared"),
+            (&[Some(53.0), Some(70.0)], true, "0 of 2 values within 5 % of the reference; 2 differ"),
         ] {
-            let mut comparison = Comparison::new(Some(Tolerance::Relative(0.05)));
+            let mut comparison = Comparison::new(Tolerance::parse("5%"), &declared);
             for value in measured {
                 comparison.judge(100.0, *value);
             }
@@ -88,6 +155,6 @@ mod tests {
                 (has_failed, verdict)
             );
         }
-        assert!(!Comparison::new(None).has_failed());
+        assert!(!Comparison::new(None, &[]).has_failed());
     }
 }

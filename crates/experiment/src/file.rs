@@ -14,9 +14,11 @@ use crate::design::Design;
 use crate::engine::Engine;
 use crate::factor::{Factor, Role};
 use crate::level::Levels;
-use crate::plot::{Plot, PlotKind};
+use crate::origin::Origin;
+use crate::plot::{Plot, PlotKind, Reference};
 use crate::source::{Lines, in_order, text_of};
 use crate::table_spec::{TableSpec, read_tables};
+use crate::variant::Variant;
 
 /// An experiment: a program, what varies, and the plots of it.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -24,6 +26,11 @@ pub struct Experiment {
     /// The experiment's file.
     pub path: PathBuf,
     pub title: Option<String>,
+    pub variant: Variant,
+    /// The name of the file's control.
+    pub control: Option<String>,
+    /// The ways in which the experiment departs from that of its references.
+    pub deviations: Vec<String>,
     pub engine: Engine,
     /// Every combination of levels runs with each of these.
     pub seeds: Vec<u64>,
@@ -41,16 +48,16 @@ pub struct Experiment {
 }
 
 impl Experiment {
-    pub fn load(path: &Path) -> Result<Experiment, Failure> {
-        Experiment::parse(path, &read_toml_file(path)?, true)
+    pub fn load(path: &Path, variant: Variant) -> Result<Experiment, Failure> {
+        Experiment::parse(path, &read_toml_file(path)?, variant, true)
     }
 
     /// Reads what decides the runs alone. Release 0.1.0 accepted plots that mix the levels of a factor.
     pub fn load_without_plots(path: &Path) -> Result<Experiment, Failure> {
-        Experiment::parse(path, &read_toml_file(path)?, false)
+        Experiment::parse(path, &read_toml_file(path)?, Variant::default(), false)
     }
 
-    fn parse(path: &Path, text: &str, has_plots: bool) -> Result<Experiment, Failure> {
+    fn parse(path: &Path, text: &str, variant: Variant, has_plots: bool) -> Result<Experiment, Failure> {
         let lines = Lines { path, text };
         let table = DeTable::parse(text).map_err(|error| {
             let line = error.span().map_or(1, |span| lines.at(span.start));
@@ -62,9 +69,32 @@ impl Experiment {
                 .map(|c| format!("; the line has U+{:04X}: type a plain space or quote", u32::from(c)));
             lines.error(line, format!("{message}{}", hint.unwrap_or_default()))
         })?;
-        let mut experiment = Experiment { path: path.to_owned(), seeds: vec![1], ..Experiment::default() };
-        let mut tables = None;
-        for (key, value) in in_order(table.get_ref()) {
+        let table = table.into_inner();
+        if let Some(name) = variant.missing_in(&table) {
+            return Err(Failure::Usage(format!("--{name}: {} has no [{name}]", path.display())));
+        }
+        let experiment = Experiment::read(&lines, table.clone(), variant, has_plots)?;
+        // Mistakes in the other forms show at once too.
+        for other in
+            Variant::ALL.into_iter().filter(|other| *other != variant && other.missing_in(&table).is_none())
+        {
+            Experiment::read(&lines, table.clone(), other, has_plots)?;
+        }
+        Ok(experiment)
+    }
+
+    fn read(
+        lines: &Lines<'_>,
+        mut table: DeTable<'_>,
+        variant: Variant,
+        has_plots: bool,
+    ) -> Result<Experiment, Failure> {
+        let path = lines.path;
+        let control = variant.apply(lines, &mut table)?;
+        let mut experiment =
+            Experiment { path: path.to_owned(), seeds: vec![1], variant, control, ..Experiment::default() };
+        let (mut tables, mut origins) = (None, Vec::new());
+        for (key, value) in in_order(&table) {
             let line = lines.of(key);
             let table = |example: &str| match value.get_ref() {
                 DeValue::Table(table) => Ok(in_order(table)),
@@ -76,13 +106,29 @@ impl Experiment {
             };
             match key.get_ref().as_ref() {
                 "title" => experiment.title = Some(text()?),
+                "deviations" => {
+                    let items = value
+                        .get_ref()
+                        .as_array()
+                        .map(|items| items.iter().map(|item| text_of(item.get_ref())));
+                    let texts = items.and_then(Iterator::collect);
+                    experiment.deviations =
+                        texts.ok_or_else(|| lines.error(line, "`deviations` must be a list of sentences"))?;
+                }
+                "reference" => {
+                    for (name, value) in
+                        table("[reference.NAME]; a file or a formula belongs into a [[plot]]")?
+                    {
+                        origins.push((name.get_ref().as_ref(), Origin::read(lines, value)?));
+                    }
+                }
                 "engine" => {
                     let wrong = || lines.error(line, "`engine` must be \"sim\", \"run\" or \"testbed\"");
                     let name = text().map_err(|_| wrong())?;
                     experiment.engine =
                         Engine::ALL.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
                 }
-                "seeds" => experiment.seeds = read_seeds(&lines, line, value.get_ref())?,
+                "seeds" => experiment.seeds = read_seeds(lines, line, value.get_ref())?,
                 "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
                 "figures" => {
                     let file = path.with_file_name(text()?);
@@ -93,12 +139,12 @@ impl Experiment {
                 }
                 "arguments" => {
                     for (key, value) in table("[arguments]")? {
-                        experiment.factors.push(Factor::read(&lines, key, value, Role::Argument)?);
+                        experiment.factors.push(Factor::read(lines, key, value, Role::Argument)?);
                     }
                 }
                 "together" => {
                     for (key, value) in table("[together.size]")? {
-                        experiment.factors.push(Factor::read_together(&lines, key, value)?);
+                        experiment.factors.push(Factor::read_together(lines, key, value)?);
                     }
                 }
                 // Tables are read when all factors are known.
@@ -109,18 +155,19 @@ impl Experiment {
                         return Err(lines.error(line, "write each plot as a separate table: [[plot]]"));
                     };
                     for item in items {
-                        experiment.plots.push(Plot::read(&lines, item)?);
+                        experiment.plots.push(Plot::read(lines, item)?);
                     }
                 }
-                "app" => experiment.factors.push(Factor::read(&lines, key, value, Role::App)?),
-                _ => experiment.factors.push(Factor::read(&lines, key, value, Role::Option)?),
+                "app" => experiment.factors.push(Factor::read(lines, key, value, Role::App)?),
+                _ => experiment.factors.push(Factor::read(lines, key, value, Role::Option)?),
             }
         }
-        experiment.check_factors(&lines)?;
+        experiment.check_factors(lines)?;
         experiment.design = Design::of(&experiment.factors);
-        experiment.check_plots(&lines)?;
+        experiment.check_plots(lines)?;
+        experiment.describe_references(lines, &origins)?;
         if let Some(tables) = tables {
-            experiment.tables = read_tables(&lines, tables, &experiment.factors, &experiment.design)?;
+            experiment.tables = read_tables(lines, tables, &experiment.factors, &experiment.design)?;
         }
         Ok(experiment)
     }
@@ -193,6 +240,26 @@ impl Experiment {
         Ok(())
     }
 
+    /// Gives the references their origins. If a file describes one, it has to describe all.
+    fn describe_references(&mut self, lines: &Lines<'_>, origins: &[(&str, Origin)]) -> Result<(), Failure> {
+        for plot in self.plots.iter_mut().filter(|_| !origins.is_empty()) {
+            for Reference { name, origin, .. } in &mut plot.references {
+                let described = origins.iter().find(|(own, _)| own == name);
+                let message = format!(
+                    "the reference `{name}` has no [reference.\"{name}\"], as the others of this file"
+                );
+                *origin = Some(described.ok_or_else(|| lines.error(plot.line, message))?.1.clone());
+            }
+            if plot.tolerance.is_some() && plot.references.iter().all(Reference::is_unverified) {
+                return Err(lines.error(plot.line, "`tolerance`: an unverified reference gets no verdict"));
+            }
+        }
+        if self.variant.control && self.plots.iter().all(|plot| plot.tolerance.is_none()) {
+            return Err(lines.error(1, "[control] needs a plot with a `tolerance`, which it has to miss"));
+        }
+        Ok(())
+    }
+
     /// Factors and levels that plots name have to exist.
     fn check_plots(&mut self, lines: &Lines<'_>) -> Result<(), Failure> {
         for plot in &mut self.plots {
@@ -232,7 +299,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("a.lua"), "").unwrap();
         let path = folder.path().join("e.toml");
-        Experiment::parse(&path, text, true)
+        Experiment::parse(&path, text, Variant::default(), true)
             .map_err(|failure| failure.to_string().rsplit_once("e.toml:").unwrap().1.to_owned())
     }
 

@@ -17,6 +17,7 @@ mod interval;
 mod level;
 mod loaded;
 mod metrics;
+mod origin;
 mod parts;
 mod plan;
 mod plot;
@@ -37,7 +38,9 @@ mod table;
 mod table_spec;
 mod tables;
 mod testbed;
+mod tolerance;
 mod user_metrics;
+mod variant;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -50,7 +53,6 @@ use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
 
-use comparison::Comparison;
 use estimate::RunTimes;
 use loaded::Loaded;
 use plan::{PlannedRun, part_of};
@@ -73,7 +75,7 @@ Examples:
   splay apps copy epidemic && sed 's/fanout = 2/fanout = 3/' epidemic.lua > wider.lua
   splay experiment compare sizes.toml epidemic.lua wider.lua
                                                    compare two versions, seed by seed
-  splay experiment run chord/path-length           reproduce a figure of a paper (`splay apps`)
+  splay experiment run chord/path-length --quick   reproduce a figure of a paper (`splay apps`)
 
 docs/reference/experiment.md lists all keys of the file. The results are in runs/experiments/NAME:
 report.html, runs.csv with a row for each run, and the plots as SVG, PDF and CSV. Ctrl-C and a crash
@@ -204,7 +206,9 @@ impl FromStr for Part {
 pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     match args.action {
         Action::Run(args) => run_missing(&args, cli),
-        Action::Show(args) => show(&Loaded::select(&args.file, &args.selection, cli)?, &args.output),
+        Action::Show(args) => {
+            show(&Loaded::select(&args.file, &args.selection, cli)?, &args.selection, &args.output)
+        }
         Action::Compare(args) => compare::compare(&args, cli),
         Action::Clean(args) => clean::clean(&args, cli),
         Action::Pack(args) => archive::pack(&args, cli),
@@ -229,7 +233,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     let executed = execute_missing(&loaded, &own, &args.options, args.part != Some(Part::Any), &signals)?;
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
-        None => return show(&loaded, &args.output),
+        None => return show(&loaded, &args.selection, &args.output),
         Some(Part::Fixed(..)) => {
             let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
             failed.count()
@@ -239,7 +243,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     print_status(&format!("this part: {} runs, {failed} failed", executed.runs));
     if loaded.records().len() < loaded.planned.len() {
         print_status(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
-    } else if let Err(failure) = show(&loaded, &args.output) {
+    } else if let Err(failure) = show(&loaded, &args.selection, &args.output) {
         // Only the runs decide the status of a part.
         print_status(&failure.to_string());
     }
@@ -333,15 +337,21 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(loaded: &Loaded, output: &Output) -> Result<ExitCode, Failure> {
+fn show(loaded: &Loaded, selection: &Selection, output: &Output) -> Result<ExitCode, Failure> {
     loaded.warn_of_changed_files();
     loaded.warn_of_programs_without_metrics();
     let report = loaded.report()?;
     if report.records.is_empty() {
-        let message =
-            format!("no run has finished yet: splay experiment run {}", loaded.experiment.path.display());
+        let state = if loaded.store.has_runs() {
+            "no stored run fits the present files"
+        } else {
+            "no run has finished yet"
+        };
+        let flags: String = selection.variant.names().map(|name| format!(" --{name}")).collect();
+        let message = format!("{state}: splay experiment run {}{flags}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
+    loaded.warn_of_default_limit(&report.records);
     let (page, comparisons) = report.write(output.matplotlib)?;
     let text = report.printed(&comparisons, output.table.as_deref(), output.format)?;
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
@@ -351,17 +361,24 @@ fn show(loaded: &Loaded, output: &Output) -> Result<ExitCode, Failure> {
             "{failed} runs failed and are excluded from the means; the report has their commands"
         ));
     }
+    report.notes().iter().for_each(|note| print_status(note));
     for (at, comparison) in comparisons.iter().enumerate() {
-        if let Some(verdict) = comparison.verdict() {
-            print_status(&format!("{}: {verdict}", report.name_of(at)));
+        for sentence in report::verdicts::sentences(comparison) {
+            print_status(&format!("{}: {sentence}", report.name_of(at)));
         }
     }
-    let is_far = comparisons.iter().any(Comparison::has_failed);
+    let (is_expected, about_control) = report.outcome(&comparisons);
+    about_control.inspect(|sentence| print_status(sentence));
+    if selection.is_partial() {
+        print_status(
+            "the report, its plots and its tables have only the selected runs; `show` without a selection writes all",
+        );
+    }
     print_status(&format!("report in {}", page.display()));
     let unmeasured = report.unmeasured("no run measures");
     if let Some((line, message)) = unmeasured.first().cloned() {
         // The runs are there, so the mistake in the file costs no time.
         return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
     }
-    Ok(ExitCode::from(if failed > 0 || is_far { STATUS_INSTANCE_FAILED } else { 0 }))
+    Ok(ExitCode::from(if failed > 0 || !is_expected { STATUS_INSTANCE_FAILED } else { 0 }))
 }

@@ -4,14 +4,17 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use splay_engines::shipped;
+use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_engines::sim::release;
 
 use crate::check::CommandLine;
+use crate::engine::Engine;
 use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
@@ -19,7 +22,7 @@ use crate::plan::{PlannedRun, Programs, all_runs};
 use crate::report::Report;
 use crate::selection::Selection;
 use crate::store::{RunRecord, Store};
-use crate::{FileArgs, check};
+use crate::{FileArgs, check, metrics};
 
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
@@ -60,9 +63,9 @@ impl Loaded {
         cli: &'static dyn CommandLine,
     ) -> Result<Loaded, Failure> {
         let (path, name) = find(&args.file)?;
-        let mut experiment = Experiment::load(&path)?;
+        let mut experiment = Experiment::load(&path, selection.variant)?;
         selection.apply(&mut experiment)?;
-        Loaded::of(experiment, Store::new(&args.runs, &name), cli)
+        Loaded::of(experiment, Store::new(&args.runs, &selection.variant.folder(&name)), cli)
     }
 
     /// An experiment that was read in another way.
@@ -100,7 +103,7 @@ impl Loaded {
     pub fn words(&self, run: &PlannedRun) -> Vec<String> {
         let engine = self.experiment.engine.command().to_owned();
         let app = shipped::argument_of(&run.app);
-        let mut words = vec!["splay".to_owned(), engine, app, format!("--seed={}", run.seed)];
+        let mut words = vec!["splay".to_owned(), engine, app, format!("--seed={}", run.engine_seed)];
         words.extend(run.options.iter().cloned());
         let mut words = self.with_inputs(words);
         if !run.arguments.is_empty() {
@@ -183,8 +186,22 @@ impl Loaded {
         }
         for (version, runs) in runs {
             print_status(&format!(
-                "warning: release {version} made {runs} of these runs, with another model of the network; to run them \
+                "warning: release {version} made {runs} of these runs, with another model of the network and other seeds; to run them \
                  again, choose another folder with --runs"
+            ));
+        }
+    }
+
+    /// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
+    pub fn warn_of_default_limit(&self, records: &[RunRecord]) {
+        let is_cut = |record: &&RunRecord| {
+            record.levels.get("for").is_none_or(String::is_empty)
+                && metrics::seconds_after(&record.figures, Duration::ZERO) == DEFAULT_TIME_LIMIT.as_secs_f64()
+        };
+        let runs = records.iter().filter(is_cut).count();
+        if runs > 0 && self.experiment.engine == Engine::Sim {
+            print_status(&format!(
+                "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
             ));
         }
     }

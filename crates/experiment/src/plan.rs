@@ -12,6 +12,10 @@ use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 
+/// Added to the seeds of a file, except to 1. Instance p of an engine's seed s draws the numbers of instance s of its seed p, so
+/// runs are independent only if at most one seed is the number of an instance.
+const SEED_OFFSET: u64 = 1_000_000_000;
+
 /// Hashes of the programs.
 pub type Programs = BTreeMap<PathBuf, String>;
 
@@ -21,6 +25,8 @@ pub struct PlannedRun {
     /// Name of its folder: a hash of the program and everything that decides the run.
     pub id: String,
     pub seed: u64,
+    /// The value of `--seed`: see [`SEED_OFFSET`].
+    pub engine_seed: u64,
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
     pub levels: Combination,
     pub app: PathBuf,
@@ -105,7 +111,8 @@ impl PlannedRun {
         ]
         .concat();
         let id = hex::encode(Sha256::digest(decides.join("\0")))[..16].to_owned();
-        PlannedRun { id, seed, ..self.clone() }
+        let engine_seed = if seed == 1 { seed } else { seed.wrapping_add(SEED_OFFSET) };
+        PlannedRun { id, seed, engine_seed, ..self.clone() }
     }
 }
 

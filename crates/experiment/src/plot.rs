@@ -8,9 +8,10 @@ use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use crate::decimal::ROUNDING_ERROR;
 use crate::design::Combination;
+use crate::origin::Origin;
 use crate::source::{Lines, in_order, text_of};
+use crate::tolerance::{Difference, Tolerance};
 
 /// A plot of the report.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,6 +32,7 @@ pub struct Plot {
     pub size: Size,
     pub references: Vec<Reference>,
     pub tolerance: Option<Tolerance>,
+    pub differs: Vec<Difference>,
 }
 
 /// Content of a plot.
@@ -72,9 +74,22 @@ pub enum Size {
 /// Data that are drawn beside the measured ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reference {
-    /// Name in the legend.
     pub name: String,
     pub source: ReferenceSource,
+    /// `None`: the file does not describe it.
+    pub origin: Option<Origin>,
+}
+
+impl Reference {
+    /// Its name in legends and tables.
+    pub fn label(&self) -> String {
+        let kind = self.origin.as_ref().map(|origin| format!(" ({})", origin.kind()));
+        format!("{}{}", self.name, kind.unwrap_or_default())
+    }
+
+    pub fn is_unverified(&self) -> bool {
+        matches!(self.origin, Some(Origin::Unverified(_)))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,39 +100,8 @@ pub enum ReferenceSource {
     Formula(String),
 }
 
-/// How far a measured value may be from the reference.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Tolerance {
-    Absolute(f64),
-    /// Fraction of the reference.
-    Relative(f64),
-}
-
-/// Relative error of a sum of floating-point numbers.
-const LAST_BITS: f64 = 1e-12;
-
-impl Tolerance {
-    pub fn allows(self, reference: f64, measured: f64) -> bool {
-        let allowed = match self {
-            Tolerance::Absolute(most) => most,
-            Tolerance::Relative(share) => share * reference.abs(),
-        };
-        // The last bits of a mean are no difference.
-        (measured - reference).abs() <= allowed * (1.0 + ROUNDING_ERROR) + reference.abs() * LAST_BITS
-    }
-}
-
-impl std::fmt::Display for Tolerance {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Tolerance::Absolute(most) => write!(f, "{most}"),
-            Tolerance::Relative(share) => write!(f, "{} %", (share * 1e6).round() / 1e4),
-        }
-    }
-}
-
 /// All keys of a plot.
-const KEYS: [&str; 24] = [
+const KEYS: [&str; 27] = [
     "x",
     "y",
     "along",
@@ -142,6 +126,9 @@ const KEYS: [&str; 24] = [
     "size",
     "reference",
     "tolerance",
+    "differs",
+    "quick",
+    "control",
 ];
 
 impl Plot {
@@ -187,9 +174,11 @@ impl Plot {
         };
         let mut texts: BTreeMap<&str, (usize, String)> = BTreeMap::new();
         let (mut only, mut references, mut ranges) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
+        let mut differs = Vec::new();
         for (key, value) in in_order(table) {
             let at = lines.of(key);
             match (key.get_ref().as_ref(), value.get_ref()) {
+                ("differs", _) => differs = Difference::read_all(lines, value)?,
                 ("only", value) => {
                     let DeValue::Table(levels) = value else {
                         return Err(lines.error(at, "`only` must be a table: { loss = \"5%\" }"));
@@ -205,7 +194,7 @@ impl Plot {
                         let text = text_of(value.get_ref())
                             .ok_or_else(|| lines.error(at, "a reference is a file or a formula"))?;
                         let source = ReferenceSource::of(lines, text);
-                        references.push(Reference { name: name.get_ref().to_string(), source });
+                        references.push(Reference { name: name.get_ref().to_string(), source, origin: None });
                     }
                 }
                 (name @ ("x_range" | "y_range"), value) => {
@@ -234,7 +223,7 @@ impl Plot {
         if let Some((_, text)) = texts.remove("reference") {
             let source = ReferenceSource::of(lines, text.clone());
             let name = if matches!(source, ReferenceSource::File(_)) { "reference".to_owned() } else { text };
-            references.push(Reference { name, source });
+            references.push(Reference { name, source, origin: None });
         }
         let widths = [texts.get("every").map(|every| every.0), texts.get("bin").map(|bin| bin.0)];
         let mut time =
@@ -262,15 +251,18 @@ impl Plot {
         let size = if choice("size", &["column", "page"])? == "column" { Size::Column } else { Size::Page };
         let tolerance = match texts.remove("tolerance") {
             None => None,
-            Some((at, text)) => Some(tolerance(&text).ok_or_else(|| {
+            Some((at, text)) => Some(Tolerance::parse(&text).ok_or_else(|| {
                 lines.error(
                     at,
-                    format!("`tolerance` must be a percentage such as \"10%\" or a number, not `{text}`"),
+                    format!("`tolerance` must be a percentage such as \"10%\", a number, or both: \"10% + 0.5\", not `{text}`"),
                 )
             })?),
         };
         if let (Some(_), true) = (tolerance, references.is_empty()) {
             return Err(lines.error(line, "`tolerance` needs a `reference`"));
+        }
+        if tolerance.is_none() && !differs.is_empty() {
+            return Err(lines.error(line, "`differs` needs a `tolerance`"));
         }
         let mut text = |name: &str| texts.remove(name).map(|(_, text)| text);
         let mut axis = |name: &str, times: f64| Axis {
@@ -317,6 +309,7 @@ impl Plot {
             size,
             references,
             tolerance,
+            differs,
         })
     }
 }
@@ -334,16 +327,6 @@ impl ReferenceSource {
 
 fn positive(text: &str) -> Option<f64> {
     text.parse().ok().filter(|&number: &f64| number > 0.0 && number.is_finite())
-}
-
-fn tolerance(text: &str) -> Option<Tolerance> {
-    let share = text.strip_suffix('%').map(str::trim_end);
-    match share {
-        Some(share) => positive(share).map(|share| Tolerance::Relative(share / 100.0)),
-        None => {
-            text.parse().ok().filter(|&most: &f64| most >= 0.0 && most.is_finite()).map(Tolerance::Absolute)
-        }
-    }
 }
 
 fn range(value: &DeValue<'_>) -> Option<(f64, f64)> {

@@ -7,22 +7,22 @@ mod points;
 mod references;
 mod series;
 mod tables;
+pub mod verdicts;
 mod view;
 mod x_axis;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use splay_chart::number;
 use splay_engines::failure::{Failure, print_status};
 
-use crate::comparison::{Compared, Comparison};
+use crate::comparison::Comparison;
 use crate::file::Experiment;
 use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
 use crate::store::{RunRecord, Store};
-use crate::table::{Format, Rows, Table};
+use crate::table::{Format, Table};
 use crate::table_spec;
 
 /// Results of all finished runs.
@@ -65,24 +65,6 @@ impl Report<'_> {
         shown
     }
 
-    /// A row for each value of a reference with the measured one. The difference is marked if it is too large.
-    pub fn comparison(&self, plot: &Plot, compared: &[Compared]) -> Table {
-        let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.clone().unwrap_or_default());
-        let [x, _] = plot.columns();
-        let row = |one: &Compared| {
-            let own = one.measured.map_or("-".to_owned(), number);
-            let far = if one.is_near { "" } else { " !" };
-            [one.panel.clone(), one.line.clone(), one.x.clone(), number(one.reference), own + far]
-        };
-        let header =
-            [panel.clone(), line.clone(), x.to_owned(), "reference".to_owned(), "measured".to_owned()];
-        let has = [!panel.is_empty(), !line.is_empty(), true, true, true];
-        let kept =
-            |cells: [String; 5]| cells.into_iter().zip(has).filter_map(|(cell, has)| has.then_some(cell));
-        let rows = std::iter::once(header).chain(compared.iter().map(row));
-        Table::from(rows.map(|cells| kept(cells).collect()).collect::<Rows>())
-    }
-
     /// The tables for standard output: the one with this name, or all and the comparisons. CSV holds a single table.
     pub fn printed(
         &self,
@@ -101,7 +83,8 @@ impl Report<'_> {
         if name.is_none() && !format.is_csv() {
             let compared =
                 self.experiment.plots.iter().zip(comparisons).filter(|(_, all)| !all.rows.is_empty());
-            tables.extend(compared.map(|(plot, all)| self.comparison(plot, &all.rows)));
+            tables
+                .extend(compared.map(|(plot, all)| verdicts::table(plot, all, self.experiment.seeds.len())));
         }
         // Tables of the file are always written as LaTeX too.
         if format == Format::Latex || !specs.is_empty() {
@@ -145,6 +128,7 @@ impl Report<'_> {
         for (name, text) in self.table_files() {
             self.store.write(&folder.join(name), text.as_bytes())?;
         }
+        self.store.write(&folder.join("comparison.json"), &self.comparison_json(&comparisons))?;
         self.store.write(&folder.join("runs.csv"), &self.runs_csv())?;
         crate::tables::write_all(self.store, &self.records)?;
         let page = folder.join("report.html");

@@ -7,6 +7,7 @@ use splay_engines::sim::args::Seeds;
 use crate::design::Design;
 use crate::file::Experiment;
 use crate::level::Level;
+use crate::variant::Variant;
 
 /// A part of an experiment, for a first look.
 #[derive(Debug, Clone, Default, Args)]
@@ -17,6 +18,8 @@ pub struct Selection {
     /// Use only these levels of a factor; repeatable.
     #[arg(long, value_name = "NAME=LEVEL,...", value_parser = name_and_levels)]
     only: Vec<(String, String)>,
+    #[command(flatten)]
+    pub variant: Variant,
 }
 
 fn name_and_levels(text: &str) -> Result<(String, String), String> {
@@ -25,6 +28,11 @@ fn name_and_levels(text: &str) -> Result<(String, String), String> {
 }
 
 impl Selection {
+    /// Whether it leaves out runs of its variant.
+    pub fn is_partial(&self) -> bool {
+        self.seeds.is_some() || !self.only.is_empty()
+    }
+
     pub fn apply(&self, experiment: &mut Experiment) -> Result<(), Failure> {
         if let Some(seeds) = &self.seeds {
             experiment.seeds = seeds.list().to_vec();

@@ -83,6 +83,11 @@ impl Store {
         self.folder.join("runs").join(id)
     }
 
+    /// Whether it has any run, also of another version of the program or the file.
+    pub fn has_runs(&self) -> bool {
+        fs::read_dir(self.folder.join("runs")).is_ok_and(|mut runs| runs.next().is_some())
+    }
+
     /// The session of this process, which begins when something is written.
     pub fn session(&self) -> Result<&Session, Failure> {
         if let Some(session) = self.session.get() {

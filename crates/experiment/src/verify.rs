@@ -29,6 +29,7 @@ use crate::runner::{Runner, Signals, default_jobs};
 use crate::store::{DEFINITIONS, RunRecord, Store};
 use crate::table::Format;
 use crate::tables;
+use crate::variant::Variant;
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -65,7 +66,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
         file = std::path::absolute(&file).map_err(|source| Failure::Read { path: file, source })?;
     }
     let mut experiment = match archived.index {
-        Some(_) => Experiment::load(&file)?,
+        Some(_) => Experiment::load(&file, Variant::default())?,
         None => Experiment::load_without_plots(&file)?,
     };
     experiment.archived_metrics.extend(archived.index.iter().flat_map(|index| index.figures.clone()));
@@ -76,6 +77,11 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     }
     for run in loaded.planned.iter_mut().filter(|run| archived.earlier_release(&run.id).is_some()) {
         run.options.push(release::EARLIER_NETWORK.to_owned());
+        run.engine_seed = run.seed;
+    }
+    for run in &mut loaded.planned {
+        let name = archived.index.as_ref().and_then(|index| index.program_names.get(&run.id));
+        run.options.extend(name.map(|name| format!("--program-name={name}")));
     }
     let known = loaded.planned.iter().filter(|run| archived.rows.contains_key(&run.id));
     let chosen: Vec<&PlannedRun> = known.sample(&mut rand::rng(), verify.runs as usize);
@@ -326,8 +332,21 @@ impl Archived {
             let missing = loaded.planned.len() - report.records.len();
             wrong.push(format!("results/runs.csv lacks {missing} of the runs that the experiment asks for"));
         }
+        let archived_by_this_release =
+            self.index.as_ref().is_some_and(|index| index.packed_by == env!("CARGO_PKG_VERSION"));
         for (at, plot) in loaded.experiment.plots.iter().enumerate() {
             let (chart, _) = report.picture(plot)?;
+            // Another release can draw the same data in another way.
+            let picture = archived_by_this_release.then(|| chart.draw());
+            for (ending, bytes) in picture
+                .iter()
+                .flat_map(|picture| [("svg", picture.svg().into_bytes()), ("pdf", picture.pdf())])
+            {
+                let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
+                if read_file(&self.folder.join(&name))? != bytes {
+                    wrong.push(format!("{name} is not the picture of the results of the runs"));
+                }
+            }
             for (ending, data) in [("csv", chart.csv()), ("tidy.csv", chart.tidy_csv())] {
                 let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
                 if !are_same_tables(&read_file(&self.folder.join(&name))?, &data) {

@@ -17,6 +17,8 @@ impl SplitMix64 {
     }
 
     /// Makes a generator for one of many users of a seed. Different streams are unrelated.
+    ///
+    /// The two arguments are interchangeable, so runs are independent only if their seeds are no numbers of streams.
     pub fn stream(seed: u64, stream: u64) -> Self {
         let mut outer = SplitMix64::new(seed);
         SplitMix64::new(outer.next_u64() ^ mix(stream.wrapping_add(GAMMA)))

@@ -36,13 +36,18 @@ pub struct Program {
 impl Program {
     /// Reads and compiles a file.
     pub fn load(path: &Path) -> Result<Program, ProgramError> {
+        Program::load_as(path, &path.to_string_lossy())
+    }
+
+    /// Reads and compiles a file. `name` appears in messages.
+    pub fn load_as(path: &Path, name: &str) -> Result<Program, ProgramError> {
         let source =
             std::fs::read(path).map_err(|source| ProgramError::Read { path: path.to_owned(), source })?;
         let mut directory = path.parent().map(Path::to_owned);
         if directory.as_deref() == Some(Path::new("")) {
             directory = Some(PathBuf::from("."));
         }
-        Self::from_source(&path.to_string_lossy(), &source, directory)
+        Self::from_source(name, &source, directory)
     }
 
     /// Compiles a program given as text. `name` appears in messages.

@@ -72,7 +72,7 @@ def toml(value: Any) -> str:
 def write_experiment(sections: list[tuple[str, dict[str, Any]]]) -> None:
     levels = {factor: sorted(AXES[factor], reverse=True) for factor in ["load", "pause"]}
     arguments = levels | {"kind": list(AXES["kind"]), "scale": SCALE}
-    top = {"app": "samples.lua", "seeds": "11-15", "instances": 2, "warm_up": f"{WARM_UP}s", "arguments": arguments}
+    top = {"app": "samples.lua", "seeds": "1-5", "instances": 2, "warm_up": f"{WARM_UP}s", "arguments": arguments}
     lines = []
     for header, keys in [("", top), *sections]:
         lines += [header, *(f"{key} = {toml(value)}" for key, value in keys.items())]
@@ -245,7 +245,7 @@ def main() -> None:
     for plot in RANDOM.sample(plots, 5):
         plot["warm_up"] = RANDOM.choice([0, 2])
     write_experiment([])
-    splay("run", "--seeds=11-13")
+    splay("run", "--seeds=1-3")
     splay("run", "--only", f"load={RANDOM.choice(list(AXES['load']))}")
     write_experiment([("[[plot]]", plot) for plot in plots])
     check_summary(plots)

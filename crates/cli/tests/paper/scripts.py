@@ -17,9 +17,10 @@ for script in scripts:
         # Steps begin with a point of their own, at 0.
         drawn = [line.get_xydata()[int(line.get_drawstyle() != "default") :] for line in axes.lines]
         drawn += [[(bar.get_center()[0], bar.get_height())] for bar in axes.patches]
+        drawn = [point for point in np.concatenate(drawn) if not np.isnan(point[0])]  # gaps
         x, y = rows.iloc[:, 2], rows.iloc[:, 3]
         x = x if pd.api.types.is_numeric_dtype(x) else pd.factorize(x)[0]
-        np.testing.assert_allclose(sorted(map(tuple, np.concatenate(drawn))), sorted(zip(x, y)), err_msg=str(script))
+        np.testing.assert_allclose(sorted(map(tuple, drawn)), sorted(zip(x, y)), err_msg=str(script))
         segments = [segment for bars in axes.collections for segment in bars.get_segments() if len(segment) == 2]
         margins = rows.filter(["margin", "x_margin"]).to_numpy().ravel()
         halves = [np.abs(end - begin).sum() / 2 for begin, end in segments]

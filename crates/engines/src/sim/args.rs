@@ -119,6 +119,9 @@ pub struct WorldArgs {
     pub results: ResultsArgs,
 }
 
+/// The default of `--for`.
+pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
+
 /// Run an application in virtual time, on a simulated network.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
@@ -169,6 +172,9 @@ pub struct SimArgs {
     /// Write no file of the instances to the current folder: a hunt confirms its violation with this run.
     #[arg(long, hide = true)]
     pub own_files: bool,
+    /// Give the program this name in its error messages: an archive repeats a run from another path.
+    #[arg(long, hide = true)]
+    pub program_name: Option<String>,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -189,6 +195,7 @@ impl SimArgs {
             seeds: None,
             trunk: false,
             own_files: false,
+            program_name: None,
             output: OutputArgs { quiet: true, ..OutputArgs::default() },
         }
     }

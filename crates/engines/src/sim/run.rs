@@ -45,7 +45,10 @@ pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 /// Makes a run from its start, or from its common prefix with others.
 pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
     let options = Options::simulated(args)?;
-    let program = Arc::new(Program::load(&options.app)?);
+    let program = Arc::new(match &args.program_name {
+        Some(name) => Program::load_as(&options.app, name)?,
+        None => Program::load(&options.app)?,
+    });
     if options.churn.is_none() {
         memory::check_least(options.instances)?;
     }

@@ -9,7 +9,7 @@ use splay_engines::report::options::shell_line;
 use splay_engines::shipped;
 use splay_plot::svg::escape;
 
-use super::Report;
+use super::{Report, verdicts};
 use crate::comparison::Comparison;
 use crate::store::RunRecord;
 use crate::table::Format;
@@ -49,9 +49,16 @@ impl Report<'_> {
         for (at, picture) in pictures.iter().enumerate() {
             let _ = writeln!(page, "<figure>{picture}</figure>");
             if !comparisons[at].rows.is_empty() {
-                page += &self.comparison(&self.experiment.plots[at], &comparisons[at].rows).html();
+                page += &verdicts::table(
+                    &self.experiment.plots[at],
+                    &comparisons[at],
+                    self.experiment.seeds.len(),
+                )
+                .html();
             }
+            page += &verdicts::paragraphs(verdicts::sentences(&comparisons[at]));
         }
+        page += &verdicts::paragraphs(self.outcome(comparisons).1.into_iter().chain(self.notes()));
         page += &self.html_tables()?;
         page += "<h2>What ran</h2>\n<dl>\n";
         let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();

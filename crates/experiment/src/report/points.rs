@@ -25,6 +25,27 @@ pub fn over_runs(runs: impl Iterator<Item = Values>, x: impl Fn(i64) -> f64) -> 
     grouped(runs.flatten()).into_iter().filter_map(point).collect()
 }
 
+/// The points of the levels that have one. A level without one is a gap.
+pub fn with_gaps(points: impl Iterator<Item = Option<Point>>) -> Vec<Point> {
+    let mut is_missing = false;
+    let marked = |point: Option<Point>| {
+        let follows_gap = std::mem::replace(&mut is_missing, point.is_none());
+        Some(Point { follows_gap, ..point? })
+    };
+    points.filter_map(marked).collect()
+}
+
+/// Marks the distances that are more than twice the median one as gaps. Samples need not come in every interval.
+pub fn mark_pauses(points: &mut [Point]) {
+    let distances: Vec<f64> = points.array_windows().map(|[before, next]| next.x - before.x).collect();
+    let mut sorted = distances.clone();
+    sorted.sort_by(f64::total_cmp);
+    for (at, distance) in distances.iter().enumerate() {
+        // Distances are whole intervals, but not exactly.
+        points[at + 1].follows_gap = *distance > 2.01 * sorted[(sorted.len() - 1) / 2];
+    }
+}
+
 fn grouped(values: impl Iterator<Item = (i64, f64)>) -> BTreeMap<i64, Vec<f64>> {
     let mut groups: BTreeMap<i64, Vec<f64>> = BTreeMap::new();
     for (number, value) in values {
@@ -197,6 +218,18 @@ mod tests {
         assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
         let live = [(1.0, 4.0), (2.0, 6.0), (3.0, 8.0), (4.0, 0.0)];
         assert_eq!(intervals(2000, 0).of_live_instances(&live), [(0, 4.0), (1, 7.0)].into());
+    }
+
+    #[test]
+    fn missing_values_are_gaps() {
+        let gaps = |points: &[Point]| {
+            points.iter().filter(|point| point.follows_gap).map(|point| point.x).collect::<Vec<_>>()
+        };
+        let levels = [Some(1.0), None, Some(3.0), Some(4.0), None].map(|x| Some(Point::new(x?, 0.0)));
+        assert_eq!(gaps(&with_gaps(levels.into_iter())), [3.0]);
+        let mut times = [0.0, 5.0, 10.0, 20.0, 25.0, 40.0, 45.0].map(|x| Point::new(x, 0.0));
+        mark_pauses(&mut times);
+        assert_eq!(gaps(&times), [40.0]);
     }
 
     #[test]

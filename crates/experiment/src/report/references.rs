@@ -9,11 +9,11 @@ use splay_import::reference::ReferenceRow;
 
 use super::points::bar_of;
 use super::view::{View, level_in};
-use crate::comparison::{Compared, Comparison};
+use crate::comparison::{Compared, Comparison, Verdict};
 use crate::decimal::{floor, is_close};
 use crate::design::Combination;
 use crate::metrics::Series;
-use crate::plot::{PlotKind, ReferenceSource, Tolerance};
+use crate::plot::{PlotKind, Reference, ReferenceSource};
 use crate::reference::{compute, read_rows};
 
 /// Segments in which a formula is drawn.
@@ -28,18 +28,23 @@ type LineIndex = (usize, usize);
 /// Adds all references of the plot.
 pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
     let plot = view.plot;
-    let has_file = plot.references.iter().any(|one| matches!(one.source, ReferenceSource::File(_)));
+    let has_file = plot
+        .references
+        .iter()
+        .any(|one| matches!(one.source, ReferenceSource::File(_)) && !one.is_unverified());
     // Without a verdict, a table of a curve's points tells nothing.
     let compares_formulas = !has_file && (plot.tolerance.is_some() || chart.style == Style::Points);
-    let mut references = References { view, chart, comparison: Comparison::new(plot.tolerance) };
-    for reference in &plot.references {
+    let comparison = Comparison::new(plot.tolerance, &plot.differs);
+    let mut references = References { view, chart, comparison, current: 0 };
+    for (index, reference) in plot.references.iter().enumerate() {
+        references.current = index;
         match &reference.source {
-            ReferenceSource::File(file) => references.add_file(&reference.name, file)?,
+            ReferenceSource::File(file) => references.add_file(file)?,
             ReferenceSource::Formula(formula) => {
-                references.draw_formula(&reference.name, formula)?;
+                references.draw_formula(&reference.label(), formula)?;
                 if compares_formulas {
                     references.compare_formula(formula)?;
-                } else if plot.tolerance.is_some() {
+                } else if plot.tolerance.is_some() && reference.origin.is_none() {
                     print_status(&format!(
                         "`{formula}`: not compared, because the plot has a file as reference"
                     ));
@@ -54,15 +59,25 @@ struct References<'a> {
     view: &'a View<'a>,
     chart: &'a mut Chart,
     comparison: Comparison,
+    /// Index of the reference that is being added.
+    current: usize,
 }
 
 impl References<'_> {
-    fn add_file(&mut self, name: &str, file: &str) -> Result<(), Failure> {
+    fn reference(&self) -> &Reference {
+        &self.view.plot.references[self.current]
+    }
+
+    fn add_file(&mut self, file: &str) -> Result<(), Failure> {
         let (rows, note) = read_rows(self.view.report.experiment, self.view.plot, file)?;
         print_status(&format!("{file}: {note}"));
         let not_planned: Vec<(u32, String)> =
-            rows.iter().filter_map(|row| Some((row.line, self.add_row(name, row).err()?))).collect();
+            rows.iter().filter_map(|row| Some((row.line, self.add_row(row).err()?))).collect();
         self.comparison.not_planned += not_planned.len();
+        // A smaller form leaves out rows on purpose.
+        if self.view.report.experiment.variant.names().next().is_some() {
+            return Ok(());
+        }
         let (listed, others) = not_planned.split_at(not_planned.len().min(MAX_LISTED));
         for (line, what) in listed {
             print_status(&format!("{file}:{line}: not compared: {what} is not planned"));
@@ -75,7 +90,7 @@ impl References<'_> {
     }
 
     /// Draws and compares a row. The error is the part of it that is not planned.
-    fn add_row(&mut self, name: &str, row: &ReferenceRow) -> Result<(), String> {
+    fn add_row(&mut self, row: &ReferenceRow) -> Result<(), String> {
         let (view, plot) = (self.view, self.view.plot);
         let mut runs: Vec<&Combination> = view.planned.iter().copied().collect();
         for (factor, cell) in &row.levels {
@@ -94,7 +109,7 @@ impl References<'_> {
             self.lines_of(&runs).into_iter().for_each(|line| self.compare(line, &row.x, row.y, None));
             return Ok(());
         };
-        self.draw_row(name, &self.lines_of(&runs), Point::new(x, row.y));
+        self.draw_row(&self.lines_of(&runs), Point::new(x, row.y));
         match &plot.kind {
             PlotKind::Metric { x: factor, .. } => {
                 let level = view.x_axis.level_at(x);
@@ -132,15 +147,16 @@ impl References<'_> {
     }
 
     /// Draws a point once in each panel of these lines. If it belongs to a single line, it takes that line's colour.
-    fn draw_row(&mut self, name: &str, lines: &BTreeSet<LineIndex>, point: Point) {
+    fn draw_row(&mut self, lines: &BTreeSet<LineIndex>, point: Point) {
+        let name = self.reference().label();
         for (index, panel) in self.chart.panels.iter_mut().enumerate() {
             let own: Vec<usize> = lines.iter().filter(|line| line.0 == index).map(|line| line.1).collect();
             let has_others = panel.lines.iter().filter(|line| line.source == Source::Measured).count() > 1;
             let (name, follows) = match own[..] {
                 [] => continue,
                 [line] if has_others => (format!("{name} {}", panel.lines[line].name), Some(line)),
-                [line] => (name.to_owned(), Some(line)),
-                _ => (name.to_owned(), None),
+                [line] => (name.clone(), Some(line)),
+                _ => (name.clone(), None),
             };
             match panel.lines.iter_mut().find(|line| line.source == Source::Values && line.name == name) {
                 Some(line) => line.points.push(point.clone()),
@@ -168,16 +184,17 @@ impl References<'_> {
         }
     }
 
-    /// The value of a line at x.
-    fn measured_at(&self, line: LineIndex, x: f64) -> Option<f64> {
+    /// The point of a line at x.
+    fn measured_at(&self, line: LineIndex, x: f64) -> Option<Point> {
         let (plot, points) = (self.view.plot, self.points(line));
         let last_up_to =
             |x: f64| points[..points.partition_point(|one| one.x < x || is_close(one.x, x))].last();
-        let at = |x: f64| last_up_to(x).filter(|point| is_close(point.x, x)).map(|point| point.y);
-        let or_zero = |fraction: Option<f64>| (!points.is_empty()).then_some(fraction.unwrap_or(0.0));
+        let at = |x: f64| last_up_to(x).filter(|point| is_close(point.x, x)).cloned();
+        let or_zero =
+            |point: Option<Point>| point.or_else(|| Some(Point { y: 0.0, ..points.first()?.clone() }));
         match plot.kind {
             PlotKind::Metric { .. } | PlotKind::Key { .. } => at(x),
-            PlotKind::Versus { .. } => interpolate(points, x),
+            PlotKind::Versus { .. } => interpolate(points, x).map(|y| Point::new(x, y)),
             PlotKind::Time { every, .. } => {
                 let length = every.as_secs_f64() * plot.x.times;
                 // The row of a counter has the end of its second.
@@ -185,7 +202,7 @@ impl References<'_> {
                 let time = if is_counter { -floor(-x / plot.x.times) * plot.x.times } else { x };
                 at(length * floor(time / length))
             }
-            PlotKind::Distribution { .. } => or_zero(last_up_to(x).map(|point| point.y)),
+            PlotKind::Distribution { .. } => or_zero(last_up_to(x).cloned()),
             PlotKind::Histogram { bin, .. } => or_zero(at(bar_of(x, bin * plot.x.times))),
         }
     }
@@ -196,19 +213,50 @@ impl References<'_> {
         for line in self.lines_of(runs) {
             let point = self.points(line).iter().find(|point| point.label.as_ref() == Some(level)).cloned();
             let at = |metric: &str| format!("{metric} at {along} {level}");
+            let of_x =
+                point.as_ref().map(|point| Point { y: point.x, margin: point.x_margin, ..point.clone() });
             // An absolute tolerance has the unit of y.
-            if !matches!(self.comparison.tolerance, Some(Tolerance::Absolute(_))) {
-                self.compare(line, &at(x), reference.x, point.as_ref().map(|point| point.x));
+            if self.comparison.tolerance.is_some_and(|most| most.relative == 0.0) {
+                self.list(line, &at(x), reference.x, of_x, Verdict::None);
+            } else {
+                self.compare(line, &at(x), reference.x, of_x);
             }
-            self.compare(line, &at(y), reference.y, point.map(|point| point.y));
+            self.compare(line, &at(y), reference.y, point);
         }
     }
 
-    fn compare(&mut self, (panel, line): LineIndex, x: &str, reference: f64, measured: Option<f64>) {
-        let is_near = self.comparison.judge(reference, measured);
-        let panel = &self.chart.panels[panel];
+    fn judge(&mut self, reference: f64, measured: Option<f64>) -> Verdict {
+        if self.reference().is_unverified() {
+            Verdict::None
+        } else {
+            self.comparison.judge(reference, measured)
+        }
+    }
+
+    fn compare(&mut self, line: LineIndex, x: &str, reference: f64, measured: Option<Point>) {
+        let verdict = self.judge(reference, measured.as_ref().map(|point| point.y));
+        self.list(line, x, reference, measured, verdict);
+    }
+
+    fn list(
+        &mut self,
+        (panel, line): LineIndex,
+        x: &str,
+        reference: f64,
+        measured: Option<Point>,
+        verdict: Verdict,
+    ) {
+        let (panel, source) = (&self.chart.panels[panel], self.current);
         let (panel, line) = (panel.name.clone(), panel.lines[line].name.clone());
-        self.comparison.rows.push(Compared { panel, line, x: x.to_owned(), reference, measured, is_near });
+        self.comparison.rows.push(Compared {
+            source,
+            panel,
+            line,
+            x: x.to_owned(),
+            reference,
+            measured,
+            verdict,
+        });
     }
 
     fn compute(&self, formula: &str, xs: &[f64]) -> Result<Vec<Option<f64>>, Failure> {
@@ -259,7 +307,7 @@ impl References<'_> {
             match x.map(|_| values.next().flatten()) {
                 Some(Some(reference)) => self.compare(line, &text, reference, y),
                 Some(None) => undefined.push(text),
-                None => drop(self.comparison.judge(f64::NAN, None)),
+                None => drop(self.judge(f64::NAN, None)),
             }
         }
         if let Some(first) = undefined.first() {
@@ -269,10 +317,11 @@ impl References<'_> {
             ));
         }
         if self.chart.style != Style::Points {
-            let distance = |row: &Compared| row.measured.map_or(0.0, |value| (value - row.reference).abs());
+            let distance =
+                |row: &Compared| row.measured.as_ref().map_or(0.0, |point| (point.y - row.reference).abs());
             let rows = &mut self.comparison.rows;
             rows[first_row..]
-                .sort_by(|a, b| a.is_near.cmp(&b.is_near).then(distance(b).total_cmp(&distance(a))));
+                .sort_by(|a, b| a.verdict.cmp(&b.verdict).then(distance(b).total_cmp(&distance(a))));
             rows.truncate(first_row + MAX_LISTED);
         }
         Ok(())
@@ -290,7 +339,7 @@ impl References<'_> {
             let at_point = |point: &Point| {
                 let text =
                     if view.x_axis.has_names() { view.x_axis.text_at(point.x) } else { number(point.x) };
-                Expected { line, text, x: Some(point.x), y: Some(point.y) }
+                Expected { line, text, x: Some(point.x), y: Some(point.clone()) }
             };
             let missing = || Expected { line, text: String::new(), x: None, y: None };
             match &view.plot.kind {
@@ -322,7 +371,7 @@ struct Expected {
     text: String,
     /// `None`: x is a measured value too, and is missing.
     x: Option<f64>,
-    y: Option<f64>,
+    y: Option<Point>,
 }
 
 fn is_between(x: f64, one: f64, other: f64) -> bool {

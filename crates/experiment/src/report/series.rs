@@ -103,6 +103,13 @@ impl View<'_> {
                 "a logarithmic axis cannot show 0 or less, which hides {hidden} of the points"
             ));
         }
+        if let (PlotKind::Versus { x, .. }, Some(most)) = (&plot.kind, plot.tolerance)
+            && most.relative == 0.0
+        {
+            warnings.push(format!(
+                "`tolerance` has the unit of y, so `{x}` is not judged; one in percent judges both"
+            ));
+        }
         let names = self.report.metric_names();
         for metric in plot.metrics().into_iter().filter(|metric| metrics::is_of_engine(metric, &names)) {
             if !self.warm_up.is_zero() {

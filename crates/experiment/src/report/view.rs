@@ -138,7 +138,7 @@ impl<'a> View<'a> {
             let values: Vec<f64> = runs.filter_map(|record| record.figures.get(metric).copied()).collect();
             Some(mean_point(x, Estimate::of(&values)?))
         };
-        self.x_axis.positions().into_iter().filter_map(point).collect()
+        points::with_gaps(self.x_axis.positions().into_iter().map(point))
     }
 
     fn along_factor(&self, records: &[&RunRecord], [x, y]: [&str; 2], factor: &str) -> Vec<Point> {
@@ -149,7 +149,7 @@ impl<'a> View<'a> {
             let (x, y) = (Estimate::of(&xs)?, Estimate::of(&ys)?);
             Some(Point { x_margin: x.margin, label: Some(level.to_string()), ..mean_point(x.mean, y) })
         };
-        self.axis_of_factor(factor).positions().into_iter().filter_map(point).collect()
+        points::with_gaps(self.axis_of_factor(factor).positions().into_iter().map(point))
     }
 
     fn over_keys(&self, records: &[&RunRecord]) -> Vec<Point> {
@@ -186,7 +186,10 @@ impl<'a> View<'a> {
                 if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
             }
         };
-        let points = over_runs(records.iter().map(of_run), |number| intervals.seconds(number));
+        let mut points = over_runs(records.iter().map(of_run), |number| intervals.seconds(number));
+        if matches!(series, Series::Samples(..)) {
+            points::mark_pauses(&mut points);
+        }
         Ok(points.into_iter().map(|point| Point { margin: None, ..point }).collect())
     }
 

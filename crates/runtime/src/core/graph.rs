@@ -207,11 +207,11 @@ native! {
         let graph = graph(stack)?;
         stack.check_table(2)?;
         let mut gone = vec![false; graph.count()];
-        for n in 1..=stack.raw_len(2) as i32 {
-            stack.raw_get_index(2, n);
+        stack.push_nil();
+        while stack.next(2) {
             let node = stack.number(-1).and_then(|position| index_of(position, gone.len()));
             stack.pop(1);
-            let wrong = || format!("nodes to remove: element {n} is not a position from 1 to {}", graph.count());
+            let wrong = || format!("nodes to remove: each value must be a position from 1 to {}", graph.count());
             gone[node.ok_or_else(wrong)? as usize] = true;
         }
         stack.push_bytes(&graph.without(&gone).to_bytes());
