@@ -18,10 +18,15 @@
 --             compact=20    entries between snapshots; a fifth of the nodes if that is more
 --             files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
 --             crash=0       fraction of the nodes that crash permanently at a random time
---             elections     simulation only, no check: each leader fails after 1 s, for 2 s
+--             elections     simulation only, no check: each leader crashes, as in section 9.3
+--             trials=0      with `elections`: crashes until the run ends; 0 sets no limit
+--             down=1        with `elections`: servers that are down in a trial, with the leader
+--             short=0       with `elections`: followers whose logs lack the leader's last entry
+--             write=0       with `elections`: mean seconds that a voter needs to store its vote
 --             clients=0     no check: this many clients on the other nodes send without a pause
 --             stay          keep running after the verdict
--- Measures: with `elections`, the `downtime` in seconds from a leader's failure to the next leader.
+-- Measures: with `elections`, the seconds until all live servers have heard a new leader:
+--    `downtime` from the crash, and `election` from the arrival of the last heartbeat.
 --    With `clients`, the `latency` of each command in seconds.
 -- Prints: `log correct: 50 nodes, 1000 requests ...` or `log wrong: reason`. Then all nodes end.
 -- Proves: All servers apply the same commands and never replace an applied one. Each increment of a
@@ -43,7 +48,7 @@ local node_count = job.total or #job.nodes
 local p = cli.parameters {
   servers = 9, period = 0.1, timeout = "", spread = "", requests = 20,
   compact = math.max(20, node_count / 5), files = "", crash = 0, elections = false, stay = false,
-  clients = 0,
+  clients = 0, trials = 0, down = 1, short = 0, write = 0,
 }
 local me = job.position -- identifies this server
 local server_count = math.min(p.servers, node_count)
@@ -461,7 +466,8 @@ end
 -- Starts elections, and lets a leader without a majority step down.
 local function watch()
   while true do
-    events.sleep(math.max(p.period / 10, deadline - misc.time()))
+    -- A reset can move the deadline forward, but not to less than `timeout` from now.
+    events.sleep(role == "down" and timeout or math.min(timeout, deadline - misc.time()))
     if role == "leader" then
       deadline = misc.time() + timeout / 2
       if not hears_majority() then follow(disk.term) end
@@ -570,5 +576,6 @@ events.run(function()
     server_count = server_count, timeout = timeout, spread = spread,
     start = start, stop = stop, leads = leads,
     machine = function() return machine end,
+    last_entry = function() return last_index(), term_at(last_index()) end,
   })
 end)

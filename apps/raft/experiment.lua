@@ -1,5 +1,5 @@
 -- The experiment around raft.lua: clients, a fault driver, checks, and measurements.
--- It reaches a server only by remote calls and by the functions that `run` receives.
+-- It reaches a server only by its remote calls and by the functions that `run` receives.
 local rpc = require "splay.urpc"
 local nodes = require "splay.nodes"
 local cli = require "splay.cli"
@@ -10,36 +10,131 @@ local proof = require "splay.proof"
 local M = {}
 
 local REPEATED_FRACTION = 0.2 -- of the commands, which a client sends twice
-local LEADER_UP_SECONDS, LEADER_DOWN_SECONDS = 1, 2 -- with `elections`
+local GIVE_UP_TIMEOUTS = 100 -- a trial without a leader counts as this long, and ends the run
 
 local p, raft -- the arguments of `run`
 local run_time -- seconds that the clients take
 
 -- Time of elections ---------------------------------------------------------------------------
 
-led_at, failed_at = 0, 0 -- when this server last became the leader, and last failed as the leader
+local first_heard, last_heard = {}, {} -- by term: when this server heard its leader
+finished_trials = 0 -- in which this server was the leader
 
--- The greatest value of a global in all instances of the simulation.
-local function latest(name)
-  local greatest = 0
-  for _, time in pairs(assert(require("splay.observer").look(name))) do
-    greatest = math.max(greatest, time)
+local function look(call) return assert(require("splay.observer").look(call)) end
+
+function last_term() return job.position < raft.server_count and select(2, raft.last_entry()) end
+
+function last_heartbeat(term) return last_heard[term] end
+
+-- When this server first heard a leader of a later term.
+function first_heartbeat_after(term)
+  for later = term + 1, table.maxn(first_heard) do
+    if first_heard[later] then return first_heard[later] end
   end
-  return greatest
 end
 
--- The first leader after a failure records how long there was none. Then it fails, too.
-local function fail_as_leader(term)
-  local last_election, last_failure = latest("led_at"), latest("failed_at")
-  led_at = misc.time()
-  if last_failure > last_election then
-    require("splay.measure")("downtime", led_at - last_failure)
+-- The first configuration lacks the last server.
+local function followers()
+  local list = {}
+  for server = 1, raft.server_count - 1 do
+    if server ~= job.position then list[#list + 1] = server end
   end
-  events.sleep(LEADER_UP_SECONDS + p.period * math.random()) -- anywhere between two heartbeats
-  if not raft.leads(term) then return end
-  failed_at = misc.time()
+  return list
+end
+
+local function all_have_entry_of(term)
+  local terms = look("last_term")
+  for _, server in ipairs(followers()) do
+    if terms[server] ~= term then return false end
+  end
+  return true
+end
+
+-- Returns when the last live server heard a new leader, or nil if there is none for too long.
+local function await_leader(term)
+  for _ = 1, GIVE_UP_TIMEOUTS do
+    events.sleep(raft.timeout)
+    local times = look { "first_heartbeat_after", term }
+    if misc.size(times) >= raft.server_count - 1 - p.down then
+      local latest = 0
+      for _, time in pairs(times) do latest = math.max(latest, time) end
+      return latest
+    end
+  end
+end
+
+function crash_with_leader(term)
   raft.stop()
-  events.sleep(LEADER_DOWN_SECONDS)
+  await_leader(term)
+  events.sleep(raft.timeout) -- the old leader takes its measures first
+  raft.start()
+end
+
+-- Sends the last heartbeat to all followers at once. It brings an entry to all but `short` of
+-- them. Returns the followers that stay up.
+local function send_last_heartbeat(term)
+  local index, live = raft.last_entry(), {}
+  for rank, server in ipairs(misc.shuffle(followers())) do
+    local request = { "crash_with_leader", term }
+    if rank >= p.down then
+      live[#live + 1] = server
+      local entries = #live > p.short and { { term = term } } or {}
+      request = { "append_entries", term, job.position, index, term, entries, 0 }
+    end
+    events.thread(function() rpc.acall(nodes.at(server), request, p.period) end)
+  end
+  return live
+end
+
+local function mean_last_heartbeat(term, servers)
+  local times, sum = look { "last_heartbeat", term }, 0
+  for _, server in ipairs(servers) do sum = sum + times[server] end
+  return sum / #servers
+end
+
+local function is_last_trial()
+  local count = 0
+  for _, trials in pairs(look("finished_trials")) do count = count + trials end
+  return count == p.trials
+end
+
+-- One trial of section 9.3. The leader is silent from its last heartbeat on, so its crash can be
+-- dated to any time before the next one.
+local function crash_as_leader(term)
+  repeat
+    events.sleep(p.period)
+    if not raft.leads(term) then return end
+  until all_have_entry_of(term)
+  raft.stop()
+  local live = send_last_heartbeat(term)
+  local crashed_at = misc.time() + p.period * math.random()
+  local elected_at = await_leader(term)
+  local ended_at = elected_at or misc.time()
+  local measure = require "splay.measure"
+  measure("downtime", ended_at - crashed_at)
+  measure("election", ended_at - mean_last_heartbeat(term, live))
+  finished_trials = finished_trials + 1
+  if elected_at and not is_last_trial() then return raft.start() end
+  parallel.ask(rpc, nodes.without(job.nodes, job.me), { "events.exit" }, 3 * raft.timeout)
+  events.exit()
+end
+
+-- A voter answers when its vote is on the disk, after half to one and a half times `write`.
+local function delay_votes()
+  local decide = request_vote
+  function request_vote(...)
+    local term, granted = decide(...)
+    if granted then events.sleep(p.write * (0.5 + math.random())) end
+    return term, granted
+  end
+end
+
+local function start_elections()
+  if job.position >= raft.server_count then return end
+  if p.write > 0 then delay_votes() end
+  -- Servers that start at the same instant elect no first leader without random timeouts.
+  raft.stop()
+  events.sleep(raft.timeout * math.random())
   raft.start()
 end
 
@@ -68,12 +163,14 @@ function M.saw_leader(term, server)
   local has_other_leader = leaders[term] and leaders[term] ~= server
   if has_other_leader then check.unreachable("two leaders", "term " .. term) end
   leaders[term] = server
+  if not p.elections then return end
+  first_heard[term], last_heard[term] = first_heard[term] or misc.time(), misc.time()
 end
 
 function M.won_election(term)
   M.saw_leader(term, job.position)
   elected:invoke("cas", term, nil, job.position):ok(true)
-  if p.elections then events.thread(function() fail_as_leader(term) end) end
+  if p.elections then events.thread(function() crash_as_leader(term) end) end
 end
 
 -- Clients -------------------------------------------------------------------------------------
@@ -256,13 +353,13 @@ local function property()
 end
 
 -- Runs the experiment in this instance. `server` has the numbers `server_count`, `timeout` and
--- `spread`, and the functions `start`, `stop`, `leads` and `machine` of raft.lua.
+-- `spread`, and the functions `start`, `stop`, `leads`, `machine` and `last_entry` of raft.lua.
 function M.run(parameters, server)
   p, raft = parameters, server
   run_time = 100 * p.period + (job.total or #job.nodes) / 20
   presumed_leader = (job.position - 1) % raft.server_count + 1
   if p.clients > 0 then return start_load() end
-  if p.elections then return end
+  if p.elections then return start_elections() end
   cli.crash(p.crash, run_time / 4)
   if job.position == 1 then events.thread(inject_faults) end
   local limit = 4 * run_time + 60 * raft.timeout + 4 * raft.spread

@@ -132,3 +132,17 @@ fn raft_adds_a_server_that_a_partition_has_hidden() {
         Outcome::of(workspace.splay(&["sim", "raft", "-n", "5", "--faults", "split.faults"])).ended(0);
     assert!(outcome.out.contains("log correct: 5 nodes"), "{outcome:#?}");
 }
+
+/// The earliest of four timeouts that are uniform from 0.05 to 1.05 s has the mean 0.25 s, and 1,000 trials an error of
+/// 0.005 s. Servers that sleep until a deadline that a heartbeat has replaced need 0.35 s.
+#[test]
+fn raft_campaigns_at_its_latest_deadline() {
+    let workspace = Workspace::new();
+    let mut command = workspace.splay(&["sim", "raft", "-n", "6", "--latency", "100us", "--", "servers=6"]);
+    command.args(["elections", "trials=1000", "period=0.025", "timeout=0.05", "spread=1"]);
+    Outcome::of(command).ended(0);
+    let samples = workspace.read("runs/raft/latest/samples.csv");
+    let values = samples.lines().filter_map(|line| line.split_once(",election,"));
+    let sum: f64 = values.map(|(_, value)| value.trim_end_matches(',').parse::<f64>().unwrap()).sum();
+    assert!((sum / 1000.0 - 0.25).abs() < 0.02, "1000 elections took {sum} s");
+}
