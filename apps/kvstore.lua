@@ -1,7 +1,7 @@
 -- A replicated key-value store like Dynamo that accepts writes at any time.
 --
 -- G. DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007. The program
--- implements consistent hashing with virtual nodes (4.1, 4.2), and replication on the first nodes
+-- implements consistent hashing with virtual nodes (4.2), and replication on the first nodes
 -- of a key's preference list (4.3). The client resolves conflicting versions (4.4). Sloppy quorums
 -- N, R and W (4.5), hinted handoff (4.6), read repair (5) and anti-entropy between replicas (4.7)
 -- are included. Anti-entropy compares one digest per key, where the paper has Merkle trees. Calls
@@ -20,10 +20,13 @@
 --             timeout=2   seconds for a call
 --             rounds=5    rounds of each node's client
 --             reads=0     if above 0, no check: each node writes N keys, and reads each
+--             delays=     with `reads`: delay each message as in the WARS model of P. Bailis et
+--                         al., VLDB 2012: uniform, exp4, exp0.1, ssd, disk, ymmr or wan
+--             after=0     with `reads`: ms from a write to its read; a list such as 0,1,10 in turn
 --             crash=0     fraction of the nodes that crash permanently at a random time
 --             stay        keep all nodes running after the verdict
--- Measures: with `reads`, `stale`: 1 if a read misses the write that was acknowledged just before,
---    else 0.
+-- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, else 0. `consistent`
+--    is the opposite, and has the value of `after` as its key.
 -- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. Then all nodes end.
 -- Proves: A read at any node returns all writes that were acknowledged before, unless one of the
 --    two needed other nodes than the key's first N for its quorum. The client of each node writes a
@@ -39,7 +42,7 @@ local benc, crypto = require "splay.benc", require "crypto"
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local p = cli.parameters { n = 3, r = 2, w = 2, tokens = 16, period = 0.5, timeout = 2, rounds = 5,
-  reads = 0, crash = 0, stay = false }
+  reads = 0, delays = "", after = "0", crash = 0, stay = false }
 local me, total = job.position, job.total or #job.nodes
 p.n, p.r, p.w = math.min(p.n, total), math.min(p.r, total), math.min(p.w, total)
 require("splay.check").assume_no("crash restart", "replicas keep their versions in memory")
@@ -402,14 +405,73 @@ end
 
 -- Experiments ---------------------------------------------------------------------------------
 
+local function exponential(rate)
+  return function() return -math.log(1 - math.random()) / rate end
+end
+
+local function pareto_or_exponential(fraction, least, shape, rate)
+  local tail = exponential(rate)
+  return function()
+    return math.random() < fraction and least / (1 - math.random()) ^ (1 / shape) or tail()
+  end
+end
+
+-- Milliseconds for the request of a `write` and for `other` messages. The fits are from table 3 of
+-- Bailis et al. A message between two datacenters takes `remote` ms more.
+local function uniform() return 1 + 99 * math.random() end
+local ssd = pareto_or_exponential(0.9122, 0.235, 10, 1.66)
+local disk = pareto_or_exponential(0.38, 1.05, 1.51, 0.183)
+local DELAYS = {
+  uniform = { write = uniform, other = uniform },
+  exp4 = { write = exponential(4), other = exponential(1) },
+  ["exp0.1"] = { write = exponential(0.1), other = exponential(1) },
+  ssd = { write = ssd, other = ssd },
+  disk = { write = disk, other = ssd },
+  wan = { write = disk, other = ssd, remote = 75 },
+  ymmr = {
+    write = pareto_or_exponential(0.939, 3, 3.35, 0.0028),
+    other = pareto_or_exponential(0.982, 1.5, 3.8, 0.0217),
+  },
+}
+local delays = p.delays ~= "" and assert(DELAYS[p.delays], "unknown delays: " .. p.delays)
+local nearby -- the replica in the datacenter of the current operation
+
+local function delay_calls()
+  local call_at_once = call
+  function call(position, what)
+    local remote = position ~= nearby and delays.remote or 0
+    events.sleep((remote + delays[what[1] == "keep" and "write" or "other"]()) / 1000)
+    local ok, answer = call_at_once(position, what)
+    events.sleep((remote + delays.other()) / 1000)
+    return ok, answer
+  end
+end
+
+-- In the model, the client coordinates its own operations, and is no replica of the key.
+local function write_new_key(key)
+  if not delays then return put(key, true) and key end
+  while contains(preference_list(key, p.n), me) do key = key .. "+" end
+  store[key], nearby = {}, misc.random_pick(preference_list(key, p.n)) -- it has no earlier version
+  return coordinate(key, true) and key
+end
+
 local function sample_reads()
+  assert(not delays or total > p.n, "`delays` needs more nodes than replicas")
+  if delays then delay_calls() end
+  local measure, waits = require "splay.measure", misc.split(p.after, ",")
   events.sleep(1)
   for i = 1, p.reads do
     events.sleep(math.random())
-    local key = me .. "/" .. i
-    if put(key, i) then require "splay.measure"("stale", get(key)[1] and 0 or 1) end
+    local key, wait = write_new_key(me .. "/" .. i), waits[i % #waits + 1]
+    if key then
+      events.sleep(wait / 1000)
+      nearby = misc.random_pick(preference_list(key, p.n))
+      local stale = get(key)[1] and 0 or 1
+      measure("stale", stale)
+      measure("consistent", 1 - stale, wait)
+    end
   end
-  events.sleep(5)
+  events.sleep(5 + p.reads) -- other clients can be slower
   events.exit()
 end
 
