@@ -1,8 +1,8 @@
 -- Vivaldi, coordinates from which nodes predict the delay to other nodes without a measurement.
 --
 -- F. Dabek, R. Cox, F. Kaashoek, R. Morris, "Vivaldi: A Decentralized Network Coordinate System",
--- SIGCOMM 2004. The program implements the adaptive timestep of figure 3 in the plane with heights
--- (section 5.4). Left out: other spaces, choice of distant neighbours.
+-- SIGCOMM 2004. The program implements the adaptive timestep in the plane with heights.
+-- Left out: other spaces, choice of distant neighbours.
 --
 -- Delays: On one machine, all nodes are equally close, except for the time that they wait for its
 --    CPU. A hidden map therefore defines the round-trip time of each pair. It is the distance
@@ -27,7 +27,7 @@
 --    the bound. Most of these pairs have never measured each other.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
-local dht, nodes = require "splay.dht", require "splay.nodes"
+local nodes = require "splay.nodes"
 local parallel, stats = require "splay.parallel", require "splay.stats"
 local rpc = require "splay.urpc"
 
@@ -43,14 +43,12 @@ rpc.settings.retry_number = 0 -- an answer to a retransmission would be timed wr
 
 -- Delays --------------------------------------------------------------------------------------
 
--- A node's hidden position in seconds: its point on the map, and its height above the map.
-local function hidden_place(node)
-  local digits = dht.hex_id(node)
-  local function part(i) return tonumber(digits:sub(4 * i + 1, 4 * i + 4), 16) / 65536 end
-  return { x = 0.06 * part(0), y = 0.06 * part(1), mile = 0.001 + 0.009 * part(2) }
-end
-
-local here = hidden_place(job.me)
+-- This node's hidden position in seconds: its point on the map, and its height above the map.
+local here = {
+  x = 0.06 * math.random(),
+  y = 0.06 * math.random(),
+  mile = 0.001 + 0.009 * math.random(),
+}
 
 local function hidden_time(there)
   local distance = math.sqrt((here.x - there.x) ^ 2 + (here.y - there.y) ^ 2)
@@ -77,7 +75,7 @@ local function direction(a, b)
   return x / whole, y / whole, (a.height + b.height) / whole
 end
 
--- Figure 3: the sample moves this node as a spring would, as far as the other is more certain.
+-- The sample moves this node as a spring would, as far as the other is more certain.
 local function update(rtt, other)
   local weight = at.error / (at.error + other.error)
   local off = rtt - distance(at, other)

@@ -13,7 +13,7 @@ const RECORDINGS: [(&str, &str); 5] = [
     ("cyclon", "1149 feeba4904c20664e3ea4a68d38360f1d"),
     ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
     ("pastry", "1919 b05929efa27fc2351385f3e28a02bb2a"),
-    ("vivaldi", "14221 c49c78c1ea2559e2fce7914522acb6da"),
+    ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),
 ];
 
 #[test]
