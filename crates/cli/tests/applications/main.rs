@@ -33,7 +33,7 @@ macro_rules! tests {
 
 tests! {
     antientropy chord cyclon epidemic etcd_registry hyparview kademlia kvstore nbd_replicas objstore pastry peersampling
-    raft rbd rumor scribe splitstream swarm tman traffic_matrix vivaldi webcache
+    raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
 }
 
 fn apps() -> PathBuf {

@@ -143,6 +143,11 @@ pub const APPLICATIONS: &[Application] = &[
         ..row("traffic_matrix", "matrix correct: ")
     },
     Application {
+        details: &[(5, "16 blocks"), (50, "16 blocks")],
+        variants: &[(&["trees=1", "size=100", "block=32"], 50, "file correct: 50 nodes, 4 blocks")],
+        ..row("trees", "file correct: ")
+    },
+    Application {
         simulated: &[2, 5, 50],
         variants: &[(&["crash=0.1"], 50, "coordinates correct: ")],
         ..row("vivaldi", "coordinates correct: ")

@@ -133,6 +133,13 @@ subjects! {
             ),
         ])
     },
+    trees: Subject {
+        limits: &["crash", "restart", "reset"],
+        ..application("apps/trees.lua", &[
+            patched("a node has one child", "2 * rank + 1, receivers", "2 * rank, receivers"),
+            patched("both trees are the same", "(tree - 1) * math.floor(receivers / 2)", "0"),
+        ])
+    },
     vivaldi: application("apps/vivaldi.lua", &[
         patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off"),
     ]),
