@@ -63,7 +63,6 @@ for number, (heading, lines) in enumerate(PANELS, start=1):
         rows = [row for row in table if cells.items() <= row.items()]
         handles[style["label"]] = draw(axes, rows, style)
     axes.set(xscale=X["scale"], yscale=Y["scale"], xlabel=X["label"])
-    axes.set(**{key: axis["range"] for key, axis in [("xlim", X), ("ylim", Y)] if axis["range"]})
     axes.set_ylabel(Y["label"], wrap=True)
     if CATEGORIES:
         axes.set_xticks(range(len(CATEGORIES)), CATEGORIES.values(), rotation=X["rotation"])
@@ -72,6 +71,7 @@ for number, (heading, lines) in enumerate(PANELS, start=1):
         axes.set_xticks([], minor=True)
     axes.grid(color="#E4E4E4")
     axes.set_axisbelow(True)
+figure.axes[0].set(xlim=X["range"], ylim=Y["range"])  # of all panels
 handles.pop("", None)
 figure.suptitle(TITLE, wrap=True)
 figure.legend(

@@ -110,7 +110,11 @@ impl Chart {
 fn axis(column: &str, axis: &ChartAxis, scale: &Scale) -> String {
     let kind = if scale.is_log { "log" } else { "linear" };
     // Without a range, the axis fits the data of later runs too.
-    let range = axis.range.map_or("None".to_owned(), |_| format!("({:?}, {:?})", scale.first, scale.last));
+    let range = match axis.range {
+        Some(_) => format!("({:?}, {:?})", scale.first, scale.last),
+        None if scale.first == 0.0 => "(0, None)".to_owned(),
+        None => "None".to_owned(),
+    };
     format!(
         "\"column\": {}, \"label\": {}, \"scale\": \"{kind}\",\n     \"range\": {range}",
         literal(column),
