@@ -73,6 +73,10 @@ fn references_show_their_kind_and_differences_their_cause() {
         &[verdict, source, "It has &lt;no&gt; disk."],
     );
 
+    let fewer = EXPERIMENT.split("[[plot]]\nhistogram").next().unwrap().replace("measured = 3", "x = 2, measured = 3");
+    contains(&run(&workspace, &fewer, &[]).ended(1).err, &["expects 3 for the reference 5, but no such value differs"]);
+    assert!(!workspace.path().join("runs/experiments/e/plot-2.pdf").exists());
+
     // A declared difference excuses only its own value.
     let moved =
         run(&workspace, &EXPERIMENT.replace("[arguments]", "[arguments]\nextra = 0.1"), &["--only=k=3"])
@@ -93,6 +97,14 @@ fn a_control_has_to_differ() {
     contains(&control.err, &["the control (no growth) differs from the reference"]);
     let blind = run(&workspace, &EXPERIMENT.replace("3% + 0.5", "50%"), &["--quick", "--control"]).ended(1);
     contains(&blind.err, &["the control (no growth) does not differ"]);
+    // The protocol differs too, or the control has the same values.
+    let idle = EXPERIMENT.replace("grows = false", "extra = 0");
+    run(&workspace, &idle.replace("differs = ", "# "), &["--control"]).ended(1);
+    run(&workspace, &idle.replace("differs = ", "control = { differs = [] }\ndiffers = "), &["--control"]).ended(1);
+    // The control's argument replaces that of each level.
+    let level = |k| format!("{k} = {{ arguments = {{ k = {k}, grows = true }} }}\n");
+    let together = EXPERIMENT.replace("[arguments]\nk = [1, 2, 3]\n", &format!("[together.size]\n{}{}", level(1), level(2)));
+    run(&workspace, &together.replace("{ k = [2] }", "{}"), &["--control"]).ended(0);
     // A control that measures nothing shows nothing.
     let broken = Workspace::with("assert(not arg[2])\nrequire 'splay.measure'('v', 2)");
     assert_ne!(run(&broken, EXPERIMENT, &["--quick", "--control"]).status, Some(0));
@@ -156,7 +168,14 @@ fn an_archive_verifies_paths_in_errors_and_its_pictures() {
     let mut tar = std::process::Command::new("tar");
     assert!(tar.args(["xf", "e.tar.gz"]).current_dir(workspace.path()).status().unwrap().success());
     workspace.write("e/results/plot-1.svg", "<svg/>");
-    contains(&experiment(&["verify", "e"]).ended(1).err, &["plot-1.svg is not the picture"]);
+workspace.write("e/results/comparison.json", "{}");
+    contains(&experiment(&["verify", "e"]).ended(1).err, &["plot-1.svg is not the picture", "the verdicts in results/ do not follow"]);
+}
+
+#[test]
+fn a_heading_names_the_factor_of_a_plot() {
+    let file = "app = 'app.lua'\n[[plot]]\ncdf = 'v'\nx_times = 1000\nx_label = 'thousandths'\n[[table]]\ncolumns = ['v']\nlabels = { v = 'mean' }";
+    contains(&run(&Workspace::with(PROGRAM), file, &[]).ended(0).out, &["mean × 1000 1 1000"]);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::check::CommandLine;
 use crate::engine::Engine;
 use crate::file::is_shipped;
 use crate::loaded::Loaded;
-use crate::report::Report;
+use crate::report::{PLOT_ENDINGS, Report};
 use crate::store::DEFINITIONS;
 use crate::table::Format;
 use sources::Sources;
@@ -93,7 +93,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let sources = Sources::collect(loaded)?;
     let mut files = BTreeMap::new();
     let plots = (1..=experiment.plots.len())
-        .flat_map(|number| ["svg", "pdf", "csv", "tidy.csv"].map(|ending| format!("plot-{number}.{ending}")));
+        .flat_map(|number| PLOT_ENDINGS.map(|ending| format!("plot-{number}.{ending}")));
     let tables = report.table_files().into_iter().map(|(name, _)| name);
     for result in TABLES.map(str::to_owned).into_iter().chain(plots).chain(tables) {
         let path = loaded.store.folder().join(&result);

@@ -1,12 +1,14 @@
 //! The comparison of a plot with its references, and its verdict. Pure.
 
-use splay_chart::{Point, number};
+use splay_chart::Point;
 
 use crate::tolerance::{Difference, Tolerance};
 
 /// A value of a reference, and the measured one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Compared {
+    /// Line of its plot in the file.
+    pub plot: usize,
     /// Index of the reference in its plot.
     pub source: usize,
     pub panel: String,
@@ -16,6 +18,20 @@ pub struct Compared {
     /// `None`: the runs are planned, but none has a value.
     pub measured: Option<Point>,
     pub verdict: Verdict,
+}
+
+impl Compared {
+    /// Whether this value of a control differs where the protocol, with the same seeds, has another value that passes.
+    pub fn is_noticed(&self, protocol: &[Compared]) -> bool {
+        let value = |one: &Compared| one.measured.as_ref().map(|point| point.y);
+        let passes = |other: &Compared| {
+            (other.plot, &other.panel, &other.line, &other.x) == (self.plot, &self.panel, &self.line, &self.x)
+                && other.reference == self.reference
+                && matches!(other.verdict, Verdict::Agrees | Verdict::Declared(_))
+                && value(other) != value(self)
+        };
+        self.verdict == Verdict::Differs && protocol.iter().any(passes)
+    }
 }
 
 /// The judgement of one value.
@@ -53,31 +69,39 @@ pub struct Comparison {
     /// The rows of its table. Of a formula along a curve, these are only the furthest points.
     pub rows: Vec<Compared>,
     pub tolerance: Option<Tolerance>,
-    declared: Vec<Difference>,
+    /// Each with whether a value has needed it.
+    declared: Vec<(Difference, bool)>,
     /// One for each value that was judged.
     verdicts: Vec<Verdict>,
     /// Rows of files that belong to no run of the plot.
     pub not_planned: usize,
+    /// Formulas that are not compared, because the plot also has a file.
+    pub only_drawn: Vec<String>,
 }
 
 impl Comparison {
     pub fn new(tolerance: Option<Tolerance>, declared: &[Difference]) -> Comparison {
-        Comparison { tolerance, declared: declared.to_vec(), ..Comparison::default() }
+        Comparison {
+            tolerance,
+            declared: declared.iter().map(|known| (known.clone(), false)).collect(),
+            ..Comparison::default()
+        }
     }
 
     /// Judges and counts a pair of values.
-    pub fn judge(&mut self, reference: f64, measured: Option<f64>) -> Verdict {
+    pub fn judge(&mut self, x: &str, reference: f64, measured: Option<f64>) -> Verdict {
         let Some(tolerance) = self.tolerance else { return Verdict::None };
         let verdict = match measured {
             None => Verdict::NotMeasured,
             Some(value) if tolerance.allows(reference, value) => Verdict::Agrees,
             Some(value) => {
-                // A file has the reference with the digits of the table.
-                let applies = |known: &&Difference| {
-                    number(known.reference) == number(reference) && tolerance.allows(known.measured, value)
+                let applies = |(known, _): &&mut (Difference, bool)| {
+                    known.is_about(x, reference) && tolerance.allows(known.measured, value)
                 };
-                let known = self.declared.iter().find(applies);
-                known.map_or(Verdict::Differs, |known| Verdict::Declared(known.cause.clone()))
+                self.declared.iter_mut().find(applies).map_or(Verdict::Differs, |(known, is_used)| {
+                    *is_used = true;
+                    Verdict::Declared(known.cause.clone())
+                })
             }
         };
         self.verdicts.push(verdict.clone());
@@ -85,7 +109,7 @@ impl Comparison {
     }
 
     /// The number of values with a verdict of this kind.
-    pub fn count(&self, kind: &Verdict) -> usize {
+    fn count(&self, kind: &Verdict) -> usize {
         self.verdicts.iter().filter(|verdict| verdict.word() == kind.word()).count()
     }
 
@@ -114,6 +138,11 @@ impl Comparison {
         Some(verdict)
     }
 
+    /// The declared differences that no value has.
+    pub fn unused(&self) -> impl Iterator<Item = &Difference> {
+        self.declared.iter().filter(|(_, is_used)| !is_used).map(|(known, _)| known)
+    }
+
     /// The causes of the declared differences that occurred, each once.
     pub fn causes(&self) -> Vec<&str> {
         let mut causes = Vec::new();
@@ -135,8 +164,14 @@ mod tests {
     #[test]
     fn only_a_complete_comparison_passes() {
         let declared = [
-            Difference { reference: 100.0, measured: 50.0, cause: "no disk".to_owned() },
-            Difference { reference: 101.0, measured: 70.0, cause: "of another value".to_owned() },
+            Difference { x: None, reference: 100.0, measured: 50.0, cause: "no disk".to_owned() },
+            Difference { x: None, reference: 101.0, measured: 70.0, cause: "of another value".to_owned() },
+            Difference {
+                x: Some("8".to_owned()),
+                reference: 100.0,
+                measured: 70.0,
+                cause: "elsewhere".to_owned(),
+            },
         ];
         for (measured, has_failed, verdict) in [
             (&[Some(95.0), Some(105.0)][..], false, "2 of 2 values within 5 % of the reference"),
@@ -148,7 +183,7 @@ mod tests {
         ] {
             let mut comparison = Comparison::new(Tolerance::parse("5%"), &declared);
             for value in measured {
-                comparison.judge(100.0, *value);
+                comparison.judge("4", 100.0, *value);
             }
             assert_eq!(
                 (comparison.has_failed(), comparison.verdict().unwrap().as_str()),

@@ -27,6 +27,8 @@ pub struct Experiment {
     pub path: PathBuf,
     pub title: Option<String>,
     pub variant: Variant,
+    /// Whether `--seeds` or `--only` has left out runs.
+    pub is_partial: bool,
     /// The name of the file's control.
     pub control: Option<String>,
     /// The ways in which the experiment departs from that of its references.
@@ -172,6 +174,16 @@ impl Experiment {
         Ok(experiment)
     }
 
+    /// The name of the control, if that is the form that runs.
+    pub fn running_control(&self) -> Option<&str> {
+        self.control.as_deref().filter(|_| self.variant.control)
+    }
+
+    /// Whether it has all runs of its file.
+    pub fn is_complete(&self) -> bool {
+        !self.is_partial && self.variant == Variant::default()
+    }
+
     /// The levels of a factor that a plot or table names.
     pub fn levels(&self, factor: &str) -> &Levels {
         self.design.levels(factor).expect("checked when the file was read")
@@ -245,8 +257,9 @@ impl Experiment {
         for plot in self.plots.iter_mut().filter(|_| !origins.is_empty()) {
             for Reference { name, origin, .. } in &mut plot.references {
                 let described = origins.iter().find(|(own, _)| own == name);
+                let known = origins.iter().map(|(own, _)| *own).collect::<Vec<_>>().join(", ");
                 let message = format!(
-                    "the reference `{name}` has no [reference.\"{name}\"], as the others of this file"
+                    "the reference `{name}` has no [reference.\"{name}\"]; write `reference = {{ NAME = ... }}` with one of: {known}"
                 );
                 *origin = Some(described.ok_or_else(|| lines.error(plot.line, message))?.1.clone());
             }

@@ -56,6 +56,7 @@ use splay_engines::report::options::shell_line;
 use estimate::RunTimes;
 use loaded::Loaded;
 use plan::{PlannedRun, part_of};
+use report::Report;
 use runner::{Executed, Runner, Signals};
 use selection::Selection;
 use table::Format;
@@ -207,7 +208,7 @@ pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<Ex
     match args.action {
         Action::Run(args) => run_missing(&args, cli),
         Action::Show(args) => {
-            show(&Loaded::select(&args.file, &args.selection, cli)?, &args.selection, &args.output)
+            show(&Loaded::select(&args.file, &args.selection, cli)?, &args.file, &args.output)
         }
         Action::Compare(args) => compare::compare(&args, cli),
         Action::Clean(args) => clean::clean(&args, cli),
@@ -231,9 +232,16 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     }
     let signals = Signals::listen()?;
     let executed = execute_missing(&loaded, &own, &args.options, args.part != Some(Part::Any), &signals)?;
+    if let Some(protocol) = loaded.protocol(&args.file)?.filter(|_| !executed.was_interrupted) {
+        print_status("a control is compared with the protocol itself");
+        let runs: Vec<&PlannedRun> = protocol.planned.iter().collect();
+        if execute_missing(&protocol, &runs, &args.options, true, &signals)?.was_interrupted {
+            return Ok(ExitCode::from(STATUS_INTERRUPTED));
+        }
+    }
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
-        None => return show(&loaded, &args.selection, &args.output),
+        None => return show(&loaded, &args.file, &args.output),
         Some(Part::Fixed(..)) => {
             let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
             failed.count()
@@ -243,7 +251,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     print_status(&format!("this part: {} runs, {failed} failed", executed.runs));
     if loaded.records().len() < loaded.planned.len() {
         print_status(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
-    } else if let Err(failure) = show(&loaded, &args.selection, &args.output) {
+    } else if let Err(failure) = show(&loaded, &args.file, &args.output) {
         // Only the runs decide the status of a part.
         print_status(&failure.to_string());
     }
@@ -337,17 +345,20 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(loaded: &Loaded, selection: &Selection, output: &Output) -> Result<ExitCode, Failure> {
+fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, Failure> {
     loaded.warn_of_changed_files();
     loaded.warn_of_programs_without_metrics();
-    let report = loaded.report()?;
+    let mut report = loaded.report()?;
+    if let Some(protocol) = loaded.protocol(file)? {
+        report.protocol = Report { is_silent: true, ..protocol.report()? }.compared_values()?;
+    }
     if report.records.is_empty() {
         let state = if loaded.store.has_runs() {
             "no stored run fits the present files"
         } else {
             "no run has finished yet"
         };
-        let flags: String = selection.variant.names().map(|name| format!(" --{name}")).collect();
+        let flags: String = loaded.experiment.variant.names().map(|name| format!(" --{name}")).collect();
         let message = format!("{state}: splay experiment run {}{flags}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
@@ -361,18 +372,9 @@ fn show(loaded: &Loaded, selection: &Selection, output: &Output) -> Result<ExitC
             "{failed} runs failed and are excluded from the means; the report has their commands"
         ));
     }
-    report.notes().iter().for_each(|note| print_status(note));
-    for (at, comparison) in comparisons.iter().enumerate() {
-        for sentence in report::verdicts::sentences(comparison) {
-            print_status(&format!("{}: {sentence}", report.name_of(at)));
-        }
-    }
-    let (is_expected, about_control) = report.outcome(&comparisons);
-    about_control.inspect(|sentence| print_status(sentence));
-    if selection.is_partial() {
-        print_status(
-            "the report, its plots and its tables have only the selected runs; `show` without a selection writes all",
-        );
+    for sentence in [report.notes(), report.verdicts(&comparisons), report.conclusions(&comparisons)].concat()
+    {
+        print_status(&sentence);
     }
     print_status(&format!("report in {}", page.display()));
     let unmeasured = report.unmeasured("no run measures");
@@ -380,5 +382,5 @@ fn show(loaded: &Loaded, selection: &Selection, output: &Output) -> Result<ExitC
         // The runs are there, so the mistake in the file costs no time.
         return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
     }
-    Ok(ExitCode::from(if failed > 0 || !is_expected { STATUS_INSTANCE_FAILED } else { 0 }))
+    Ok(ExitCode::from(if report.is_as_expected(&comparisons) { 0 } else { STATUS_INSTANCE_FAILED }))
 }

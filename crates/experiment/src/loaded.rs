@@ -1,7 +1,7 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,9 +19,11 @@ use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 use crate::plan::{PlannedRun, Programs, all_runs};
+use crate::plot::Plot;
 use crate::report::Report;
 use crate::selection::Selection;
 use crate::store::{RunRecord, Store};
+use crate::variant::Variant;
 use crate::{FileArgs, check, metrics};
 
 /// Folder within the store of files that runs read.
@@ -66,6 +68,25 @@ impl Loaded {
         let mut experiment = Experiment::load(&path, selection.variant)?;
         selection.apply(&mut experiment)?;
         Loaded::of(experiment, Store::new(&args.runs, &selection.variant.folder(&name)), cli)
+    }
+
+    /// For a control: the runs of the protocol itself with the same seeds and levels.
+    pub fn protocol(&self, args: &FileArgs) -> Result<Option<Loaded>, Failure> {
+        if !self.experiment.variant.control {
+            return Ok(None);
+        }
+        let ((path, name), variant) =
+            (find(&args.file)?, Variant { control: false, ..self.experiment.variant });
+        let experiment =
+            Experiment { seeds: self.experiment.seeds.clone(), ..Experiment::load(&path, variant)? };
+        let varied: Vec<String> =
+            experiment.plots.iter().flat_map(Plot::factors).map(str::to_owned).collect();
+        let mut protocol = Loaded::of(experiment, Store::new(&args.runs, &variant.folder(&name)), self.cli)?;
+        let place =
+            |run: &PlannedRun| varied.iter().map(|name| run.levels.get(name).cloned()).collect::<Vec<_>>();
+        let places: BTreeSet<_> = self.planned.iter().map(place).collect();
+        protocol.planned.retain(|run| places.contains(&place(run)));
+        Ok(Some(protocol))
     }
 
     /// An experiment that was read in another way.
@@ -210,7 +231,7 @@ impl Loaded {
         let mut records = self.records();
         let undefined = evaluate(&self.experiment, &self.store, &self.planned, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
-        Ok(Report { experiment, store, records, planned, undefined })
+        Ok(Report { experiment, store, records, planned, undefined, protocol: Vec::new(), is_silent: false })
     }
 }
 

@@ -81,8 +81,8 @@ impl fmt::Display for Origin {
         match self {
             Origin::Published { citation, figure, page, values } => {
                 // A source without page numbers can say so instead.
-let word = if page.starts_with(|c: char| c.is_ascii_digit()) { "page " } else { "" };
-write!(f, "{citation}, {figure}, {word}{page}; {values}")
+                let word = if page.starts_with(|c: char| c.is_ascii_digit()) { "page " } else { "" };
+                write!(f, "{citation}, {figure}, {word}{page}; {values}")
             }
             Origin::Model(text) | Origin::Unverified(text) => f.write_str(text),
         }

@@ -7,7 +7,7 @@ mod points;
 mod references;
 mod series;
 mod tables;
-pub mod verdicts;
+mod verdicts;
 mod view;
 mod x_axis;
 
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 use splay_engines::failure::{Failure, print_status};
 
-use crate::comparison::Comparison;
+use crate::comparison::{Compared, Comparison};
 use crate::file::Experiment;
 use crate::metrics;
 use crate::plan::PlannedRun;
@@ -24,6 +24,9 @@ use crate::plot::{Plot, PlotKind};
 use crate::store::{RunRecord, Store};
 use crate::table::{Format, Table};
 use crate::table_spec;
+
+/// The endings of the files that each plot has.
+pub const PLOT_ENDINGS: [&str; 4] = ["svg", "pdf", "csv", "tidy.csv"];
 
 /// Results of all finished runs.
 pub struct Report<'a> {
@@ -35,9 +38,19 @@ pub struct Report<'a> {
     pub planned: &'a [PlannedRun],
     /// Metrics that the user defines, but that are no number in some run.
     pub undefined: BTreeSet<String>,
+    /// For a control: the compared values of the protocol itself.
+    pub protocol: Vec<Compared>,
+    /// Whether remarks about plots and references are left out.
+    pub is_silent: bool,
 }
 
 impl Report<'_> {
+    fn remark(&self, text: &str) {
+        if !self.is_silent {
+            print_status(text);
+        }
+    }
+
     /// Every metric that some run has.
     pub fn metric_names(&self) -> BTreeSet<&str> {
         self.records.iter().flat_map(|record| record.figures.keys().map(String::as_str)).collect()
@@ -104,6 +117,7 @@ impl Report<'_> {
     /// its references.
     pub fn write(&self, has_scripts: bool) -> Result<(PathBuf, Vec<Comparison>), Failure> {
         let folder = self.store.folder();
+        self.remove_earlier_files();
         let (mut pictures, mut comparisons) = (Vec::new(), Vec::new());
         for (at, plot) in self.experiment.plots.iter().enumerate() {
             let (chart, compared) = self.picture(plot)?;
@@ -128,12 +142,34 @@ impl Report<'_> {
         for (name, text) in self.table_files() {
             self.store.write(&folder.join(name), text.as_bytes())?;
         }
-        self.store.write(&folder.join("comparison.json"), &self.comparison_json(&comparisons))?;
+        self.store.write(&folder.join(verdicts::FILE), &self.comparison_json(&comparisons))?;
         self.store.write(&folder.join("runs.csv"), &self.runs_csv())?;
         crate::tables::write_all(self.store, &self.records)?;
         let page = folder.join("report.html");
         self.store.write(&page, self.page(&pictures, &comparisons)?.as_bytes())?;
         Ok((page, comparisons))
+    }
+
+    /// Removes the files of plots and tables that the experiment no longer has, so that no paper includes old numbers.
+    fn remove_earlier_files(&self) {
+        let tables: Vec<String> =
+            self.experiment.tables.iter().map(|table| format!("table-{}", table.name)).collect();
+        for entry in std::fs::read_dir(self.store.folder()).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let plot = name.strip_prefix("plot-").and_then(|rest| rest.split_once('.'));
+            let is_old_plot = plot.is_some_and(|(number, ending)| {
+                PLOT_ENDINGS.contains(&ending)
+                    && number.parse().is_ok_and(|number: usize| number > self.experiment.plots.len())
+            });
+            let table = name
+                .strip_suffix(".tex")
+                .or(name.strip_suffix(".csv"))
+                .filter(|stem| stem.starts_with("table-"));
+            if is_old_plot || table.is_some_and(|stem| tables.iter().all(|table| table != stem)) {
+                // Another process may have removed it.
+                let _ = std::fs::remove_file(entry.path());
+            }
+        }
     }
 
     /// A row for each run: levels, seed, status, hashes, seconds, metrics.

@@ -28,12 +28,8 @@ fn name_and_levels(text: &str) -> Result<(String, String), String> {
 }
 
 impl Selection {
-    /// Whether it leaves out runs of its variant.
-    pub fn is_partial(&self) -> bool {
-        self.seeds.is_some() || !self.only.is_empty()
-    }
-
     pub fn apply(&self, experiment: &mut Experiment) -> Result<(), Failure> {
+        experiment.is_partial = self.seeds.is_some() || !self.only.is_empty();
         if let Some(seeds) = &self.seeds {
             experiment.seeds = seeds.list().to_vec();
         }

@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+use splay_chart::number;
 use splay_engines::failure::Failure;
 use toml::de::DeValue;
 
 use crate::decimal::ROUNDING_ERROR;
+use crate::level::Level;
 use crate::source::{Lines, Value, text_of};
 
 /// Relative error of a sum of floating-point numbers.
@@ -52,12 +54,20 @@ impl fmt::Display for Tolerance {
 /// A value that is known to differ from its reference.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Difference {
+    /// `None`: at any x.
+    pub x: Option<String>,
     pub reference: f64,
     pub measured: f64,
     pub cause: String,
 }
 
 impl Difference {
+    /// Whether it is about this value of a reference. A file has that with the digits of the printed table.
+    pub fn is_about(&self, x: &str, reference: f64) -> bool {
+        number(self.reference) == number(reference)
+            && self.x.as_ref().is_none_or(|own| Level::parse(own) == Level::parse(x))
+    }
+
     pub fn read_all(lines: &Lines<'_>, list: Value<'_, '_>) -> Result<Vec<Difference>, Failure> {
         let wrong = |value| {
             let message = "`differs` is a list of tables with these keys: { reference = 35, measured = 50, cause = \"...\" }";
@@ -68,12 +78,16 @@ impl Difference {
     }
 
     fn read(item: &DeValue<'_>) -> Option<Difference> {
-        let keys = item.as_table().filter(|keys| keys.len() == 3)?;
+        let keys = item.as_table().filter(|keys| keys.len() == 3 + usize::from(keys.contains_key("x")))?;
         let text = |key: &str| text_of(keys.get(key)?.get_ref());
-        let number = |key| text(key)?.parse().ok().filter(|value: &f64| value.is_finite());
+        let finite = |key| text(key)?.parse().ok().filter(|value: &f64| value.is_finite());
         Some(Difference {
-            reference: number("reference")?,
-            measured: number("measured")?,
+            x: match keys.get("x") {
+                Some(x) => Some(text_of(x.get_ref())?),
+                None => None,
+            },
+            reference: finite("reference")?,
+            measured: finite("measured")?,
             cause: text("cause")?,
         })
     }

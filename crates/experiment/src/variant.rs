@@ -2,15 +2,18 @@
 
 use clap::Args;
 use splay_engines::failure::Failure;
+use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use crate::source::{Lines, text_of};
 
 const QUICK: &str = "quick";
 const CONTROL: &str = "control";
+const ARGUMENTS: &str = "arguments";
+const TOGETHER: &str = "together";
 
 /// Tables of which a variant replaces single keys. It replaces all other values as a whole.
-const MERGED: [&str; 2] = ["arguments", "together"];
+const MERGED: [&str; 2] = [ARGUMENTS, TOGETHER];
 
 /// The form of an experiment that runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
@@ -101,6 +104,17 @@ impl Variant {
             if self.names().all(|own| own != name) {
                 continue;
             }
+            let groups = |table: &DeTable<'_>| {
+                let groups = table.get(TOGETHER).and_then(|groups| groups.get_ref().as_table());
+                groups.into_iter().flatten().map(|(name, _)| name.get_ref().to_string()).collect::<Vec<_>>()
+            };
+            if let Some(group) = groups(&replacements).iter().find(|group| !groups(keys).contains(group)) {
+                return Err(
+                    lines.error(line, format!("[{name}] replaces [together.{group}], which the file lacks"))
+                );
+            }
+            let groups = keys.get_mut(TOGETHER).into_iter().flat_map(values_of);
+            groups.flat_map(values_of).for_each(|level| remove_keys(level, &replacements));
             for (key, value) in replacements {
                 let is_merged = MERGED.contains(&key.get_ref().as_ref());
                 match (keys.get_mut(&key).map(|old| old.get_mut()), value.get_ref()) {
@@ -110,5 +124,25 @@ impl Variant {
             }
         }
         Ok(())
+    }
+}
+
+/// The values of a table; none for anything else.
+fn values_of<'a, 'b>(table: &'a mut Spanned<DeValue<'b>>) -> Vec<&'a mut Spanned<DeValue<'b>>> {
+    match table.get_mut() {
+        DeValue::Table(table) => table.iter_mut().map(|(_, value)| value).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Removes the keys of a variant from a level of `together`, which would otherwise replace them again.
+fn remove_keys(level: &mut Spanned<DeValue<'_>>, keys: &DeTable<'_>) {
+    let DeValue::Table(level) = level.get_mut() else { return };
+    for (key, value) in keys {
+        let key: &str = key.get_ref();
+        match (level.get_mut(key), value.get_ref()) {
+            (Some(own), DeValue::Table(arguments)) if key == ARGUMENTS => remove_keys(own, arguments),
+            _ => drop(level.remove(key)),
+        }
     }
 }

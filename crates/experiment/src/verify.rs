@@ -327,6 +327,8 @@ impl Archived {
             records: loaded.planned.iter().filter_map(record).collect(),
             planned: &loaded.planned,
             undefined: BTreeSet::new(),
+            protocol: Vec::new(),
+            is_silent: false,
         };
         if report.records.len() < loaded.planned.len() {
             let missing = loaded.planned.len() - report.records.len();
@@ -334,8 +336,10 @@ impl Archived {
         }
         let archived_by_this_release =
             self.index.as_ref().is_some_and(|index| index.packed_by == env!("CARGO_PKG_VERSION"));
+        let mut comparisons = Vec::new();
         for (at, plot) in loaded.experiment.plots.iter().enumerate() {
-            let (chart, _) = report.picture(plot)?;
+            let (chart, comparison) = report.picture(plot)?;
+            comparisons.push(comparison);
             // Another release can draw the same data in another way.
             let picture = archived_by_this_release.then(|| chart.draw());
             for (ending, bytes) in picture
@@ -353,6 +357,10 @@ impl Archived {
                     wrong.push(format!("{name} does not follow from the results of the runs"));
                 }
             }
+        }
+        report.verdicts(&comparisons).iter().for_each(|verdict| print_status(verdict));
+        if archived_by_this_release && !report.has_verdicts_in(&self.folder.join(RESULTS), &comparisons)? {
+            wrong.push("the verdicts in results/ do not follow from the results of the runs".to_owned());
         }
         for (name, text) in report.table_files() {
             let name = format!("{RESULTS}/{name}");

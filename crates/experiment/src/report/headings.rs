@@ -59,7 +59,10 @@ impl Heading {
                 let (text, unit) = (text.unwrap_or(name), format!("({unit})"));
                 if text.ends_with(&unit) { text.to_owned() } else { format!("{text} {unit}") }
             }
-            (None, _, Some(times)) => format!("{name} × {}", number(times)),
+            // Only the label of a plot, or one with its own scale, can be meant for scaled numbers.
+            (text, _, Some(times)) if text.is_none() || (own_scale.is_none() && text != text_of_plot) => {
+                format!("{} × {}", text.unwrap_or(name), number(times))
+            }
             (text, ..) => text.unwrap_or(name).to_owned(),
         };
         Heading { text, times: scale.times.unwrap_or(1.0) }

@@ -46,19 +46,12 @@ impl Report<'_> {
             self.planned.len(),
             failed.len()
         );
+        page += &verdicts::paragraphs(self.conclusions(comparisons));
         for (at, picture) in pictures.iter().enumerate() {
             let _ = writeln!(page, "<figure>{picture}</figure>");
-            if !comparisons[at].rows.is_empty() {
-                page += &verdicts::table(
-                    &self.experiment.plots[at],
-                    &comparisons[at],
-                    self.experiment.seeds.len(),
-                )
-                .html();
-            }
-            page += &verdicts::paragraphs(verdicts::sentences(&comparisons[at]));
+            page += &self.comparison_html(&self.experiment.plots[at], &comparisons[at]);
         }
-        page += &verdicts::paragraphs(self.outcome(comparisons).1.into_iter().chain(self.notes()));
+        page += &verdicts::paragraphs(self.notes());
         page += &self.html_tables()?;
         page += "<h2>What ran</h2>\n<dl>\n";
         let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();

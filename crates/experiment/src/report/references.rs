@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use splay_chart::{Chart, Line, Point, Source, Style, number};
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 use splay_import::reference::ReferenceRow;
 
 use super::points::bar_of;
@@ -34,7 +34,8 @@ pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
         .any(|one| matches!(one.source, ReferenceSource::File(_)) && !one.is_unverified());
     // Without a verdict, a table of a curve's points tells nothing.
     let compares_formulas = !has_file && (plot.tolerance.is_some() || chart.style == Style::Points);
-    let comparison = Comparison::new(plot.tolerance, &plot.differs);
+    // `--only` can leave out all runs of a plot.
+    let comparison = Comparison::new(plot.tolerance.filter(|_| !view.planned.is_empty()), &plot.differs);
     let mut references = References { view, chart, comparison, current: 0 };
     for (index, reference) in plot.references.iter().enumerate() {
         references.current = index;
@@ -44,10 +45,8 @@ pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
                 references.draw_formula(&reference.label(), formula)?;
                 if compares_formulas {
                     references.compare_formula(formula)?;
-                } else if plot.tolerance.is_some() && reference.origin.is_none() {
-                    print_status(&format!(
-                        "`{formula}`: not compared, because the plot has a file as reference"
-                    ));
+                } else if plot.tolerance.is_some() {
+                    references.comparison.only_drawn.push(reference.label());
                 }
             }
         }
@@ -70,7 +69,7 @@ impl References<'_> {
 
     fn add_file(&mut self, file: &str) -> Result<(), Failure> {
         let (rows, note) = read_rows(self.view.report.experiment, self.view.plot, file)?;
-        print_status(&format!("{file}: {note}"));
+        self.view.report.remark(&format!("{file}: {note}"));
         let not_planned: Vec<(u32, String)> =
             rows.iter().filter_map(|row| Some((row.line, self.add_row(row).err()?))).collect();
         self.comparison.not_planned += not_planned.len();
@@ -80,11 +79,11 @@ impl References<'_> {
         }
         let (listed, others) = not_planned.split_at(not_planned.len().min(MAX_LISTED));
         for (line, what) in listed {
-            print_status(&format!("{file}:{line}: not compared: {what} is not planned"));
+            self.view.report.remark(&format!("{file}:{line}: not compared: {what} is not planned"));
         }
         if !others.is_empty() {
             let lines: Vec<String> = others.iter().map(|(line, _)| line.to_string()).collect();
-            print_status(&format!("{file}: not planned either: lines {}", lines.join(", ")));
+            self.view.report.remark(&format!("{file}: not planned either: lines {}", lines.join(", ")));
         }
         Ok(())
     }
@@ -225,16 +224,16 @@ impl References<'_> {
         }
     }
 
-    fn judge(&mut self, reference: f64, measured: Option<f64>) -> Verdict {
+    fn judge(&mut self, x: &str, reference: f64, measured: Option<f64>) -> Verdict {
         if self.reference().is_unverified() {
             Verdict::None
         } else {
-            self.comparison.judge(reference, measured)
+            self.comparison.judge(x, reference, measured)
         }
     }
 
     fn compare(&mut self, line: LineIndex, x: &str, reference: f64, measured: Option<Point>) {
-        let verdict = self.judge(reference, measured.as_ref().map(|point| point.y));
+        let verdict = self.judge(x, reference, measured.as_ref().map(|point| point.y));
         self.list(line, x, reference, measured, verdict);
     }
 
@@ -249,6 +248,7 @@ impl References<'_> {
         let (panel, source) = (&self.chart.panels[panel], self.current);
         let (panel, line) = (panel.name.clone(), panel.lines[line].name.clone());
         self.comparison.rows.push(Compared {
+            plot: self.view.plot.line,
             source,
             panel,
             line,
@@ -307,12 +307,12 @@ impl References<'_> {
             match x.map(|_| values.next().flatten()) {
                 Some(Some(reference)) => self.compare(line, &text, reference, y),
                 Some(None) => undefined.push(text),
-                None => drop(self.judge(f64::NAN, None)),
+                None => drop(self.judge("", f64::NAN, None)),
             }
         }
         if let Some(first) = undefined.first() {
             let count = undefined.len();
-            print_status(&format!(
+            self.view.report.remark(&format!(
                 "`{formula}`: not compared at {count} of the points: it has no value at {first}"
             ));
         }

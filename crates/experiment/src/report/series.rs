@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style};
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 
 use super::view::{View, level_in};
 use super::{Report, references};
@@ -23,7 +23,7 @@ impl Report<'_> {
         let view = View::new(self, plot, &records);
         let mut chart = view.chart()?;
         for warning in view.warnings(&chart) {
-            print_status(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
+            self.remark(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
         }
         let comparison = references::add(&view, &mut chart)?;
         Ok((chart, comparison))
@@ -48,8 +48,13 @@ impl View<'_> {
         }
         let only: Vec<String> = plot.only.iter().map(|(name, level)| format!("{name} {level}")).collect();
         let [x, y] = self.axes();
+        let control = self.report.experiment.running_control().map(|name| format!("control: {name}"));
+        let title = [plot.title.clone().unwrap_or_else(|| only.join(", "))]
+            .into_iter()
+            .chain(control)
+            .filter(|part| !part.is_empty());
         Ok(Chart {
-            title: plot.title.clone().unwrap_or_else(|| only.join(", ")),
+            title: title.collect::<Vec<_>>().join("; "),
             x,
             y,
             categories: self.x_axis.categories(),
@@ -115,6 +120,12 @@ impl View<'_> {
             if !self.warm_up.is_zero() {
                 warnings.push(format!("`{metric}` covers the whole run: `warm_up` leaves out only samples"));
             }
+        }
+        let lines = chart.panels.iter().flat_map(|panel| &panel.lines);
+        for line in
+            lines.filter(|line| line.points.is_empty() && !line.name.is_empty() && plot.metrics().is_empty())
+        {
+            warnings.push(format!("the line `{}` has no sample", line.name));
         }
         warnings.extend(self.incomplete_means(chart));
         warnings

@@ -1,16 +1,23 @@
 //! Shows the comparisons with references: as tables, as sentences, and as JSON.
 
 use std::fmt::Write;
+use std::path::Path;
 
 use serde_json::{Value, json};
 use splay_chart::number;
+use splay_engines::failure::Failure;
+use splay_engines::input::program_files::read_file;
 use splay_plot::svg::escape;
 
 use super::Report;
-use crate::comparison::{Compared, Comparison, Verdict};
+use crate::comparison::{Compared, Comparison};
 use crate::origin::Origin;
 use crate::plot::{Plot, PlotKind, Reference};
+use crate::store::RunRecord;
 use crate::table::{Rows, Table};
+
+/// The comparisons as JSON, in the folder of the results.
+pub const FILE: &str = "comparison.json";
 
 /// A row for each value of a reference, with the measured one. Columns without content are left out. Unless the file describes
 /// its references, so are those after `measured`; `n` stays if a mean has fewer runs than there are `seeds`.
@@ -46,13 +53,55 @@ pub fn table(plot: &Plot, comparison: &Comparison, seeds: usize) -> Table {
     Table::from(std::iter::once(&header).chain(&rows).map(kept).collect::<Rows>())
 }
 
-/// The verdict of a plot, and the causes of its differences.
-pub fn sentences(comparison: &Comparison) -> Vec<String> {
-    let causes = comparison.causes().into_iter().map(|cause| format!("differs: {cause}"));
-    comparison.verdict().into_iter().chain(causes).collect()
-}
-
 impl Report<'_> {
+    /// The verdict of a plot, the causes of its differences, and what it leaves out.
+    fn sentences(&self, comparison: &Comparison) -> Vec<String> {
+        let causes = comparison.causes().into_iter().map(|cause| format!("differs: {cause}"));
+        let unused = comparison.unused().filter(|_| self.experiment.is_complete()).map(|known| {
+            let (reference, measured) = (number(known.reference), number(known.measured));
+            format!("`differs` expects {measured} for the reference {reference}, but no such value differs")
+        });
+        let only_drawn = comparison
+            .only_drawn
+            .iter()
+            .map(|name| format!("`{name}`: not compared, because the plot has a file as reference"));
+        comparison.verdict().into_iter().chain(causes).chain(unused).chain(only_drawn).collect()
+    }
+
+    /// The sentences of all plots.
+    pub fn verdicts(&self, comparisons: &[Comparison]) -> Vec<String> {
+        let of_plot = |(at, comparison)| {
+            self.sentences(comparison)
+                .into_iter()
+                .map(move |sentence| format!("{}: {sentence}", self.name_of(at)))
+        };
+        comparisons.iter().enumerate().flat_map(of_plot).collect()
+    }
+
+    /// The table and the sentences of a plot.
+    pub(super) fn comparison_html(&self, plot: &Plot, comparison: &Comparison) -> String {
+        let table = (!comparison.rows.is_empty())
+            .then(|| table(plot, comparison, self.experiment.seeds.len()).html());
+        table.unwrap_or_default() + &paragraphs(self.sentences(comparison))
+    }
+
+    /// Whether the report and the JSON in a folder have these comparisons.
+    pub fn has_verdicts_in(&self, folder: &Path, comparisons: &[Comparison]) -> Result<bool, Failure> {
+        let page = String::from_utf8_lossy(&read_file(&folder.join("report.html"))?).into_owned();
+        let mut plots = self.experiment.plots.iter().zip(comparisons);
+        Ok(read_file(&folder.join(FILE))? == self.comparison_json(comparisons)
+            && plots.all(|(plot, comparison)| page.contains(&self.comparison_html(plot, comparison))))
+    }
+
+    /// The values of all plots that a reference has.
+    pub fn compared_values(&self) -> Result<Vec<Compared>, Failure> {
+        let mut values = Vec::new();
+        for plot in self.experiment.plots.iter().filter(|plot| plot.tolerance.is_some()) {
+            values.extend(self.picture(plot)?.1.rows);
+        }
+        Ok(values)
+    }
+
     /// The references that the file describes, each once.
     fn origins(&self) -> Vec<(&Reference, &Origin)> {
         let mut origins: Vec<(&Reference, &Origin)> = Vec::new();
@@ -71,18 +120,27 @@ impl Report<'_> {
         origins.chain(self.experiment.deviations.iter().map(|text| format!("deviation: {text}"))).collect()
     }
 
-    /// Whether the comparisons have the result that the file expects. For a control, also a sentence about it.
-    pub fn outcome(&self, comparisons: &[Comparison]) -> (bool, Option<String>) {
-        let Some(name) = self.experiment.control.as_ref().filter(|_| self.experiment.variant.control) else {
-            return (!comparisons.iter().any(Comparison::has_failed), None);
+    /// Whether all runs have succeeded, and the comparisons have the result that the file expects.
+    pub fn is_as_expected(&self, comparisons: &[Comparison]) -> bool {
+        let passes = match self.experiment.running_control() {
+            Some(_) => comparisons.iter().flat_map(|all| &all.rows).any(|one| one.is_noticed(&self.protocol)),
+            None => !comparisons.iter().any(Comparison::has_failed),
         };
-        let differs = comparisons.iter().any(|comparison| comparison.count(&Verdict::Differs) > 0);
-        let result = if differs {
+        passes && self.records.iter().all(RunRecord::succeeded)
+    }
+
+    /// Sentences about a control and about a selection of runs.
+    pub fn conclusions(&self, comparisons: &[Comparison]) -> Vec<String> {
+        let result = if self.is_as_expected(comparisons) {
             "differs from the reference, as it should"
+        } else if !self.records.iter().all(RunRecord::succeeded) {
+            "has failed runs, so it shows nothing"
         } else {
-            "does not differ from the reference, so the verdicts do not show that this mechanism works"
+            "does not differ at any value where the protocol passes, so the verdicts do not show that this mechanism works"
         };
-        (differs, Some(format!("the control ({name}) {result}")))
+        let control = self.experiment.running_control().map(|name| format!("the control ({name}) {result}"));
+        let selection = "the report, its plots and its tables have only the selected runs; `show` without a selection writes all";
+        control.into_iter().chain(self.experiment.is_partial.then(|| selection.to_owned())).collect()
     }
 
     /// Everything about the references, for programs.
@@ -91,7 +149,10 @@ impl Report<'_> {
         let reference = |(reference, origin): (&Reference, &Origin)| json!({ "name": reference.name, "kind": origin.kind(), "source": origin.to_string() });
         let all = json!({
             "title": experiment.title,
-            "control": experiment.control,
+            "form": experiment.variant.names().collect::<Value>(),
+        "partial": experiment.is_partial,
+        "as_expected": self.is_as_expected(comparisons),
+        "control": experiment.control,
             "deviations": experiment.deviations,
             "references": self.origins().into_iter().map(reference).collect::<Value>(),
             "plots": experiment.plots.iter().zip(comparisons).map(plot_json).collect::<Value>(),
@@ -123,7 +184,8 @@ fn plot_json((plot, comparison): (&Plot, &Comparison)) -> Value {
         "y": plot.y.label.as_deref().unwrap_or(y),
         "unit": plot.y.unit,
         "by": plot.by,
-        "verdict": comparison.verdict(),
+        "tolerance": plot.tolerance.map(|tolerance| tolerance.to_string()),
+    "verdict": comparison.verdict(),
         "causes": comparison.causes(),
         "values": comparison.rows.iter().map(row).collect::<Value>(),
     })
