@@ -2,24 +2,32 @@
 --
 -- A. Rowstron, P. Druschel, "Pastry: Scalable, decentralized object location and routing for
 -- large-scale peer-to-peer systems", Middleware 2001. Identifiers have 128 bits in digits of 4. The
--- program implements the routing table, the leaf set, the routing procedure (section 2.3) and the
--- arrival and departure of nodes (2.4). A closer node replaces an entry of the table for short
--- routes (2.5). Rings merge after a partition because nodes ping those that they have dropped,
--- where the paper searches by IP multicast. Left out: the neighborhood set (any known node serves
--- as a start), malicious nodes.
+-- program implements the routing table, the leaf set and the neighbourhood set (section 2.1),
+-- routing (2.2), and the arrival and departure of nodes (2.4). For short routes, a node joins
+-- through a near one, and then compares its state with those of the nodes in it (2.5). It sends
+-- them one row each, where the paper sends the whole state, and repeats this periodically. The
+-- paper searches by IP multicast for a near node, and for other rings after a partition. Here a
+-- node follows neighbourhood sets, and pings the nodes that it has dropped. Left out: malicious
+-- nodes. The measurements are in `pastry/experiment.lua`.
 --
 -- Run:    splay run apps/pastry.lua -n 50 [-- crash=0.1 leafs=16 ...]
 --    or:  splay lua apps/pastry.lua POSITION TOTAL, once per node
 -- Parameters: leafs=16        nodes in the leaf set
+--             neighbours=32   nodes in the neighbourhood set
 --             period=0.5      seconds between two rounds of keep-alives; more in large rings
 --             timeout=3       seconds after which a silent node counts as failed
---             proximity=true  whether near nodes replace distant ones in the table
+--             proximity=true  whether nodes prefer near ones, in the table and for the join
+--             repair=true     whether nodes drop and replace silent ones
+--             retries=true    whether a message takes another route after a silent hop
 --             crash=0         fraction of the nodes that crash within 15 seconds
 --             lookups=0       if above 0, no check: each node looks up N random keys
 --             after=40        seconds until these lookups begin
 --             warmup=0        unmeasured lookups in the 40 seconds before, which repair tables
+--             scenario=       no check, but the set-up of an experiment: hops, stretch, failures,
+--                             massive-failure or memory
+--             messages=1000   messages of the first three scenarios, from all nodes together
 --             stay            keep the ring running after the verdict
--- Measures: the `hops` of each lookup.
+-- Measures: the `hops` of each lookup. `pastry/experiment.lua` lists the measures of the scenarios.
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
 -- Proves: The leaf set of each live node holds exactly its nearest live nodes on both sides. Every
 --    entry of a routing table has the prefix of its slot. Lookups of random keys from random nodes
@@ -29,13 +37,15 @@
 -- As a module, for an application in the same folder:
 --    local pastry = require "pastry"
 --    function pastry.deliver(key, message, hops) ... end -- this node is the closest to the key
---    function pastry.forward(key, message, next) ... end -- on the way; false stops the message
+--    function pastry.forward(key, message, next, hops) ... end -- on the way; false stops it
+--    function pastry.distance(node) ... end              -- by default the seconds of a ping
 --    function pastry.new_leafs(leafs) ... end            -- the leaf set has changed
 --    pastry.start { leafs = 16 }                         -- in a thread: returns after the join
 --    pastry.route(key, message)                          -- any data that a remote call can carry
 --    local node, hops = pastry.lookup(key)               -- the node closest to a key
 require "splay.base"
 local dht = require "splay.dht"
+local parallel = require "splay.parallel"
 local rpc = require "splay.urpc"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
@@ -47,13 +57,24 @@ pastry = M -- the other nodes call functions by name
 
 local bits = 128 -- of an identifier: 32 digits of 4
 local max_hops = 40 -- a message is dropped after this many hops: the ring was inconsistent
-local settings = { leafs = 16, timeout = 3, proximity = true }
+local window = 16 -- requests for state in flight: their answers fit into a receive buffer
+local settings = {
+  leafs = 16, neighbours = 32, timeout = 3, proximity = true, repair = true, retries = true,
+}
 settings.period = math.max(0.5, (job.total or #job.nodes) / 2000)
 
-local me = { ip = job.me.ip, port = job.me.port, id = dht.hex_id(job.me, bits) }
+-- A node with its identifier, which differs from job to job.
+local function identify(node)
+  local name = ("%s %s:%d"):format(job.ref, node.ip, node.port)
+  return { ip = node.ip, port = node.port, id = dht.hex_id(name, bits) }
+end
+
+local me = identify(job.me)
 local sides = { {}, {} } -- the leaf set: nodes above and below this one, nearest first
 local rows = {} -- rows[p + 1][d]: a node that shares p digits with this one, then has digit d
 local leafs, is_leaf = {}, {} -- the same nodes as an array, and by identifier
+local neighbours = {} -- the neighbourhood set: the nodes at the least distance, nearest first
+local distances = {} -- by identifier; infinite during the measurement
 local silent = {} -- by identifier of a silent node: until when gossip about it is ignored
 local joined = false
 M.me = me
@@ -62,11 +83,14 @@ M.me = me
 function M.deliver() end
 function M.forward() end
 function M.new_leafs() end
+function M.distance(node) return rpc.ping(node, settings.timeout) end
 
 -- State: the known nodes ---
 
 -- All nodes of the leaf set: in a small ring some are on both sides.
 function M.leafs() return leafs end
+
+function M.neighbours() return neighbours end
 
 local function leafs_changed()
   leafs, is_leaf = {}, {}
@@ -112,7 +136,7 @@ local function insert(number, node)
   return true
 end
 
-local exchange, forget
+local exchange, forget, suspect
 
 -- Announces this node to another, and so learns whether the other is alive.
 local function call_on(node)
@@ -154,6 +178,76 @@ function M.greet(node)
   learn(node, true)
 end
 
+-- Locality: of the nodes that fit a slot, the table has the nearest ---
+
+local function distance(node) return distances[node.id] or math.huge end
+
+local function position_in(list, node)
+  for i = 1, #list do
+    if list[i].id == node.id then return i end
+  end
+end
+
+local function keep_if_near(node)
+  local far = distance(node)
+  if far == math.huge then return end
+  local number, d = slot_of(node)
+  local entry = M.entry(number, d)
+  if not entry or far < distance(entry) then rows[number][d] = node end
+  local i = #neighbours
+  while i > 0 and far < distance(neighbours[i]) do i = i - 1 end
+  if i >= settings.neighbours or position_in(neighbours, node) then return end
+  table.insert(neighbours, i + 1, node)
+  neighbours[settings.neighbours + 1] = nil
+end
+
+-- Measures the distances of the new nodes in a list, and keeps the near ones.
+local function consider(nodes)
+  if not settings.proximity then return learn_all(nodes) end
+  local now, new = misc.time(), {}
+  for _, node in ipairs(nodes) do
+    local id = node.id
+    if not distances[id] and id ~= me.id and (silent[id] or 0) <= now then
+      new[#new + 1], distances[id] = node, math.huge
+    end
+  end
+  learn_all(new)
+  parallel.each(new, function(node) distances[node.id] = M.distance(node) end)
+  for _, node in ipairs(nodes) do keep_if_near(node) end
+end
+
+-- The state that is useful to another node: the row that both share, and neighbours to a neighbour.
+function M.state_for(node, is_neighbour)
+  return misc.merge({ me }, M.row((slot_of(node))), is_neighbour and neighbours or nil)
+end
+
+local function request_state(node)
+  local call = { "pastry.state_for", me, position_in(neighbours, node) ~= nil }
+  local ok, result = rpc.acall(node, call, settings.timeout)
+  if ok then consider(result[1]) else forget(node) end
+end
+
+local function send_state(node)
+  local call = { "pastry.take_state", M.state_for(node) }
+  if not rpc.acall(node, call, settings.timeout) then forget(node) end
+end
+
+function M.take_state(nodes)
+  M.greet(nodes[1])
+  events.thread(function() consider(nodes) end)
+end
+
+-- The nodes of the routing table and of the neighbourhood set, each once.
+local function contacts()
+  local nodes = { unpack(neighbours) }
+  for number in pairs(rows) do
+    for _, node in ipairs(M.row(number)) do
+      if not position_in(neighbours, node) then nodes[#nodes + 1] = node end
+    end
+  end
+  return nodes
+end
+
 -- Repair: other nodes name replacements for a failed one ---
 
 local function repair_entry(number, d)
@@ -166,14 +260,12 @@ local function repair_entry(number, d)
   end
 end
 
-local suspect = require("splay.suspects").watch(rpc, settings.period, function(node)
-  M.greet(node)
-  exchange(node)
-end)
-
 function forget(node)
+  if not settings.repair then return end
   suspect(node)
-  silent[node.id] = misc.time() + 20 * settings.timeout
+  silent[node.id], distances[node.id] = misc.time() + 20 * settings.timeout, nil
+  local position = position_in(neighbours, node)
+  if position then table.remove(neighbours, position) end
   local number, d = slot_of(node)
   local entry = M.entry(number, d)
   if entry and entry.id == node.id then rows[number][d] = nil end
@@ -219,15 +311,17 @@ local function closer(key, a, b)
 end
 
 -- The closest to a key of this node and its leafs, or nil if the key lies beyond them.
-local function closest_leaf(key)
+local function closest_leaf(key, failed)
   if key == me.id then return me end
   for number, side in ipairs(sides) do
     local last = me
     for _, leaf in ipairs(side) do
       local from, to = last.id, leaf.id
       if number == 2 then from, to = to, from end
-      if key == leaf.id or dht.between(key, from, to) then return closer(key, last, leaf) end
-      last = leaf
+      if not failed[leaf.id] then
+        if key == leaf.id or dht.between(key, from, to) then return closer(key, last, leaf) end
+        last = leaf
+      end
     end
     -- Not full: all nodes that are known are here, and next comes this one again.
     if #side < settings.leafs / 2 then return closer(key, me, last) end
@@ -235,19 +329,17 @@ local function closest_leaf(key)
 end
 
 -- Returns the next hop of a message: a leaf, a node that shares more digits with the key, or else
--- any node that shares as many and is closer.
-local function next_hop(key)
-  local leaf = closest_leaf(key)
+-- any node that shares as many and is closer. `failed` has the identifiers of hops to avoid.
+local function next_hop(key, failed)
+  local leaf = closest_leaf(key, failed)
   if leaf then return leaf end
   local p = dht.common_digits(me.id, key)
   local entry = M.entry(p + 1, dht.digit(key, p + 1))
-  if entry then return entry end
+  if entry and not failed[entry.id] then return entry end
   local alike = { me }
-  for _, node in ipairs(leafs) do
-    if dht.common_digits(node.id, key) >= p then alike[#alike + 1] = node end
-  end
-  for number in pairs(rows) do
-    if number > p then alike = misc.merge(alike, M.row(number)) end
+  for _, node in ipairs(misc.merge(leafs, contacts())) do
+    local shares_prefix = dht.common_digits(node.id, key) >= p
+    if shares_prefix and not failed[node.id] then alike[#alike + 1] = node end
   end
   return dht.closest(alike, key, 1, dht.ring_distance)[1]
 end
@@ -267,13 +359,16 @@ end
 function M.route(key, message, hops)
   hops = hops or 0
   local asked = type(message) == "table" and message.asker
+  local failed = {}
   while hops < max_hops do
-    local hop = next_hop(key)
+    local hop = next_hop(key, failed)
     if hop == me then return deliver(key, message, hops) end
-    if not asked and M.forward(key, message, hop) == false then return end
+    if not asked and M.forward(key, message, hop, hops) == false then return end
     local call = { "pastry.receive", key, message, hops + 1, me }
     if rpc.acall(hop, call, settings.timeout) then return end
     forget(hop)
+    if not settings.retries then return end
+    failed[hop.id] = true
   end
 end
 
@@ -286,7 +381,7 @@ local lookups = 0
 
 -- The node closest to a key, and the number of hops to it; nil, "timeout" if the ring is broken.
 function M.lookup(key)
-  for _ = 1, 4 do
+  for _ = 1, settings.retries and 4 or 1 do
     lookups = lookups + 1
     local event = "pastry.found " .. lookups
     events.thread(function() M.route(key, { asker = me, event = event }) end)
@@ -302,7 +397,7 @@ function M.found(event, node, hops) events.fire(event, node, hops) end
 
 function M.admit(newcomer, row)
   if not joined then return false end
-  local hop = next_hop(newcomer.id)
+  local hop = next_hop(newcomer.id, {})
   local last = hop == me or hop.id == newcomer.id
   local nodes, shared = { me }, slot_of(newcomer)
   for number = row, shared do nodes = misc.merge(nodes, M.row(number)) end
@@ -322,20 +417,46 @@ function M.welcome(nodes, last)
   if last then events.fire("pastry.joined") end
 end
 
+-- Leafs are anywhere in the network, and neighbours are around this node.
+function M.landmarks() return misc.merge(leafs, neighbours) end
+
+-- Goes from a node to the nearest one that it knows, until none is nearer.
+local function find_near(node)
+  local measured = {}
+  local function measure(other)
+    measured[other.id] = measured[other.id] or other.id ~= me.id and M.distance(other) or math.huge
+  end
+  repeat
+    local from = node
+    local nodes = misc.merge({ from }, rpc.call(from, "pastry.landmarks", settings.timeout) or nil)
+    if #nodes > 1 then parallel.each(nodes, measure) end
+    for i = 2, #nodes do
+      if measured[nodes[i].id] < measured[node.id] then node = nodes[i] end
+    end
+  until node == from
+  return node
+end
+
+-- The second stage of the join, and the announcement of its result.
+local function improve_state()
+  consider(misc.merge(leafs, contacts()))
+  if settings.proximity then parallel.each(contacts(), request_state, window) end
+  parallel.each(contacts(), send_state, window)
+end
+
 local function join(known)
+  if settings.proximity then known = find_near(known) end
   while not joined do
     local ok, result = rpc.acall(known, { "pastry.admit", me, 1 }, settings.timeout)
-    if not ok then suspect { ip = known.ip, port = known.port, id = dht.hex_id(known, bits) } end
+    if not ok then suspect(known) end
     if ok and result[1] and not joined then events.wait("pastry.joined", settings.timeout) end
     if not joined then
       events.sleep(settings.period)
-      known = require("splay.nodes").random(1)[1]
+      known = identify(require("splay.nodes").random(1)[1])
     end
   end
   for _, leaf in ipairs(leafs) do events.thread(function() exchange(leaf) end) end
-  for number in pairs(rows) do
-    for _, node in ipairs(M.row(number)) do call_on(node) end
-  end
+  events.thread(improve_state)
 end
 
 -- Maintenance ---
@@ -356,28 +477,10 @@ local function keep_alive()
   exchange(leafs[turn])
 end
 
-local distances = {} -- seconds to another node and back, by identifier
-
-local function distance(node)
-  distances[node.id] = distances[node.id] or rpc.ping(node, settings.timeout) or math.huge
-  return distances[node.id]
-end
-
--- Asks a random entry of a random row for its row, and takes the nodes with a shorter round trip.
-local function refresh_row()
-  local number = misc.random_pick_one(misc.table_keyset(rows))
-  local entry = number and misc.random_pick_one(M.row(number))
-  if not entry then return end
-  local ok, result = rpc.acall(entry, { "pastry.row", number }, settings.timeout)
-  if not ok then return forget(entry) end
-  for _, node in ipairs(result[1]) do
-    learn(node)
-    local row, d = slot_of(node)
-    local present = M.entry(row, d)
-    if settings.proximity and node.id ~= me.id and present and present.id ~= node.id then
-      if distance(node) < distance(present) and rows[row][d] == present then rows[row][d] = node end
-    end
-  end
+-- Finds silent entries and neighbours, and nearer ones.
+local function refresh()
+  local node = misc.random_pick_one(contacts())
+  if node then request_state(node) end
 end
 
 -- Seconds after its start when a node joins.
@@ -388,13 +491,17 @@ function M.join_time(position) return 2 * settings.period * math.log(position) e
 function M.start(changes)
   for name, value in pairs(changes or {}) do settings[name] = value end
   assert(rpc.server(me.port))
+  suspect = require("splay.suspects").watch(rpc, settings.period, function(node)
+    M.greet(node)
+    exchange(node)
+  end)
   joined = job.position == 1
   if not joined then
     events.sleep(M.join_time(job.position))
-    join(job.first)
+    join(identify(job.first))
   end
   events.periodic(settings.period, keep_alive)
-  events.periodic(4 * settings.period, refresh_row, true)
+  events.periodic(4 * settings.period, refresh, true)
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -417,12 +524,11 @@ function view.status() return #leafs > 0 and "in the ring" or "alone" end
 -- Check ---------------------------------------------------------------------------------------
 
 local cli, proof = require "splay.cli", require "splay.proof"
-local parallel = require "splay.parallel"
 
-local p = cli.parameters {
-  leafs = settings.leafs, period = settings.period, timeout = settings.timeout,
-  proximity = true, crash = 0, stay = false, lookups = 0, after = 40, warmup = 0,
-}
+local p = cli.parameters(misc.merge(settings, {
+  crash = 0, stay = false, lookups = 0, after = 40, warmup = 0, scenario = "", messages = 1000,
+}))
+for name in pairs(settings) do settings[name] = p[name] end
 local total = job.total or #job.nodes
 local crash_time = p.crash > 0 and 15 or 0 -- seconds within which instances crash
 local started = misc.time()
@@ -492,25 +598,12 @@ local function property()
   return true, ("%d nodes, %.1f hops"):format(#nodes, hops / asked), nodes
 end
 
-local function sample_lookups()
-  for i = 1, p.warmup do
-    events.sleep(started + p.after - 40 + 25 * i / p.warmup - misc.time())
-    events.thread(function() M.lookup(dht.random_id(bits)) end)
-  end
-  events.sleep(started + p.after - misc.time())
-  for _ = 1, p.lookups do
-    events.sleep(0.4 * math.random())
-    local found, hops = M.lookup(dht.random_id(bits))
-    if found then require "splay.measure"("hops", hops) end
-  end
-  events.sleep(4 * p.timeout)
-  events.exit()
-end
-
 events.run(function()
+  if p.lookups > 0 or p.scenario ~= "" then
+    return require("pastry.experiment").run(p, M, settings)
+  end
   cli.crash(p.crash, crash_time)
-  M.start { leafs = p.leafs, period = p.period, timeout = p.timeout, proximity = p.proximity }
-  if p.lookups > 0 then return sample_lookups() end
+  M.start()
   proof.judge {
     what = "ring", rpc = rpc, property = property, stay = p.stay,
     limit = 60 + crash_time + 4 * M.join_time(total),
