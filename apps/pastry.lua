@@ -74,7 +74,7 @@ local sides = { {}, {} } -- the leaf set: nodes above and below this one, neares
 local rows = {} -- rows[p + 1][d]: a node that shares p digits with this one, then has digit d
 local leafs, is_leaf = {}, {} -- the same nodes as an array, and by identifier
 local neighbours = {} -- the neighbourhood set: the nodes at the least distance, nearest first
-local distances = {} -- by identifier; infinite during the measurement
+local distances = {} -- by identifier; infinite until the node has answered
 local silent = {} -- by identifier of a silent node: until when gossip about it is ignored
 local joined = false
 M.me = me
@@ -189,8 +189,10 @@ local function position_in(list, node)
 end
 
 local function keep_if_near(node)
-  local far = distance(node)
-  if far == math.huge then return end
+  local far = M.distance(node)
+  if not far then return end
+  distances[node.id], silent[node.id] = far, nil
+  learn(node)
   local number, d = slot_of(node)
   local entry = M.entry(number, d)
   if not entry or far < distance(entry) then rows[number][d] = node end
@@ -201,7 +203,7 @@ local function keep_if_near(node)
   neighbours[settings.neighbours + 1] = nil
 end
 
--- Measures the distances of the new nodes in a list, and keeps the near ones.
+-- Compares the new nodes of a list with the known ones.
 local function consider(nodes)
   if not settings.proximity then return learn_all(nodes) end
   local now, new = misc.time(), {}
@@ -211,9 +213,7 @@ local function consider(nodes)
       new[#new + 1], distances[id] = node, math.huge
     end
   end
-  learn_all(new)
-  parallel.each(new, function(node) distances[node.id] = M.distance(node) end)
-  for _, node in ipairs(nodes) do keep_if_near(node) end
+  parallel.each(new, keep_if_near)
 end
 
 -- The state that is useful to another node: the row that both share, and neighbours to a neighbour.
@@ -254,7 +254,7 @@ local function repair_entry(number, d)
   for from = number, number + 1 do
     for _, node in ipairs(M.row(from)) do
       local ok, result = rpc.acall(node, { "pastry.entry", number, d }, settings.timeout)
-      if ok and result[1] then learn(result[1]) end
+      if ok then consider { result[1] } end
       if M.entry(number, d) then return end
     end
   end
@@ -263,7 +263,7 @@ end
 function forget(node)
   if not settings.repair then return end
   suspect(node)
-  silent[node.id], distances[node.id] = misc.time() + 20 * settings.timeout, nil
+  silent[node.id] = misc.time() + 20 * settings.timeout
   local position = position_in(neighbours, node)
   if position then table.remove(neighbours, position) end
   local number, d = slot_of(node)
@@ -284,6 +284,9 @@ function forget(node)
     end
     leafs_changed()
   end
+  local kept = {} -- all other nodes can compete for the vacancy
+  for _, other in ipairs(contacts()) do kept[other.id] = distances[other.id] end
+  distances = kept
   if not M.entry(number, d) then events.thread(function() repair_entry(number, d) end) end
 end
 

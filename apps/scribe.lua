@@ -3,16 +3,17 @@
 --
 -- M. Castro, P. Druschel, A.-M. Kermarrec, A. Rowstron, "SCRIBE: A large-scale and decentralized
 -- application-level multicast infrastructure", IEEE Journal on Selected Areas in Communications
--- 20(8), 2002. The program implements creating, joining, leaving and multicasting (sections III-A
--- to III-C) and the repair of the tree (III-D). A member renews its membership by a repeated join,
--- where the paper has heartbeats from the parents. Left out: access control, replicas of the root's
--- state, the bottleneck remover.
+-- 20(8), 2002. The program implements creating, joining, leaving and multicasting, and the repair
+-- of the tree. A member renews its membership by a repeated join. Left out: heartbeats from the
+-- parents, access control, replicas of the root's state, the bottleneck remover. The program is not
+-- verified against the text of the paper.
 --
 -- Run:    splay run apps/scribe.lua -n 50 [-- groups=4 crash=0.1 ...]
 --    or:  splay lua apps/scribe.lua POSITION TOTAL, once per node
 -- Parameters: groups=4   number of groups
 --             renewal=1  seconds between two repeated joins
 --             messages=0 if above 0, no check: N messages to each group, from its root
+--             proximity=true  whether Pastry prefers near nodes
 --             crash=0    fraction of the nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
 -- Measures: with `messages`, for each message at each member the `delay` along the tree and the
@@ -26,7 +27,7 @@
 -- As a module, for an application in the same folder:
 --    local scribe = require "scribe"
 --    scribe.start { period = 0.25 }            -- in a thread; settings of Pastry and `renewal`
---    local group = scribe.group "news"         -- the identifier of a group
+--    local group = scribe.group "news"         -- the identifier of a group in this job
 --    scribe.create(group)
 --    scribe.join(group, function(message, group) ... end)
 --    scribe.multicast(group, message)
@@ -48,7 +49,7 @@ local groups = {} -- identifier: children, parent, handler of a member, created 
 local seen, seen_before = {}, {} -- stamps of messages of the last minutes
 local settings = { renewal = 1, timeout = 3 }
 
-function M.group(name) return dht.hex_id(name, 128) end
+function M.group(name) return dht.hex_id(job.ref .. " " .. name, 128) end
 
 -- Routes a join, which ends at the next node of the tree: that is the parent.
 local function renew(id) pastry.route(id, { scribe = "join", from = me }) end
@@ -175,7 +176,9 @@ local cli, proof = require "splay.cli", require "splay.proof"
 local parallel = require "splay.parallel"
 
 local total = job.total or #job.nodes
-local p = cli.parameters { groups = 4, renewal = 1, messages = 0, crash = 0, stay = false }
+local p = cli.parameters {
+  groups = 4, renewal = 1, messages = 0, proximity = true, crash = 0, stay = false,
+}
 local crash_time = p.crash > 0 and 15 or 0 -- seconds within which instances crash
 local started, change_time = misc.time(), 6 + pastry.join_time(total) -- until memberships change
 local ids, received, member = {}, {}, {}
@@ -270,7 +273,7 @@ events.run(function()
       what = "groups", rpc = rpc, property = property, limit = 90 + crash_time, stay = p.stay,
     }
   end) end
-  scribe.start { renewal = p.renewal }
+  scribe.start { renewal = p.renewal, proximity = p.proximity }
   if job.position == 1 then
     for i = 1, p.groups do scribe.create(ids[i]) end
   end

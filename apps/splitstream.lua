@@ -2,10 +2,10 @@
 --
 -- M. Castro, P. Druschel, A.-M. Kermarrec, A. Nandi, A. Rowstron, A. Singh, "SplitStream:
 -- High-Bandwidth Multicast in Cooperative Environments", SOSP 2003. Stripes are Scribe groups whose
--- identifiers differ in their first digit (section 3.1). An inner node of one tree is therefore a
--- leaf of the others. If a tree loses blocks during its repair, nodes request them from their
--- neighbours on the ring. Left out: limits on the number of children (push-down and the spare
--- capacity group, 3.2 to 3.4), erasure coding.
+-- identifiers differ in their first digit. An inner node of one tree is therefore a leaf of the
+-- others. If a tree loses blocks during its repair, nodes request them from their neighbours on the
+-- ring. Left out: limits on the number of children (push-down and the spare capacity group),
+-- erasure coding. The program is not verified against the text of the paper.
 --
 -- Run:    splay run apps/splitstream.lua -n 50 [-- file=photo.jpg to=copy. ...]
 --    or:  splay lua apps/splitstream.lua POSITION TOTAL, once per node
@@ -15,6 +15,7 @@
 --                        copies are temporary files
 --             rate=1024  kilobytes per second at the source; less for over 32 nodes
 --             limit=90   seconds until the file must have arrived; more for many nodes
+--             disjoint=true  if false, the stripes have unrelated identifiers
 --             crash=0    fraction of the nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
 -- Measures: for each node, in how many `trees` it is an inner node.
@@ -40,8 +41,10 @@ local have, missing = {}, nil -- numbers of the blocks written; how many are not
 local file, active -- where they are written; whether blocks have come lately
 M.info = nil -- size and digest of the file
 M.repaired = 0
+M.disjoint = true
 
 local function stripe(name, number)
+  if not M.disjoint then return scribe.group(name .. " " .. number % stripes) end
   return ("%x"):format(number % stripes) .. scribe.group(name):sub(2)
 end
 
@@ -144,8 +147,9 @@ local cli, proof = require "splay.cli", require "splay.proof"
 local total = job.total or #job.nodes
 local p = cli.parameters {
   file = "", size = 512, to = "", rate = math.min(1024, 2 ^ 15 / total), limit = 90 + total / 4,
-  crash = 0, stay = false,
+  disjoint = true, crash = 0, stay = false,
 }
+M.disjoint = p.disjoint
 if p.file == "" then
   require("splay.check").assume_no("crash:1 restart:1", "the first node has the only original")
 end

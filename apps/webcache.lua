@@ -1,12 +1,12 @@
 -- A cooperative web cache, which joins the caches of many browsers into one over Pastry.
 --
 -- S. Iyer, A. Rowstron, P. Druschel, "Squirrel: A decentralized peer-to-peer web cache", PODC 2002.
--- The program implements the home-store model (section 4.1). Each node is an HTTP proxy for its
--- local browser. If it lacks an object, it requests it by HTTP from the home node of the URL.
+-- The program implements the home-store model. Each node is an HTTP proxy for its local
+-- browser. If it lacks an object, it requests it by HTTP from the home node of the URL.
 -- The home node is the node closest to the digest of the URL. It requests the object from the
 -- origin, conditionally if its own copy is stale. Nodes keep copies for a time, and evict the least
 -- recently used ones. Left out: the directory model, methods other than GET, the origin's own rules
--- on caching.
+-- on caching. The program is not verified against the text of the paper.
 --
 -- Run:    splay run apps/webcache.lua -n 50 [-- entries=100 ttl=5 ...]
 --    or:  splay lua apps/webcache.lua POSITION TOTAL, once per node; with `stay` each node
