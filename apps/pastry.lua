@@ -57,7 +57,8 @@ pastry = M -- the other nodes call functions by name
 
 local bits = 128 -- of an identifier: 32 digits of 4
 local max_hops = 40 -- a message is dropped after this many hops: the ring was inconsistent
-local window = 16 -- requests for state in flight: their answers fit into a receive buffer
+local max_landmarks = 16 -- nodes that a newcomer compares in each step towards a near node
+local window = 4 -- exchanges of state in flight: many nodes can join on one machine at a time
 local settings = {
   leafs = 16, neighbours = 32, timeout = 3, proximity = true, repair = true, retries = true,
 }
@@ -421,9 +422,9 @@ function M.welcome(nodes, last)
 end
 
 -- Leafs are anywhere in the network, and neighbours are around this node.
-function M.landmarks() return misc.merge(leafs, neighbours) end
+function M.landmarks() return misc.random_pick(misc.merge(leafs, neighbours), max_landmarks) end
 
--- Goes from a node to the nearest one that it knows, until none is nearer.
+-- Goes from a node to the nearest of its landmarks, until none is nearer.
 local function find_near(node)
   local measured = {}
   local function measure(other)

@@ -5,7 +5,7 @@
 -- hops              `hops` of each message between two random nodes
 -- stretch           the lengths of its `route` and of the `direct` way, in a unit square
 -- failures          `hops` to the first of 5 replicas, and their `rise`; the key is the state
--- massive-failure   whether a lookup has `failed`; the key is its interval after the failure
+-- massive-failure   `failure`: 1 if a lookup fails, else 0; the key is its interval in seconds
 -- memory            resident `megabytes` of the process, for each instance
 local cli = require "splay.cli"
 local dht = require "splay.dht"
@@ -224,7 +224,7 @@ scenarios["massive-failure"] = function()
   pastry.start()
   function messages.on.outcome(_, interval, key, found)
     local right = dht.closest(ring, key, 1, dht.ring_distance)[1]
-    measure("failed", found == right.id and 0 or 1, interval)
+    measure("failure", found == right.id and 0 or 1, interval)
   end
   sleep_until(p.after + 1e-6)
   if job.position == 1 then ring = live_nodes() end
