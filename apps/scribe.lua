@@ -87,6 +87,14 @@ function M.remove(id, child)
   events.thread(function() prune(id) end)
 end
 
+-- Pastry finds nearer nodes. The former parent forwards until the new one has joined the tree.
+local function leave_later(id, former)
+  events.sleep(settings.timeout)
+  local parent = groups[id] and groups[id].parent
+  if parent and parent.id == former.id then return end
+  rpc.acall(former, { "scribe.remove", id, me.id }, settings.timeout)
+end
+
 function pastry.forward(id, message, hop)
   if message.scribe ~= "join" then return end
   if message.from.id ~= me.id then
@@ -95,8 +103,9 @@ function pastry.forward(id, message, hop)
   end
   local group = groups[id]
   if not group or group.parent and group.parent.id == hop.id then return end
-  tell_parent(id, group)
+  local former = group.parent
   group.parent = hop
+  if former then events.thread(function() leave_later(id, former) end) end
 end
 
 -- This node is the root of a group.
