@@ -132,3 +132,37 @@ fn raft_adds_a_server_that_a_partition_has_hidden() {
         Outcome::of(workspace.splay(&["sim", "raft", "-n", "5", "--faults", "split.faults"])).ended(0);
     assert!(outcome.out.contains("log correct: 5 nodes"), "{outcome:#?}");
 }
+
+/// Runs a function body on each of 32 nodes of Pastry after their joins, and returns the printed words after `result`.
+fn pastry_results(options: &[&str], body: &str) -> Vec<String> {
+    let workspace = Workspace::with(&format!(
+        r#"local pastry = require "pastry"
+events.run(function()
+  pastry.start {{ neighbours = 7 }}
+  events.sleep(30)
+  {body}
+end)"#
+    ));
+    workspace.write("pastry.lua", &std::fs::read_to_string(apps().join("pastry.lua")).expect("readable"));
+    let words = [&["sim", "app.lua", "-n", "32", "--for", "50s"], options].concat();
+    let outcome = Outcome::of(workspace.splay(&words)).ended(0);
+    outcome.out.lines().filter_map(|line| Some(line.split_once(" result ")?.1.to_owned())).collect()
+}
+
+/// The topology puts instances into four regions in turn, so each has seven near nodes.
+#[test]
+fn the_neighbours_of_a_pastry_node_are_in_its_region() {
+    let body = r#"local near = 0
+  for _, node in ipairs(pastry.neighbours()) do
+    if tonumber(node.ip:match "%d+$") % 4 == job.position % 4 then near = near + 1 end
+  end
+  print("result " .. near)"#;
+    assert_eq!(pastry_results(&["--topology", "regions:regions=4"], body), ["7"; 32]);
+}
+
+#[test]
+fn seeds_change_the_identifiers_of_pastry() {
+    let ids = |seed| pastry_results(&["--seed", seed], r#"print("result " .. pastry.me.id)"#);
+    let (first, second) = (ids("1"), ids("2"));
+    assert!(first.len() == 32 && first.iter().all(|id| !second.contains(id)), "{first:?} {second:?}");
+}
