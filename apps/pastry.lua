@@ -122,8 +122,8 @@ local function slot_of(node)
   return p + 1, dht.digit(node.id, p + 1)
 end
 
--- Adds a node to one side of the leaf set; whether it did. Most nodes are too far away.
-local function insert(number, node)
+-- The position of a new node on one side of the leaf set, or nil. Most nodes are too far away.
+local function position_on(number, node)
   local side, i = sides[number], #sides[number]
   while i > 0 and side[i].id ~= node.id do
     local near, far = me.id, side[i].id
@@ -131,40 +131,50 @@ local function insert(number, node)
     if not dht.between(node.id, near, far) then break end
     i = i - 1
   end
-  if i >= settings.leafs / 2 or side[i] and side[i].id == node.id then return false end
-  table.insert(side, i + 1, node)
-  side[settings.leafs / 2 + 1] = nil
-  return true
+  if i >= settings.leafs / 2 or side[i] and side[i].id == node.id then return nil end
+  return i + 1
+end
+
+-- Adds a node to the sides of the leaf set that it fits; returns whether it fits one.
+local function add_leaf(node)
+  local added = false
+  for number, side in ipairs(sides) do
+    local position = position_on(number, node)
+    if position then
+      table.insert(side, position, node)
+      side[settings.leafs / 2 + 1], added = nil, true
+    end
+  end
+  return added
 end
 
 local exchange, forget, suspect
 
--- Announces this node to another, and so learns whether the other is alive.
+-- Announces this node to a possible leaf, and adds that if it answers. Dead nodes would otherwise
+-- circulate among the leaf sets.
 local function call_on(node)
+  silent[node.id] = misc.time() + settings.timeout
   events.thread(function()
-    if not rpc.acall(node, { "pastry.greet", me }, settings.timeout) then forget(node) end
+    local ok = rpc.acall(node, { "pastry.greet", me }, settings.timeout)
+    if ok then M.greet(node) else forget(node) end
   end)
 end
 
--- Adds a node to the free slots that it fits; returns whether the leaf set has changed.
-local function keep(node)
-  local number, d = slot_of(node)
-  rows[number] = rows[number] or {}
-  rows[number][d] = rows[number][d] or node
-  local above, below = insert(1, node), insert(2, node)
-  return above or below
-end
-
--- Adds nodes that others know, except those that failed to answer a short time ago.
+-- Adds nodes to the free slots that they fit, and to the leaf set. It ignores the nodes that failed
+-- to answer a short time ago. `present`: they are known to be alive.
 local function learn_all(nodes, present)
   local now, changed = misc.time(), false
   for _, node in ipairs(nodes) do
     local id = node.id
     if not is_leaf[id] and id ~= me.id and (silent[id] or 0) <= now then
       silent[id] = nil
-      if keep(node) then
-        changed = true
-        if joined and not present then call_on(node) end
+      local number, d = slot_of(node)
+      rows[number] = rows[number] or {}
+      rows[number][d] = rows[number][d] or node
+      if present or not joined then
+        changed = add_leaf(node) or changed
+      elseif position_on(1, node) or position_on(2, node) then
+        call_on(node)
       end
     end
   end
@@ -281,7 +291,7 @@ function forget(node)
       end
     end
     for _, leaf in ipairs(leafs) do
-      if leaf.id ~= node.id then keep(leaf) end -- perhaps on the other side, too
+      if leaf.id ~= node.id then add_leaf(leaf) end -- perhaps on the other side, too
     end
     leafs_changed()
   end
@@ -327,25 +337,25 @@ local function closest_leaf(key, failed)
         last = leaf
       end
     end
-    -- Not full: all nodes that are known are here, and next comes this one again.
-    if #side < settings.leafs / 2 then return closer(key, me, last) end
   end
 end
 
 -- Returns the next hop of a message: a leaf, a node that shares more digits with the key, or else
 -- any node that shares as many and is closer. `failed` has the identifiers of hops to avoid.
-local function next_hop(key, failed)
+-- The hop to a leaf is the last, unless the leaf set is under repair. After it, `closing` is true:
+-- each hop has to be closer to the key, because a hop by digits could lead back.
+local function next_hop(key, failed, closing)
   local leaf = closest_leaf(key, failed)
-  if leaf then return leaf end
-  local p = dht.common_digits(me.id, key)
-  local entry = M.entry(p + 1, dht.digit(key, p + 1))
+  if leaf then return leaf, true end
+  local p = closing and 0 or dht.common_digits(me.id, key)
+  local entry = not closing and M.entry(p + 1, dht.digit(key, p + 1))
   if entry and not failed[entry.id] then return entry end
   local alike = { me }
   for _, node in ipairs(misc.merge(leafs, contacts())) do
     local shares_prefix = dht.common_digits(node.id, key) >= p
     if shares_prefix and not failed[node.id] then alike[#alike + 1] = node end
   end
-  return dht.closest(alike, key, 1, dht.ring_distance)[1]
+  return dht.closest(alike, key, 1, dht.ring_distance)[1], closing
 end
 
 local function deliver(key, message, hops)
@@ -360,15 +370,15 @@ end
 
 -- Sends a message towards the node closest to a key; returns when it has left this node. Each
 -- hop answers at once: a silent one is dropped, and the message takes another route.
-function M.route(key, message, hops)
+function M.route(key, message, hops, closing)
   hops = hops or 0
   local asked = type(message) == "table" and message.asker
   local failed = {}
   while hops < max_hops do
-    local hop = next_hop(key, failed)
+    local hop, is_closing = next_hop(key, failed, closing)
     if hop == me then return deliver(key, message, hops) end
     if not asked and M.forward(key, message, hop, hops) == false then return end
-    local call = { "pastry.receive", key, message, hops + 1, me }
+    local call = { "pastry.receive", key, message, hops + 1, me, is_closing or false }
     if rpc.acall(hop, call, settings.timeout) then return end
     forget(hop)
     if not settings.retries then return end
@@ -376,9 +386,9 @@ function M.route(key, message, hops)
   end
 end
 
-function M.receive(key, message, hops, from)
+function M.receive(key, message, hops, from, closing)
   M.greet(from)
-  events.thread(function() M.route(key, message, hops) end)
+  events.thread(function() M.route(key, message, hops, closing) end)
 end
 
 local lookups = 0

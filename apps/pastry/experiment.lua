@@ -133,6 +133,7 @@ local function build_ring()
   parallel.each(ring, function(node, i)
     assert(rpc.acall(node, { "pastry.welcome", complete_state(ring, slots, i), true }))
   end)
+  events.sleep(1) -- the first node calls its leafs before it adds them
   return ring
 end
 
