@@ -87,6 +87,36 @@ local function travel_between_nodes(ring)
   return trips, plans
 end
 
+-- Nodes in a square ---------------------------------------------------------------------------
+
+local xs, ys = {}, {} -- coordinates of the nodes of the ring, on the first node
+
+-- The coordinates of a node are the last digits of its identifier, which routing does not reach.
+local function coordinates(node)
+  return tonumber(node.id:sub(21, 26), 16) / 16 ^ 6, tonumber(node.id:sub(27, 32), 16) / 16 ^ 6
+end
+
+local function distance_in_square(a, b)
+  local ax, ay = coordinates(a)
+  local bx, by = coordinates(b)
+  return math.sqrt((ax - bx) ^ 2 + (ay - by) ^ 2)
+end
+
+local function distance_from_here(node) return distance_in_square(pastry.me, node) end
+
+-- The index in a range of the ring whose node is nearest to the i-th.
+local function nearest_in(range, i)
+  local x, y, least, nearest = xs[i], ys[i], math.huge, nil
+  for k = range.first, range.last do
+    local dx, dy = xs[k] - x, ys[k] - y
+    local squared = dx * dx + dy * dy
+    if squared < least then least, nearest = squared, k end
+  end
+  return nearest
+end
+
+local function random_in(range) return math.random(range.first, range.last) end
+
 -- A ring without joins ------------------------------------------------------------------------
 
 -- For each prefix that several nodes have: their ranges in the ring, one for each next digit.
@@ -111,13 +141,13 @@ local function index_prefixes(ring)
   return slots
 end
 
--- A random node for each slot of the i-th node's table, and its leafs.
-local function complete_state(ring, slots, i)
+-- A node for each slot of the i-th node's table, and its leafs.
+local function complete_state(ring, slots, i, choose)
   local nodes, id = {}, ring[i].id
   for length = 0, #id do
     for _, range in ipairs(slots[id:sub(1, length)] or {}) do
       if i < range.first or range.last < i then
-        nodes[#nodes + 1] = ring[math.random(range.first, range.last)]
+        nodes[#nodes + 1] = ring[choose(range, i)]
       end
     end
   end
@@ -125,13 +155,15 @@ local function complete_state(ring, slots, i)
   return nodes
 end
 
--- Gives each node its state, as the end of a join does. Returns the ring.
-local function build_ring()
+-- Gives each node its state, as the end of a join does. `choose` selects the entries of the
+-- tables. Returns the ring.
+local function build_ring(choose)
   events.sleep(1) -- until all nodes listen
   local ring = live_nodes()
   local slots = index_prefixes(ring)
+  for i, node in ipairs(ring) do xs[i], ys[i] = coordinates(node) end
   parallel.each(ring, function(node, i)
-    assert(rpc.acall(node, { "pastry.welcome", complete_state(ring, slots, i), true }))
+    assert(rpc.acall(node, { "pastry.welcome", complete_state(ring, slots, i, choose), true }))
   end)
   events.sleep(1) -- the first node calls its leafs before it adds them
   return ring
@@ -150,19 +182,13 @@ function scenarios.hops()
   start_without_join()
   serve_trips()
   drive(function()
-    for _, trip in ipairs((travel_between_nodes(build_ring()))) do measure("hops", trip.hops) end
+    local trips = travel_between_nodes(build_ring(random_in))
+    for _, trip in ipairs(trips) do measure("hops", trip.hops) end
   end)
 end
 
--- The coordinates of a node are the last digits of its identifier, which routing does not reach.
-local function distance_in_square(a, b)
-  local dx = tonumber(a.id:sub(21, 26), 16) - tonumber(b.id:sub(21, 26), 16)
-  local dy = tonumber(a.id:sub(27, 32), 16) - tonumber(b.id:sub(27, 32), 16)
-  return math.sqrt(dx * dx + dy * dy) / 16 ^ 6
-end
-
 function scenarios.stretch()
-  function pastry.distance(node) return distance_in_square(pastry.me, node) end
+  pastry.distance = distance_from_here
   pastry.start()
   serve_trips(function(_, trip, hop) trip.route = trip.route + pastry.distance(hop) end)
   drive(function()
@@ -182,12 +208,13 @@ end
 
 -- The same lookups in three states of the ring. Their sources are among the survivors.
 function scenarios.failures()
+  pastry.distance = distance_from_here
   start_without_join()
   serve_trips(has_replica)
   function messages.on.repair(_, value) settings.repair = value end
   drive(function()
     local victims, survivors = {}, {}
-    for _, node in ipairs(misc.shuffle(build_ring())) do
+    for _, node in ipairs(misc.shuffle(build_ring(nearest_in))) do
       local fails = #victims < p.crash * total and node.id ~= pastry.me.id
       table.insert(fails and victims or survivors, node)
     end
