@@ -123,7 +123,9 @@ fn copy(name: &str) -> Result<String, Failure> {
             Err(_) => format!("written: {}, which it requires\n", write(module)?.display()),
         });
     }
-    for file in application.files() {
+    let modules = application.modules();
+    let of_modules = modules.iter().flat_map(|module| module.files()).filter(|file| file.name.ends_with("/experiment.lua"));
+    for file in application.files().chain(of_modules) {
         let path = Path::new(file.name);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)
