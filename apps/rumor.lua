@@ -17,12 +17,13 @@
 --             crash=0        probability that a node crashes
 --             stay           keep all nodes running after the verdict
 -- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages per
---    node), `t_ave` and `t_last` (rounds until a rumor arrives, on average and at the last node).
+--    node), `t_ave` and `t_last` (rounds until a rumor first arrives, on average and at the last
+--    node). Each is a mean over the rumors.
 -- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Every rumor stops spreading. The fraction of live nodes that it misses is at most three
 --    times the fraction that the paper derives for many nodes, plus ten nodes for all rumors
---    together. Pushing a rumor takes at most k + 3 contacts per node.
+--    together. A rumor takes at most k + 3 messages per node with push, and otherwise 2k + 3.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, stats = require "splay.parallel", require "splay.stats"
@@ -145,9 +146,15 @@ local expected = 0
 for _ = 1, 100 do expected = math.exp(-(p.k + (p.feedback and 1 or 0)) * (1 - expected)) end
 if p.mode ~= "push" then expected = expected ^ 2 end
 
+-- A round without a request does not count for the counter of pull, so a rumor stays hot longer.
+local max_traffic = (p.mode == "push" and p.k or 2 * p.k) + 3
+
+-- A common round counts as a whole: the first one after the start of a rumor is round 1.
 function report()
   local delays = {}
-  for name, rumor in pairs(rumors) do delays[name] = rumor.delay end
+  for name, rumor in pairs(rumors) do
+    delays[name] = p.rounds and math.ceil(rumor.delay / p.period) or rumor.delay / p.period
+  end
   return { hot = hot, sent = sent, delays = delays }
 end
 
@@ -156,24 +163,27 @@ local function property()
   if not alive then return nil, reason end
   local reports, answered = parallel.ask(rpc, alive, { "report" })
   if answered < #alive then return nil, #alive - answered .. " nodes do not report" end
-  local traffic, missed, delays, last = 0, 0, stats.running(), {}
+  local traffic, missed, delays = 0, 0, {}
   for i = 1, #alive do
     if reports[i].hot > 0 then return nil, alive[i].port .. " is still infective" end
     traffic = traffic + reports[i].sent
     for name, delay in pairs(reports[i].delays) do
-      delays:add(delay / p.period)
-      last[name] = math.max(last[name] or 0, delay / p.period)
+      delays[name] = delays[name] or stats.running()
+      delays[name]:add(delay)
     end
     missed = missed + p.rumors - misc.size(reports[i].delays)
   end
-  local copies, t_last = #alive * p.rumors, stats.running()
-  for _, delay in pairs(last) do t_last:add(delay) end
-  local metrics = { residue = missed / copies, traffic = traffic / copies, t_ave = delays.mean,
+  local copies, t_ave, t_last = #alive * p.rumors, stats.running(), stats.running()
+  for _, of_rumor in pairs(delays) do
+    t_ave:add(of_rumor.mean)
+    t_last:add(of_rumor.max)
+  end
+  local metrics = { residue = missed / copies, traffic = traffic / copies, t_ave = t_ave.mean,
     t_last = t_last.mean }
   for name, value in pairs(metrics) do require "splay.measure"(name, value) end
-  return missed <= 3 * expected * copies + 10 and metrics.traffic <= p.k + 3,
+  return missed <= 3 * expected * copies + 10 and metrics.traffic <= max_traffic,
     ("%d nodes, residue %.1f %%, %.1f messages a node, delay %.1f rounds, last %.1f")
-    :format(#alive, 100 * metrics.residue, metrics.traffic, delays.mean, delays.max)
+    :format(#alive, 100 * metrics.residue, metrics.traffic, t_ave.mean, t_last.max)
 end
 
 assert(total > 1, "rumor needs two nodes: there is nobody to tell")
@@ -182,6 +192,7 @@ events.run(function()
   assert(rpc.server(job.me.port))
   if p.rounds then
     events.rounds(p.period, gossip)
+    events.sleep(p.period / 2) -- rumors start between two rounds
   else
     events.sleep(p.period)
     messages.every(p.period, gossip)
