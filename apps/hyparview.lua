@@ -2,13 +2,15 @@
 -- it.
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "HyParView: a Membership Protocol for Reliable Gossip-Based
--- Broadcast", DSN 2007. The program implements algorithms 1 to 3 (join, active view, shuffle) and
--- the repair from the passive view. From "Epidemic Broadcast Trees", SRDS 2007 (Plumtree), by the
--- same authors, it implements eager and lazy push, graft and prune, and tree optimization. As in
--- the paper, a broken TCP connection reveals a failed node. Added: neighbours send each other a
--- heartbeat in every round, and a node fails after three rounds without one. A failed node that
--- answers again becomes a neighbour, so the overlay merges after a partition. Left out: voluntary
--- departure, several announcements in one message.
+-- Broadcast", DSN 2007. The program implements the join, the shuffle, and the repair of the active
+-- view from the passive one. From "Epidemic Broadcast Trees", SRDS 2007 (Plumtree), by the same
+-- authors, it implements algorithms 1 to 4: eager and lazy push, graft and prune, changes of
+-- neighbours, and tree optimization. As in the paper, a broken TCP connection reveals a failed
+-- node, so each forwarded message tests the neighbours. Added: a node with a full view tests them
+-- before it answers a neighbour request. Neighbours send each other a heartbeat in every round, and
+-- a node fails after three rounds without one. A failed node that answers again becomes a
+-- neighbour, so the overlay merges after a partition. Left out: voluntary departure, several
+-- announcements in one message. The measurements of `sample` are in `hyparview/experiment.lua`.
 --
 -- Run:    splay run apps/hyparview.lua -n 50        (a head list: all nodes join through the first)
 --    or:  splay lua apps/hyparview.lua POSITION TOTAL, once per node
@@ -18,25 +20,28 @@
 --             prwl=3       steps of a random walk until a node enters a passive view
 --             ka=3, kp=4   entries of the active and of the passive view in a shuffle
 --             period=1     seconds between two shuffles; more for over 300 nodes
---             timeout=0.5  seconds from an announcement to a graft
---             threshold=3  hops that a shorter path must save
+--             timeout=0.5  seconds from an announcement to a graft, and for a test of neighbours
+--             threshold=3  hops that a shorter path must save; the paper has 7 for many senders
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes
 --             flood=false  send messages to all neighbours, as HyParView does without Plumtree
 --             sample=0     if above 0, no check: measure after N rounds, in a simulation
---             fail=0       fraction of the nodes that fail together before that
---             senders=10   nodes that send the messages of `sample` in turn
+--             fail=0       fraction of the nodes that fail together after these rounds. A node
+--                          notices such a failure only when it sends to the failed node
+--             senders=10   nodes that send the messages of `sample` in turn; 0: a random one each
+--             tcp=true     false: send datagrams, which is faster, but needs a network that neither
+--                          loses nor reorders them
 --             stay         keep all nodes running after the verdict
 -- Measures: with `sample`, for each message (the key) its `reliability`, the fraction of survivors
 --    that it reaches, and `last_hop`, the longest path. `redundancy` is the number of extra copies
---    for each needed one. Without failures also the properties of the overlay, as apps/cyclon.lua.
+--    for each needed one, and `control` the number of announcements, grafts and prunes. Without
+--    failures also the properties of the overlay, as apps/cyclon.lua.
 -- Prints: `broadcast correct: 50 nodes, 10 messages, redundancy 0.00, ...` or `broadcast wrong:
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Active views are symmetric, contain only live nodes and respect their size limit.
 --    Messages that random nodes send after the crashes reach every live node. The output also has
 --    the redundancy: the number of extra copies for each needed one. It also shows which fraction
---    of
---    the first node's messages arrived during the crashes.
+--    of the first node's messages arrived during the crashes.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"
@@ -49,18 +54,41 @@ local total = job.total or #job.nodes
 local p = cli.parameters {
   active = 5, passive = 30, arwl = 6, prwl = 3, ka = 3, kp = 4, period = math.max(1, total / 300),
   timeout = 0.5, threshold = 3, messages = 10, crash = 0, stay = false, flood = false, sample = 0,
-  fail = 0, senders = 10,
+  fail = 0, senders = 10, tcp = true,
 }
 rpc.settings.default_timeout = 2
 rpc.settings.detect_closed = true
 
 -- Protocol: HyParView -------------------------------------------------------------------------
 
-local me, on, links = messages.me(), messages.on, messages.reliable()
+local me, on = messages.me(), messages.on
+local datagrams = { send = messages.send, broadcast = messages.broadcast, close = function() end }
+local links = p.tcp and messages.reliable() or datagrams
 local active, passive = {}, {}
 local silence = {} -- by node of the active view: rounds since its last heartbeat
 local lazy = {} -- neighbours to which Plumtree sends announcements only; the others are eager
+local announced = {} -- by message that Plumtree misses: array of { node, hops }
 local pick = misc.random_pick_one
+
+-- Node values compare with `==`, which is much faster than the functions of `splay.nodes`.
+local function find(list, node)
+  for i = 1, #list do
+    if list[i] == node then return i end
+  end
+end
+
+local function remove(list, node)
+  local i = find(list, node)
+  return i and table.remove(list, i)
+end
+
+local function neighbours_except(one, other)
+  local rest = {}
+  for i = 1, #active do
+    if active[i] ~= one and active[i] ~= other then rest[#rest + 1] = active[i] end
+  end
+  return rest
+end
 
 -- Only the links to neighbours stay open.
 local function send(node, kind, ...)
@@ -69,10 +97,10 @@ local function send(node, kind, ...)
 end
 
 local function add_passive(node, replaced)
-  if node == me or silence[node] or nodes.find(passive, node) then return end
+  if p.passive == 0 or node == me or silence[node] or find(passive, node) then return end
   if #passive >= p.passive then
     local old
-    repeat old = table.remove(replaced or {}) until not old or nodes.remove(passive, old)
+    repeat old = table.remove(replaced or {}) until not old or remove(passive, old)
     if not old then table.remove(passive, math.random(#passive)) end
   end
   passive[#passive + 1] = node
@@ -80,8 +108,13 @@ end
 
 local function remove_active(node)
   silence[node], lazy[node] = nil, nil
+  for _, list in pairs(announced) do
+    for i = #list, 1, -1 do
+      if list[i].node == node then table.remove(list, i) end
+    end
+  end
   links.close(node)
-  return nodes.remove(active, node)
+  return remove(active, node)
 end
 
 function on.disconnect(from)
@@ -90,7 +123,7 @@ end
 
 local function add_active(node)
   if node == me or silence[node] then return end
-  nodes.remove(passive, node)
+  remove(passive, node)
   if #active >= p.active then
     local dropped = pick(active)
     send(dropped, "disconnect")
@@ -111,18 +144,30 @@ end
 
 function on.join(new)
   befriend(new)
-  links.broadcast(nodes.without(active, new), "forward_join", new, p.arwl)
+  links.broadcast(neighbours_except(new), "forward_join", new, p.arwl)
 end
 
 function on.forward_join(from, new, steps)
-  local next_hop = pick(nodes.without(active, from, new))
+  local next_hop = pick(neighbours_except(from, new))
   if steps == 0 or not next_hop then return befriend(new) end
   if steps == p.prwl then add_passive(new) end
   send(next_hop, "forward_join", new, steps - 1)
 end
 
--- A node without neighbours is never refused.
+local tested_at = -math.huge
+
+local function test_neighbours()
+  tested_at = misc.time()
+  links.broadcast(active, "heartbeat")
+end
+
+-- A node without neighbours is never refused. A view that seems full may consist of failed nodes;
+-- its test carries the repair on to nodes that no message reaches.
 function on.neighbour(from, urgent)
+  if #active >= p.active and misc.time() - tested_at > p.period then
+    test_neighbours()
+    events.wait("vacancy", p.timeout)
+  end
   if urgent or #active < p.active or silence[from] then befriend(from) else send(from, "refuse") end
 end
 
@@ -143,12 +188,15 @@ local function repair()
 end
 
 local suspect = require("splay.suspects").watch(rpc, p.period, befriend)
+if p.sample > 0 then suspect = function() end end -- its failed nodes never return
 
 function links.broken(node)
   suspect(node)
-  nodes.remove(passive, node)
+  remove(passive, node)
   events.fire(node)
-  if remove_active(node) then events.thread(repair) end
+  if not remove_active(node) then return end
+  events.fire("vacancy")
+  events.thread(repair)
 end
 
 -- Keeps the neighbour relation symmetric.
@@ -162,7 +210,7 @@ local function shuffle()
 end
 
 function on.shuffle(from, origin, received, steps)
-  local next_hop = pick(nodes.without(active, from, origin))
+  local next_hop = pick(neighbours_except(from, origin))
   if steps > 1 and next_hop then return send(next_hop, "shuffle", origin, received, steps - 1) end
   if origin == me then return end
   local sent = misc.random_pick(passive, #received)
@@ -174,12 +222,17 @@ function on.shuffle_reply(_, received, sent)
   for _, node in ipairs(received) do add_passive(node, sent) end
 end
 
-local function round()
+local function join()
   if job.position > 1 and #active + #passive == 0 then send(job.first, "join") end
+end
+
+local function round()
+  join()
   for _, node in ipairs(misc.merge(active)) do
     silence[node] = silence[node] + 1
-    if silence[node] > 3 then links.broken(node) else send(node, "heartbeat") end
+    if silence[node] > 3 then links.broken(node) end
   end
+  test_neighbours()
   shuffle()
   repair()
 end
@@ -187,11 +240,10 @@ end
 -- Protocol: Plumtree --------------------------------------------------------------------------
 
 local got = {} -- by message: { payload, hops }
-local announced = {} -- by message that is missing: array of { node, hops }
 
 local function deliver(id, payload, hops, from)
   got[id] = { payload = payload, hops = hops }
-  for _, node in ipairs(nodes.without(active, from)) do
+  for _, node in ipairs(neighbours_except(from)) do
     if lazy[node] then send(node, "i_have", id, hops)
     else send(node, "gossip", id, payload, hops) end
   end
@@ -268,11 +320,8 @@ end
 
 -- Check ---------------------------------------------------------------------------------------
 
--- The overlay doubles in each third of a second. With `sample`, nodes join one after another.
-local function join_time_of(position)
-  return p.sample > 0 and position / 20 or math.log(position) / 2
-end
-local join_time, settling = join_time_of(job.position), join_time_of(total) + 3 * p.period
+-- The overlay doubles in each third of a second.
+local join_time, settling = math.log(job.position) / 2, math.log(total) / 2 + 3 * p.period
 local crash_time = p.crash > 0 and 10 * p.period or 0
 local name = nodes.name
 
@@ -344,51 +393,15 @@ local function property()
     #alive, #ids, copies_sent / #ids / math.max(1, #alive - 1), degree, meanwhile)
 end
 
--- Experiments ---------------------------------------------------------------------------------
-
-function received()
-  local hops = {}
-  for _, message in pairs(got) do hops[message.payload] = message.hops end
-  return { hops = hops, copies = report().copies }
-end
-
--- Records which survivors each message has reached.
-local function record_messages()
-  local measure, all = require "splay.measure", assert(require("splay.observer").look "received")
-  local live, needed, came = misc.size(all), 0, 0
-  for i = 1, p.messages do
-    local reached, last = 0, 0
-    for _, one in pairs(all) do
-      if one.hops[i] then reached, last = reached + 1, math.max(last, one.hops[i]) end
-    end
-    measure("reliability", reached / live, i)
-    measure("last_hop", last, i)
-    needed = needed + reached - 1
-  end
-  for _, one in pairs(all) do came = came + one.copies end
-  measure("redundancy", came / needed - 1)
-end
-
-local function sample_messages(stop_rounds)
-  events.sleep(job.started + settling + (p.sample + 1) * p.period - misc.time())
-  stop_rounds()
-  local turn = job.position * 7919 % total -- in a random order: exactly the given fraction fails
-  if turn < p.fail * total then os.exit() end
-  if turn == total - 1 and p.fail == 0 then assert(require("splay.graph").record()) end
-  for i = 1, p.messages do
-    events.sleep(4)
-    if turn == total - 1 - i % p.senders then broadcast(i) end
-  end
-  events.sleep(10)
-  if turn == total - 1 then record_messages() else events.sleep(1) end
-  events.exit()
-end
-
 events.run(function()
+  if p.sample > 0 then
+    return require("hyparview.experiment").run(p, {
+      join = join, round = round, send = send, broken = links.broken, deliver = deliver, got = got,
+    })
+  end
   assert(rpc.server(me.port))
   events.sleep(join_time)
-  local stop_rounds = messages.every(p.period, round, 0)
-  if p.sample > 0 then return sample_messages(stop_rounds) end
+  messages.every(p.period, round, 0)
   events.sleep(settling - join_time)
   cli.crash(p.crash, crash_time)
   if job.position == 1 and p.crash > 0 then

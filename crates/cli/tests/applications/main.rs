@@ -132,3 +132,22 @@ fn raft_adds_a_server_that_a_partition_has_hidden() {
         Outcome::of(workspace.splay(&["sim", "raft", "-n", "5", "--faults", "split.faults"])).ended(0);
     assert!(outcome.out.contains("log correct: 5 nodes"), "{outcome:#?}");
 }
+
+/// The second of two nodes asks the first in every round, so it has each rumor in round 1.
+#[test]
+fn rumor_counts_the_first_round_of_pull() {
+    prove("sim", "rumor", 2, &["rounds", "mode=pull"], &["rumors correct: ", "delay 0.5 rounds, last 1.0"]);
+}
+
+/// In figure 3 of the paper, the first message after 80 % have failed reaches 1.6 %, and the third 98.1 %.
+#[test]
+fn hyparview_repairs_its_views_only_after_the_first_message() {
+    let workspace = Workspace::new();
+    let mut command = workspace.splay(&["sim", "hyparview", "-n", "500", "--latency", "1ms", "--"]);
+    command.args(["flood", "sample=15", "fail=0.8", "messages=3"]);
+    Outcome::of(command).ended(0);
+    let samples = workspace.read("runs/hyparview/latest/samples.csv");
+    let values = samples.lines().filter_map(|line| line.split_once(",reliability,")?.1.split(',').next());
+    let reached: Vec<f64> = values.map(|value| value.parse().expect("a number")).collect();
+    assert!(reached[0] < 0.3 && reached[2] > 0.9, "{reached:?}");
+}

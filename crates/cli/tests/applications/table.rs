@@ -48,7 +48,10 @@ pub const APPLICATIONS: &[Application] = &[
         ..row("etcd_registry", "service correct: ")
     },
     Application {
-        variants: &[(&["crash=0.1"], 50, "broadcast correct: ")],
+        variants: &[
+            (&["crash=0.1"], 50, "broadcast correct: "),
+            (&["tcp=false", "crash=0.1"], 50, "broadcast correct: "),
+        ],
         ..row("hyparview", "broadcast correct: ")
     },
     Application {
@@ -99,6 +102,7 @@ pub const APPLICATIONS: &[Application] = &[
         simulated: &[2, 5, 50],
         variants: &[
             (&["crash=0.1"], 50, "rumors correct: "),
+            (&["mode=pull"], 50, "rumors correct: 50 nodes"),
             (&["mode=both", "k=2"], 50, "rumors correct: 50 nodes"),
             (&["mode=pull", "feedback=false", "counter=false"], 50, "rumors correct: 50 nodes"),
         ],
