@@ -256,6 +256,7 @@ function on.gossip(from, id, payload, hops)
     return send(from, "prune")
   end
   lazy[from] = nil
+  deliver(id, payload, hops + 1, from) -- first, or a grafted node would get a duplicate and prune
   for _, other in ipairs(announced[id] or {}) do
     if hops - other.hops >= p.threshold then -- a shorter path becomes part of the tree
       lazy[other.node], lazy[from] = nil, true
@@ -265,7 +266,6 @@ function on.gossip(from, id, payload, hops)
     end
   end
   announced[id] = nil
-  deliver(id, payload, hops + 1, from)
 end
 
 function on.prune(from)

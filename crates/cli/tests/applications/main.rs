@@ -139,15 +139,29 @@ fn rumor_counts_the_first_round_of_pull() {
     prove("sim", "rumor", 2, &["rounds", "mode=pull"], &["rumors correct: ", "delay 0.5 rounds, last 1.0"]);
 }
 
+/// The samples of a measure in a simulation of `hyparview`.
+fn samples_of_hyparview(instances: &str, arguments: &[&str], measure: &str) -> Vec<f64> {
+    let workspace = Workspace::new();
+    let mut command = workspace.splay(&["sim", "hyparview", "-n", instances, "--latency", "1ms", "--"]);
+    command.args(arguments);
+    Outcome::of(command).ended(0);
+    let samples = workspace.read("runs/hyparview/latest/samples.csv");
+    let column = format!(",{measure},");
+    let values = samples.lines().filter_map(|line| line.split_once(&column)?.1.split(',').next());
+    values.map(|value| value.parse().expect("a number")).collect()
+}
+
+/// In table 1 of the Plumtree paper, each node gets one copy, also while the optimization changes the tree.
+#[test]
+fn hyparview_optimizes_its_tree_without_extra_copies() {
+    let redundancy = samples_of_hyparview("100", &["sample=5", "senders=0"], "redundancy");
+    assert!(redundancy.len() == 10 && redundancy[1..].iter().all(|&extra| extra < 1e-9), "{redundancy:?}");
+}
+
 /// In figure 3 of the paper, the first message after 80 % have failed reaches 1.6 %, and the third 98.1 %.
 #[test]
 fn hyparview_repairs_its_views_only_after_the_first_message() {
-    let workspace = Workspace::new();
-    let mut command = workspace.splay(&["sim", "hyparview", "-n", "500", "--latency", "1ms", "--"]);
-    command.args(["flood", "sample=15", "fail=0.8", "messages=3"]);
-    Outcome::of(command).ended(0);
-    let samples = workspace.read("runs/hyparview/latest/samples.csv");
-    let values = samples.lines().filter_map(|line| line.split_once(",reliability,")?.1.split(',').next());
-    let reached: Vec<f64> = values.map(|value| value.parse().expect("a number")).collect();
+    let arguments = ["flood", "sample=15", "fail=0.8", "messages=3"];
+    let reached = samples_of_hyparview("500", &arguments, "reliability");
     assert!(reached[0] < 0.3 && reached[2] > 0.9, "{reached:?}");
 }
