@@ -3,7 +3,8 @@
 -- M. Jelasity et al., "Gossip-based Peer Sampling", ACM Transactions on Computer Systems 25(3),
 -- 2007. The library `splay.peer_sampling` implements the framework of figure 1, and other
 -- applications use it. This program runs the library alone under any of its policies. Added: a
--- silent partner returns to the view when it answers again, so views merge after a partition.
+-- silent partner leaves the view at once, where the paper leaves dead entries to healing. It
+-- returns when it answers again, so views merge after a partition.
 --
 -- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
 --    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
@@ -11,13 +12,14 @@
 --             H=1, S=3     healing and swapping
 --             pull=true    whether the partner returns entries
 --             tail=true    choose the oldest entry as partner; false: a random one
---             period=0.25  seconds between two exchanges; more for over 250 nodes
+--             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
+--             gossip=true  false: the views stay as they start
 --             sample=0     if above 0, no check: properties of the overlay after N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: with `sample`, in a simulation, the `indegree` of each node, `clustering`, `path` (mean
---    path length), `diameter`, and `outside`: the fraction of nodes outside the largest connected
---    component after removing a percentage of them (the key).
+-- Measures: with `sample`, in a simulation, the `indegree` of each node and its `deviation`,
+--    `clustering`, `path` (mean path length), `diameter`, and `outside`: the fraction of nodes
+--    outside the largest connected component after removing a percentage of them (the key).
 -- Prints: `views correct: 50 nodes, in-degree 4 to 13, deviation 2.1, ...` or `views wrong:
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Views are full. They contain no node twice, no dead node and not their owner. The graph
@@ -34,8 +36,8 @@ job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local total = job.total or #job.nodes
 local p = cli.parameters {
-  c = 8, H = 1, S = 3, pull = true, tail = true, period = math.max(0.25, total / 1000), sample = 0,
-  crash = 0, stay = false,
+  c = 8, H = 1, S = 3, pull = true, tail = true, gossip = true, sample = 0, crash = 0, stay = false,
+  period = math.min(math.max(0.25, total / 1000), 10),
 }
 local c = math.min(p.c, total - 1)
 rpc.settings.default_timeout = 2
@@ -105,6 +107,7 @@ end
 events.run(function()
   assert(rpc.server(job.me.port))
   sampling:start(nodes.random(c))
+  if not p.gossip then sampling:stop() end
   if p.sample > 0 then return sample_overlay() end
   events.sleep(20 * p.period) -- twenty rounds erase the initial topology
   cli.crash(p.crash, crash_time)

@@ -1,9 +1,11 @@
 -- T-Man, in which nodes of a random overlay arrange themselves into a ring or a torus by gossip.
 --
 -- M. Jelasity, A. Montresor, O. Babaoglu, "T-Man: Gossip-based Fast Overlay Topology Construction",
--- Computer Networks 53(13), 2009. The program implements the active and passive threads of figure 1
--- over a peer-sampling service, a ring and a torus (section 4). It drops old descriptors, because
--- nodes fail (section 6). Left out: start and termination of synchronised runs.
+-- Computer Networks 53(13), 2009. The program implements the active and passive threads over a
+-- peer-sampling service, for a ring and a torus. Added: it drops old descriptors, because nodes
+-- fail. Left out: start and termination of synchronised runs. A. Montresor, M. Jelasity,
+-- O. Babaoglu, "Chord on Demand", IEEE P2P 2005, has psi=10, random first views, and no limit on
+-- the size of a view.
 --
 -- Run:    splay run apps/tman.lua -n 50             (a head list of all nodes, or a random one)
 --    or:  splay lua apps/tman.lua POSITION TOTAL, once per node
@@ -12,11 +14,14 @@
 --             m=10         descriptors in a message
 --             psi=5        number of the best nodes from which a node chooses its partner
 --             c=20         descriptors that a node keeps
---             period=0.25  seconds between two exchanges; more for over 250 nodes
+--             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
 --             age=20       lifetime of a descriptor in rounds
+--             first=0      if above 0, no peer sampling: a view starts with N random nodes
+--             sample=0     if above 0, no check: observe a simulation for at most N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: the `rounds` until all nodes know their neighbours.
+-- Measures: the `rounds` until all nodes know their neighbours. With `sample`, also the fraction of
+--    these links that are `missing` after each round (the key).
 -- Prints: `ring correct: 50 nodes, after 7 rounds` or `ring wrong: reason`, once, on the first
 --    node. Then all nodes end.
 -- Proves: In a ring, every live node knows the next and the previous live node in the order of
@@ -31,8 +36,8 @@ job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local total = job.total or #job.nodes
 local p = cli.parameters {
-  shape = "ring", m = 10, psi = 5, c = 20, period = math.max(0.25, total / 1000), age = 20,
-  crash = 0, stay = false,
+  shape = "ring", m = 10, psi = 5, c = 20, period = math.min(math.max(0.25, total / 1000), 10),
+  age = 20, first = 0, sample = 0, crash = 0, stay = false,
 }
 rpc.settings.default_timeout = 2
 
@@ -44,11 +49,17 @@ local width = math.ceil(math.sqrt(total)) -- of the torus
 while total % width > 0 do width = width + 1 end
 local height = total / width
 
-local me = { ip = job.me.ip, port = job.me.port, age = 0 }
-me.id = dht.id(me, bits)
-me.x, me.y = (job.position - 1) % width, math.floor((job.position - 1) / width)
+-- The identifiers depend on the job, so each seed of a simulation has other ones.
+local function describe(node, position)
+  return {
+    ip = node.ip, port = node.port, age = 0,
+    id = dht.id(("%s/%s:%d"):format(job.ref, node.ip, node.port), bits),
+    x = (position - 1) % width, y = math.floor((position - 1) / width),
+  }
+end
 
-local view, round = {}, 0
+local me = describe(job.me, job.position)
+local view, round = {}, 0 -- the view has the best node first
 
 -- The order in which nodes are good neighbours for a node. A node of the ring needs some on either
 -- side: the next one upwards, the next one downwards, and so on in turn.
@@ -100,10 +111,12 @@ local function message_for(partner)
   return best(partner, merge(view, { me }, sampling.view), p.m)
 end
 
+local function first(count) return { unpack(view, 1, math.min(count, #view)) } end
+
 local function gossip()
   round = round + 1
   for _, node in ipairs(view) do node.age = node.age + 1 end
-  local partner = misc.random_pick_one(best(me, view, p.psi)) or sampling:peer()
+  local partner = misc.random_pick_one(first(p.psi)) or sampling:peer()
   if partner and partner.id then messages.send(partner, "request", me, message_for(partner)) end
 end
 
@@ -114,12 +127,19 @@ end
 
 function messages.on.reply(_, received) view = best(me, merge(view, received), p.c) end
 
+local IDLE_ROUNDS = 3 -- in which peer sampling spreads the descriptors
+
 local function start()
-  local known = require("splay.nodes").random(8)
-  -- Their descriptors come with the first views.
-  for _, node in ipairs(known) do node.age = p.age end
-  sampling:start(known)
-  messages.every(p.period, gossip, p.period * (3 + math.random()))
+  if p.first > 0 then
+    for i, node in ipairs(messages.nodes(p.first)) do view[i] = describe(node, node.position) end
+    view = best(me, view, p.c)
+  else
+    local known = require("splay.nodes").random(8)
+    -- Their descriptors come with the first views.
+    for _, node in ipairs(known) do node.age = p.age end
+    sampling:start(known)
+  end
+  messages.every(p.period, gossip, p.period * (IDLE_ROUNDS + math.random()))
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -133,7 +153,7 @@ end }
 
 local crash_time = p.crash > 0 and 20 * p.period or 0
 
-function report() return { me = me, best = best(me, view, 8) } end
+function report() return { me = me, best = first(4) } end
 
 -- For each identifier, the set of those that must come first in the view of its node.
 local function neighbours(nodes)
@@ -156,29 +176,60 @@ local function neighbours(nodes)
   return sets
 end
 
+-- The fraction of the links to neighbours that do not come first in the views, and a node with one.
+local function missing_links(reports)
+  local nodes, links, missing, example = {}, 0, 0, nil
+  for _, one in pairs(reports) do nodes[#nodes + 1] = one.me end
+  local sets = neighbours(nodes)
+  for _, one in pairs(reports) do
+    local set = sets[one.me.id]
+    for i = 1, misc.size(set) do
+      links = links + 1
+      if not one.best[i] or not set[one.best[i].id] then missing, example = missing + 1, one.me end
+    end
+  end
+  return missing / math.max(1, links), example
+end
+
 local function property()
   local alive, reason = proof.alive(rpc, p.crash)
   if not alive then return nil, reason end
   local reports, answered = parallel.ask(rpc, alive, { "report" })
   if answered < #alive then return nil, #alive - answered .. " nodes do not report" end
-  local nodes = {}
-  for i, one in ipairs(reports) do nodes[i] = one.me end
-  local sets = neighbours(nodes)
-  for _, one in ipairs(reports) do
-    local set = sets[one.me.id]
-    for i = 1, misc.size(set) do
-      if not one.best[i] or not set[one.best[i].id] then
-        return nil, one.me.port .. " does not know its neighbours"
-      end
-    end
-  end
+  local _, node = missing_links(reports)
+  if node then return nil, node.ip .. ":" .. node.port .. " does not know its neighbours" end
   require "splay.measure"("rounds", round)
   return true, ("%d nodes, after %d rounds"):format(#alive, round)
+end
+
+-- Experiments ---------------------------------------------------------------------------------
+
+-- An observed node does not run until its next event, so it sends itself one.
+function finish()
+  function messages.on.exit() os.exit() end
+  messages.send(me, "exit")
+end
+
+-- At the end of each period, every node has begun one more exchange.
+local function sample_rounds()
+  local look, measure = require("splay.observer").look, require "splay.measure"
+  events.sleep(IDLE_ROUNDS * p.period)
+  for rounds = 1, p.sample do
+    events.sleep(p.period)
+    local missing = missing_links(assert(look "report"))
+    measure("missing", missing, rounds)
+    if missing == 0 then
+      measure("rounds", rounds)
+      break
+    end
+  end
+  look "finish"
 end
 
 events.run(function()
   assert(rpc.server(me.port))
   start()
+  if p.sample > 0 then return job.position == 1 and sample_rounds() end
   cli.crash(p.crash, crash_time)
   events.sleep(crash_time)
   proof.judge {

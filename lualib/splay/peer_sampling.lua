@@ -4,7 +4,8 @@
 --- The service implements M. Jelasity et al., "Gossip-based Peer Sampling", ACM Transactions on
 --- Computer Systems 25(3), 2007. It follows the framework of figure 1, with its parameters of peer
 --- selection, view propagation, healing (H) and swapping (S). The queue of peers that avoids
---- repeated samples is left out.
+--- repeated samples is left out. The paper chooses a live partner and leaves dead entries to H.
+--- This service removes a silent partner at once, so it forgets dead nodes faster, even with H = 0.
 ---
 --- Without the setting `rpc`, nodes exchange [one-way messages](../messages.md), and the program
 --- needs no global function. With `rpc`, an exchange is a remote call:
@@ -34,7 +35,7 @@ local MAX_PUSHES = 3
 ---@field timeout number? without `rpc`: seconds after which a partner counts as silent, default 2
 ---@field c integer? size of the view in entries, default 8
 ---@field H integer? healing: number of the oldest entries to remove first, default 1
----@field S integer? swapping: number of sent entries to remove next, default c / 2 - H
+---@field S integer? swapping: number of entries to remove next, sent ones first; default c / 2 - H
 ---@field pull boolean? whether the partner returns entries, default true
 ---@field tail boolean? true: exchange with the oldest entry; false: with a random one; default true
 ---@field period number? seconds between two exchanges, default 1
@@ -74,18 +75,19 @@ end
 
 --- Returns the entries to send, and the set of entries that they copy. This node comes first, with
 --- age 0. Random entries of the view follow. The `H` oldest entries are used only if there are too
---- few others.
+--- few others. The view gets the same order.
 ---
 --- `sampling:buffer()[1].port  --> 20001`
 ---@return splay.peer_sampling.entry[] buffer
 ---@return table<splay.peer_sampling.entry, true> sent
 function Sampling:buffer()
-  local order = misc.sort_by(misc.shuffle(self.view), function(entry) return -entry.age end)
-  local old, rest = {}, {}
-  for i = 1, #order do
-    if i <= self.H then old[i] = order[i] else rest[#rest + 1] = order[i] end
+  local candidates = misc.shuffle(self.view)
+  if self.H > 0 then
+    local young, old = misc.sort_by(candidates, "age"), {}
+    for i = 1, math.min(self.H, #young) do old[i] = table.remove(young) end
+    candidates = misc.merge(misc.shuffle(young), old)
   end
-  local candidates = misc.merge(misc.shuffle(rest), old)
+  self.view = candidates
   local buffer, sent = { misc.merge({ age = 0 }, self.me) }, {}
   for i = 1, math.min(math.ceil(self.c / 2) - 1, #candidates) do
     local entry = candidates[i]
@@ -96,22 +98,21 @@ end
 
 --- Makes the next view from the present view and the received entries. The view keeps the youngest
 --- entry of each node and leaves this node out. While the view has more than `c` entries, it loses
---- the `H` oldest, then `S` sent ones, then random ones.
+--- the `H` oldest, then `S` entries, then random ones. These `S` are sent ones, then the first.
 ---
 --- `sampling:select({ { ip = "127.0.0.1", port = 20009, age = 0 } }, {})`
 --- `#sampling.view  --> 3`
 ---@param received splay.peer_sampling.entry[]
 ---@param sent table<splay.peer_sampling.entry, true>
 function Sampling:select(received, sent)
-  local youngest, view = { [nodes.name(self.me)] = { age = -1 } }, {}
-  local all, names = misc.merge(self.view, received), {}
-  for i, entry in ipairs(all) do
-    names[i] = nodes.name(entry)
-    local seen = youngest[names[i]]
-    if not seen or entry.age < seen.age then youngest[names[i]] = entry end
-  end
-  for i, entry in ipairs(all) do
-    if youngest[names[i]] == entry then view[#view + 1] = entry end
+  local view = misc.merge(self.view, {})
+  for _, entry in ipairs(received) do
+    local known = nodes.find(view, entry)
+    if known and entry.age < view[known].age then
+      table.remove(view, known)
+      known = nil
+    end
+    if not known and not nodes.same(entry, self.me) then view[#view + 1] = entry end
   end
   local function surplus(at_most) return math.min(at_most, #view - self.c) end
   for _ = 1, surplus(self.H) do
@@ -128,6 +129,7 @@ function Sampling:select(received, sent)
       swapped = swapped - 1
     end
   end
+  for _ = 1, swapped do table.remove(view, 1) end
   for _ = 1, surplus(#view) do table.remove(view, math.random(#view)) end
   self.view = view
 end

@@ -65,6 +65,22 @@ describe("views", function()
     end
   end)
 
+  -- Figure 1 of the paper removes S entries from the head of the view, and sends only c / 2 - 1.
+  it("keep all received entries if S is c / 2", function()
+    local function entries(first, last)
+      local list = {}
+      for port = first, last do list[#list + 1] = { ip = "x", port = port, age = 0 } end
+      return list
+    end
+    for _ = 1, 50 do
+      local service = network(1, { c = 4, H = 0, S = 2 })[1]
+      service:select(entries(2, 5), {})
+      service:answer(entries(6, 7))
+      expect(#service.view).equal(4)
+      expect({ service.view[3].port, service.view[4].port }).same { 6, 7 }
+    end
+  end)
+
   it("take in new nodes by push alone", function()
     local services = network(20, { pull = false, c = 4 })
     in_line(services)

@@ -132,3 +132,27 @@ fn raft_adds_a_server_that_a_partition_has_hidden() {
         Outcome::of(workspace.splay(&["sim", "raft", "-n", "5", "--faults", "split.faults"])).ended(0);
     assert!(outcome.out.contains("log correct: 5 nodes"), "{outcome:#?}");
 }
+
+/// The period grows with the number of nodes, and a node list can be short. Neither may hide a node.
+#[test]
+fn samples_of_an_overlay_have_all_nodes() {
+    for name in ["cyclon", "peersampling"] {
+        let workspace = Workspace::new();
+        let words = "-n 2000 --list-type random --list-size 20 -q -- c=20 sample=2".split(' ');
+        Outcome::of(workspace.splay(&["sim", name].into_iter().chain(words).collect::<Vec<_>>())).ended(0);
+        let samples = workspace.read(&format!("runs/{name}/latest/samples.csv"));
+        assert_eq!(samples.matches(",indegree,").count(), 2000, "{name}");
+    }
+}
+
+#[test]
+fn seeds_change_the_identifiers_of_t_man() {
+    let source = std::fs::read_to_string(apps().join("tman.lua")).expect("the application");
+    let print_identifier = "require 'splay.events'.thread(function() print(view.id) os.exit() end)";
+    let workspace = Workspace::with(&format!("{print_identifier}\n{source}"));
+    let identifier = |seed| {
+        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--seed", seed])).ended(0);
+        outcome.lines()[0].parse::<f64>().expect("an identifier")
+    };
+    assert!((identifier("1") - identifier("2")).abs() >= 1.0);
+}

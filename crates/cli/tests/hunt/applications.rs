@@ -29,7 +29,7 @@ subjects! {
         patched("rings do not merge", "(alone or math.random(total) == 1)", "alone"),
     ]),
     cyclon: application("apps/cyclon.lua", &[
-        patched("a silent partner never returns", "    suspect(q)\n", ""),
+        patched("a silent partner never returns", "  if p.rejoin then suspect(q) end\n", ""),
     ]),
     epidemic: application("apps/epidemic.lua", &[
         patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)"),
