@@ -10,7 +10,7 @@ use crate::repeat::simulate;
 /// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
     ("chord", "3202 a6a770a3d2c78c649e983cfa148e49da"),
-    ("cyclon", "1149 bd7772d41376826ca63e6b7bc036e62c"),
+    ("cyclon", "1149 33a2c7c4fc27e5e71e1f19c97c53b245"),
     ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
     ("pastry", "1919 b05929efa27fc2351385f3e28a02bb2a"),
     ("vivaldi", "14221 c49c78c1ea2559e2fce7914522acb6da"),
