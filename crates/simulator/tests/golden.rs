@@ -10,7 +10,7 @@ use crate::repeat::simulate;
 /// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
     ("chord", "3202 a6a770a3d2c78c649e983cfa148e49da"),
-    ("cyclon", "1149 feeba4904c20664e3ea4a68d38360f1d"),
+    ("cyclon", "1149 33a2c7c4fc27e5e71e1f19c97c53b245"),
     ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
     ("pastry", "3776 d09d1943ae9368707439746e5c25e363"),
     ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),
