@@ -4,7 +4,7 @@
 -- IEEE/ACM Transactions on Networking 11(1), 2003. The program implements the pseudocode of figure
 -- 6 with the successor list of section IV-E.3. Left out: moving keys, voluntary departure.
 -- Added: a node looks itself up through the first node from time to time, so that the rings of a
--- partition merge again.
+-- partition merge again. The measurements of `lookups` are in `chord/experiment.lua`.
 --
 -- Run:    splay run apps/chord.lua -n 50
 --    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
@@ -15,12 +15,15 @@
 --             timeout=6    seconds after which a silent node counts as failed
 --             r=8          length of the successor list
 --             period=0.25  seconds between two rounds of maintenance; more for over 600 nodes
+--             fingers=true false: lookups only follow successors
+--             stay         keep the ring running after the verdict
 --             lookups=0    if above 0, no check: each node looks up N random keys
 --             during=10    seconds that these lookups take, from `after` on
---             stay         keep the ring running after the verdict
--- Measures: `hops` of each lookup, `timeouts` (silent nodes on its way), `failed`: 1 if the result
---    is not the successor of the key, else 0, and `lost`: 1 if it is another node than at the start
---    of the run, which had the key, else 0.
+--             stable       with `lookups`: start from a correct ring, which is ready after 60 s
+--             lazy         with `lookups`: maintain the ring as the paper's simulator does
+-- Measures: `hops` of each lookup up to the predecessor of the key, `route` (one more, up to its
+--    successor), and `timeouts` (silent nodes before the predecessor). `failed` is 1 if the result
+--    is not the live successor of the key, and `lost` if it is not its successor at the start.
 -- Prints: `ring correct: 50 nodes` or `ring wrong: reason`, once, on the first node. Then all nodes
 --    end.
 -- Proves: The successors from the first node onwards visit every live node exactly once, in the
@@ -36,7 +39,7 @@ local m = 40 -- bits of an identifier
 local total = job.total or #job.nodes
 local p = require("splay.cli").parameters {
   stay = false, after = 0, timeout = 6, r = 8, period = math.max(0.25, total / 2500), lookups = 0,
-  during = 10,
+  during = 10, fingers = true, stable = false, lazy = false,
 }
 local started = job.started or misc.time()
 local join_time = 7 * p.period * math.log(job.position) -- the ring doubles every five rounds
@@ -44,8 +47,10 @@ rpc.settings.default_timeout = p.timeout -- a node silent for that long has fail
 
 -- Protocol ------------------------------------------------------------------------------------
 
-local n = { ip = job.me.ip, port = job.me.port }
-n.id = dht.id(n, m)
+-- Each job, and so each seed of a simulation, has another ring.
+local function id_of(node) return dht.id(job.ref .. "/" .. nodes.name(node), m) end
+
+local n = { ip = job.me.ip, port = job.me.port, id = id_of(job.me) }
 predecessor, successors = nil, { n }
 local finger, next_finger = {}, 2
 local between = dht.between -- open interval (a, b) of the ring; (a, a) is all but a
@@ -69,18 +74,19 @@ function step(id, silent)
 end
 
 -- An iterative lookup. If a node is silent, the one before it names the next best.
--- Returns the successor of id, the number of hops, and the number of silent nodes.
+-- Returns the successor of id, the number of hops, and the number of silent nodes on the way.
 function find_successor(id, first)
-  local path, silent = { first or n }, {}
+  local path, silent, timeouts = { first or n }, {}, 0
   while path[1] do
     local ok, result = true, path[#path] == n and { step(id, silent) }
     if not result then ok, result = rpc.acall(path[#path], { "step", id, silent }) end
     if not ok then
       silent[#silent + 1] = table.remove(path)
+      timeouts = timeouts + 1
     elseif not result[2] then
       path[#path + 1] = result[1]
     elseif nodes.same(result[1], n) or rpc.ping(result[1]) then
-      return result[1], #path - 1, #silent
+      return result[1], #path - 1, timeouts
     else
       silent[#silent + 1] = result[1]
     end
@@ -120,12 +126,14 @@ end
 local function start(i) return (n.id + 2 ^ (i - 1)) % 2 ^ m end
 
 local function fix_fingers()
+  if not p.fingers then return end
   local i, node = next_finger, find_successor(start(next_finger))
   repeat -- the node is the finger of all starts up to it: it is kept once
     finger[next_finger] = nil
     next_finger = next_finger < m and next_finger + 1 or 2
   until next_finger == 2 or not node or not between(start(next_finger), n.id, node.id)
   finger[i] = node
+  return next_finger > 2 -- further fingers follow
 end
 
 local function check_predecessor()
@@ -199,55 +207,35 @@ local function property()
   return true, #ring .. " nodes", ring
 end
 
--- Experiments ---------------------------------------------------------------------------------
+-- Start ---------------------------------------------------------------------------------------
 
--- The successor of a key among some nodes.
-local function owner(key, list)
-  local best, least = nil, math.huge
-  for _, node in ipairs(list) do
-    local distance = (dht.id(node, m) - key) % 2 ^ m
-    if distance < least then best, least = node, distance end
-  end
-  return best
+local function enter()
+  while job.position > 1 and successors[1].id == n.id do join(job.nodes()[1]) end
+  assert(rpc.server(n.port)) -- not before the join: it would claim every key
+  stabilize() -- makes the node known
 end
 
--- Looks up a random key after some seconds. A join takes some time, so the result may be the
--- successor among the live nodes at the end of the lookup, or a little earlier.
-local function sample(measure, seconds)
-  events.sleep(seconds - 5)
-  local before = job.get_live_nodes()
-  events.sleep(5)
-  local key = math.random(0, 2 ^ 31) * 2 ^ (m - 31) % 2 ^ m
-  local found, hops, timeouts = find_successor(key)
-  local right = found and (nodes.same(found, owner(key, job.get_live_nodes()))
-    or nodes.same(found, owner(key, before)))
-  measure("failed", right and 0 or 1)
-  measure("lost", found and nodes.same(found, owner(key, job.nodes)) and 0 or 1)
-  if found then measure("hops", hops) measure("timeouts", timeouts) end
-end
-
-local function sample_lookups()
-  local measure, age = require "splay.measure", misc.time() - started
-  for _ = 1, p.lookups do
-    local seconds = p.after + p.during * math.random() - age
-    if seconds > 5 then events.thread(function() sample(measure, seconds) end) end
-  end
-  events.sleep(p.after + p.during + 10 + 10 * p.timeout - age) -- others may still ask
-  events.exit()
+local function maintain()
+  events.periodic(p.period, stabilize)
+  events.periodic(p.period, fix_fingers)
+  events.periodic(p.period, { check_predecessor, check_ring })
 end
 
 assert(job.list_type ~= "random", "chord needs a head list: all nodes join through the first")
 
 events.run(function()
-  events.thread(p.lookups > 0 and sample_lookups or function()
+  if p.lookups > 0 then
+    return require("chord.experiment").run(p, {
+      n = n, id_of = id_of, finger = finger, started = started, join_time = join_time,
+      enter = enter, maintain = maintain, fix_fingers = fix_fingers,
+      check_predecessor = check_predecessor, check_ring = check_ring,
+    })
+  end
+  events.thread(function()
     events.sleep(p.after)
     proof.judge { what = "ring", rpc = rpc, property = property, stay = p.stay }
   end)
   events.sleep(started + join_time - misc.time())
-  while job.position > 1 and successors[1].id == n.id do join(job.nodes()[1]) end
-  assert(rpc.server(n.port)) -- not before the join: it would claim every key
-  stabilize() -- makes the node known
-  events.periodic(p.period, stabilize)
-  events.periodic(p.period, fix_fingers)
-  events.periodic(p.period, { check_predecessor, check_ring })
+  enter()
+  maintain()
 end)
