@@ -2,23 +2,24 @@
 -- distance.
 --
 -- P. Maymounkov, D. Mazieres, "Kademlia: A Peer-to-peer Information System Based on the XOR
--- Metric", IPTPS 2002. The program implements k-buckets with eviction by ping (section 2.2). It
--- makes parallel lookups, stores values and finds them, with a copy on the closest node that lacked
--- the value. It refreshes buckets, republishes values and lets them expire (2.3, 2.5). It keeps
--- stale contacts outside the buckets until they answer again (4.1). Left out: splitting of the
--- bucket tree beyond one bucket for each distance (2.4), accelerated lookups (4.2), immediate
--- copies to new nodes (republishing reaches them).
+-- Metric", IPTPS 2002. The program implements k-buckets (section 2.2) with the replacement cache,
+-- backoff and stale contacts of section 4.1. It makes parallel lookups, stores values and finds
+-- them, with a short-lived copy on the closest node that lacked the value. It refreshes buckets,
+-- republishes values and lets them expire (2.3, 2.5). Left out: splitting of the bucket tree beyond
+-- one bucket for each distance (2.4), accelerated lookups (4.2), immediate copies to new nodes
+-- (republishing reaches them). Added: answers omit contacts whose last call has failed.
 --
 -- Run:    splay run apps/kademlia.lua -n 50     (a head list: all nodes join through the first)
 --    or:  splay lua apps/kademlia.lua POSITION TOTAL, once per node
 -- Parameters: k=8         contacts in a bucket, and copies of a value
 --             alpha=3     parallel calls of a lookup
 --             refresh=10  seconds between two refreshes
+--             buckets=160 number of buckets; the last one takes all nearer contacts
 --             expire=600  seconds until a value expires
 --             lookups=0   if above 0, no check: each node looks up N random identifiers
 --             crash=0     probability that a node crashes
 --             stay        keep all nodes running after the verdict
--- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one.
+-- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one found.
 -- Prints: `table correct: 50 nodes, 50 values, ...` or `table wrong: reason`, once, on the first
 --    node. Then all nodes end.
 -- Proves: Lookups of random identifiers from random nodes find the k closest live nodes. Random
@@ -27,71 +28,86 @@
 require "splay.base"
 local cli, dht = require "splay.cli", require "splay.dht"
 local parallel, proof = require "splay.parallel", require "splay.proof"
-local rpc = require "splay.urpc"
+local nodes, rpc = require "splay.nodes", require "splay.urpc"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local p = cli.parameters {
-  k = 8, alpha = 3, refresh = 10, expire = 600, lookups = 0, crash = 0, stay = false,
+  k = 8, alpha = 3, refresh = 10, buckets = 160, expire = 600, lookups = 0, crash = 0, stay = false,
 }
 local total = job.total or #job.nodes
 rpc.settings.default_timeout = 2
 
 -- Protocol ------------------------------------------------------------------------------------
 
-local n = { ip = job.me.ip, port = job.me.port, id = dht.hex_id(job.me) }
-local buckets, pinging, looked_up = {}, {}, {} -- by the number of bits in common with n.id
+local STALE = 5 -- a contact is stale after this number of failed calls in a row
+
+-- Each job, and so each seed of a simulation, has other identifiers.
+local function contact_of(node)
+  return { ip = node.ip, port = node.port, id = dht.hex_id(job.ref .. "/" .. nodes.name(node)) }
+end
+
+local n = contact_of(job.me)
+local buckets, replacements, looked_up = {}, {}, {} -- by the number of bits in common with n.id
+local failures, locked_until = {}, {} -- by identifier, for contacts whose last call has failed
 local values = {} -- by key: { value, expires, republish, published here }
 
-local function index_of(id) return dht.common_bits(n.id, id) end
+local function index_of(id) return math.min(dht.common_bits(n.id, id), p.buckets - 1) end
 
-local function position_in(bucket, id)
+-- A stale contact leaves only for a replacement, because the network of this node may be down.
+local function replace_stale(index)
+  local bucket, cache = buckets[index], replacements[index]
   for i, contact in ipairs(bucket) do
-    if contact.id == id then return i end
+    if cache[1] and (failures[contact.id] or 0) >= STALE then
+      failures[contact.id], locked_until[contact.id] = nil, nil
+      bucket[i] = table.remove(cache)
+    end
   end
 end
 
--- Records a message from a node. Buckets are sorted by last contact, least recent first.
+-- Records a message from a node. The most recently seen node is the last of its list.
 local function update(contact)
   if contact.id == n.id then return end
   local index = index_of(contact.id)
-  local bucket = buckets[index] or {}
-  buckets[index] = bucket
-  local at = position_in(bucket, contact.id)
-  if at then
-    table.insert(bucket, (table.remove(bucket, at)))
-  elseif #bucket < p.k then
+  if not buckets[index] then buckets[index], replacements[index] = {}, {} end
+  local bucket, cache = buckets[index], replacements[index]
+  failures[contact.id], locked_until[contact.id] = nil, nil
+  nodes.remove(bucket, contact)
+  if #bucket < p.k then
     bucket[#bucket + 1] = contact
-  elseif not pinging[index] then -- full: the newcomer replaces only a dead node
-    pinging[index] = true
-    events.thread(function()
-      local oldest = bucket[1]
-      local alive = rpc.ping(oldest)
-      at = position_in(bucket, oldest.id)
-      if at then
-        table.remove(bucket, at)
-        bucket[#bucket + 1] = alive and oldest or contact
-      end
-      pinging[index] = nil
-    end)
+  else
+    nodes.remove(cache, contact)
+    cache[#cache + 1] = contact
+    if #cache > p.k then table.remove(cache, 1) end
+    replace_stale(index)
   end
 end
 
--- A silent contact is only stale: the connection of this node may be down.
-local suspect = require("splay.suspects").watch(rpc, 1, update)
-
-local function mark_stale(contact)
-  local bucket = buckets[index_of(contact.id)]
-  local at = bucket and position_in(bucket, contact.id)
-  if at then suspect(table.remove(bucket, at)) end
+-- Records a failed call. The contact gets no calls for 1, 2, 4, 8 and then 16 s.
+local function back_off(contact)
+  local index = index_of(contact.id)
+  if not buckets[index] then return end
+  nodes.remove(replacements[index], contact)
+  if not nodes.find(buckets[index], contact) then return end
+  local count = math.min((failures[contact.id] or 0) + 1, STALE)
+  failures[contact.id], locked_until[contact.id] = count, misc.time() + 2 ^ (count - 1)
+  replace_stale(index)
 end
+
+local function is_locked(contact)
+  return locked_until[contact.id] and locked_until[contact.id] > misc.time()
+end
+
+local function has_failed(contact) return failures[contact.id] end
 
 -- The bucket that an identifier belongs to has the closest contacts. The buckets after it follow,
 -- then each one before it.
-local function closest_known(id)
+local function closest_known(id, is_left_out)
   local index, known = index_of(id), {}
   local function add(bucket)
-    for _, contact in ipairs(bucket or {}) do known[#known + 1] = contact end
+    for _, contact in ipairs(bucket or {}) do
+      if not is_left_out(contact) then known[#known + 1] = contact end
+    end
   end
   add(buckets[index])
   for i, bucket in pairs(#known < p.k and buckets or {}) do
@@ -104,39 +120,46 @@ local function closest_known(id)
   return dht.closest(known, id, p.k)
 end
 
+local function value_of(key)
+  local entry = values[key]
+  if entry and (entry.mine or entry.expires > misc.time()) then return entry.value end
+end
+
 -- Remote calls. The first argument is the caller.
 
 function find_node(from, id)
   update(from)
-  return { nodes = closest_known(id) }
+  return { nodes = closest_known(id, has_failed) }
 end
 
 function find_value(from, key)
   update(from)
-  local entry = values[key]
-  if entry and entry.expires > misc.time() then return { value = entry.value } end
-  return { nodes = closest_known(key) }
+  local value = value_of(key)
+  return value and { value = value } or { nodes = closest_known(key, has_failed) }
 end
 
 function store(from, key, value, lifetime)
   update(from)
   local entry = values[key] or { mine = false }
-  entry.value, entry.expires = value, misc.time() + lifetime
+  local at_least = entry.value == value and entry.expires or 0 -- a cached copy shortens no life
+  entry.value, entry.expires = value, math.max(at_least, misc.time() + lifetime)
   entry.republish = misc.time() + p.refresh * (1 + math.random()) -- jitter: one of k is first
   values[key] = entry
 end
 
 local function call(contact, name, ...)
+  if is_locked(contact) then return false end
   local ok, results = rpc.acall(contact, { name, n, ... })
-  if ok then update(contact) else mark_stale(contact) end
+  if ok then update(contact) else back_off(contact) end
   return ok and (results[1] or true)
 end
 
--- Asks closer and closer nodes, alpha at a time, until the k closest that answer have been asked:
--- these nodes, nil and the steps to each; or, looking for a value, nil and the value.
+-- Asks closer and closer nodes, alpha at a time, until the k closest that answer have been asked.
+-- After alpha answers without a closer node, it asks all of these at once.
+-- Returns these nodes, nil and the steps to each; or, looking for a value, nil and the value.
 local function lookup(id, name)
-  local state, heard = { [n.id] = "self" }, {} -- "known", "asked", "answered" ...; all nodes
-  local asking, value, cache_at = 0, nil, nil
+  local state, heard = { [n.id] = "self" }, {} -- "known", "asked" or "answered"; all nodes
+  local asking, fruitless, value = 0, 0, nil
   local steps = { [n.id] = 0 } -- length of the chain of referrals that led to a node
   local changed = {} -- an event: there may be a new node to ask
   looked_up[index_of(id)] = misc.time()
@@ -152,39 +175,50 @@ local function lookup(id, name)
   end
 
   local function next_to_ask()
+    if asking >= (fruitless < p.alpha and p.alpha or p.k) then return end
     for i = 1, math.min(p.k, #heard) do
       if state[heard[i].id] == "known" then return heard[i] end
     end
   end
 
   local function ask(contact)
-    state[contact.id], asking = "asked", asking + 1
     local answer = call(contact, name, id)
-    asking = asking - 1
-    if answer then
-      state[contact.id] = answer.value and "has it" or "answered"
-      if answer.value then value = answer.value else learn(answer.nodes, contact) end
+    local closest = heard[1]
+    if not answer then
+      nodes.remove(heard, contact)
+    elseif answer.value then
+      value = answer.value
     else
-      for i, other in ipairs(heard) do
-        if other == contact then table.remove(heard, i) break end
-      end
+      state[contact.id] = "answered"
+      learn(answer.nodes, contact)
     end
+    asking = asking - 1
+    fruitless = answer and heard[1] ~= closest and 0 or fruitless + 1
     events.fire(changed)
   end
 
-  learn(closest_known(id), n)
-  parallel.times(p.alpha, function()
-    repeat
-      local contact = next_to_ask()
-      if contact then ask(contact) elseif asking > 0 then events.wait(changed) end
-    until value or (not contact and asking == 0)
-  end)
-  for _, contact in ipairs(heard) do -- the closest one that did not have it gets a copy
-    cache_at = cache_at or state[contact.id] == "answered" and contact
+  learn(closest_known(id, has_failed), n)
+  if next(failures) then learn(closest_known(id, is_locked), n) end -- these get another chance
+  while not value do
+    local contact = next_to_ask()
+    if contact then
+      state[contact.id], asking = "asked", asking + 1
+      events.thread(function() ask(contact) end)
+    elseif asking > 0 then
+      events.wait(changed)
+    else
+      break
+    end
   end
-  if value and cache_at then call(cache_at, "store", id, value, p.expire) end
-  if value then return nil, value end
-  return dht.closest(misc.merge(heard, { n }), id, p.k), nil, steps
+  if not value then return dht.closest(misc.merge(heard, { n }), id, p.k), nil, steps end
+  -- The closest node that lacked the value gets a copy. Each closer node halves its lifetime.
+  for i, contact in ipairs(heard) do
+    if state[contact.id] == "answered" then
+      call(contact, "store", id, value, p.expire / 2 ^ (i - 1))
+      break
+    end
+  end
+  return nil, value
 end
 
 local function publish(key, value, lifetime)
@@ -196,16 +230,11 @@ end
 
 function put(key, value)
   publish(key, value, p.expire)
-  local entry = values[key] or { value = value, expires = misc.time() + p.expire }
-  entry.mine, entry.republish, values[key] = true, misc.time() + p.refresh, entry
+  store(n, key, value, p.expire)
+  values[key].mine = true
 end
 
-function get(key)
-  local entry = values[key]
-  if entry then return entry.value end
-  local _, value = lookup(key, "find_value")
-  return value
-end
+function get(key) return value_of(key) or (select(2, lookup(key, "find_value"))) end
 
 -- An identifier that has a prefix of exactly this length in common with n.id.
 local function random_id_at(index)
@@ -214,9 +243,16 @@ local function random_id_at(index)
   return id .. dht.random_id(156 - 4 * digits)
 end
 
+-- The index of the bucket of the nearest contact.
+local function nearest_index()
+  local nearest = 0
+  for index in pairs(buckets) do nearest = math.max(nearest, index) end
+  return nearest
+end
+
 local function refresh()
   local now = misc.time()
-  for _, index in ipairs(misc.table_keyset(buckets)) do
+  for index = 0, nearest_index() do
     if now - (looked_up[index] or 0) > p.refresh then lookup(random_id_at(index), "find_node") end
   end
   for _, key in ipairs(misc.table_keyset(values)) do
@@ -235,11 +271,7 @@ local function join(known)
   repeat until rpc.ping(known)
   update(known)
   lookup(n.id, "find_node")
-  local nearest = 0
-  for index, bucket in pairs(buckets) do
-    if #bucket > 0 then nearest = math.max(nearest, index) end
-  end
-  for index = 0, nearest - 1 do lookup(random_id_at(index), "find_node") end
+  for index = 0, nearest_index() - 1 do lookup(random_id_at(index), "find_node") end
 end
 
 -- Picture -------------------------------------------------------------------------------------
@@ -276,9 +308,7 @@ end
 local function property()
   local alive, reason = proof.alive(rpc, p.crash)
   if not alive then return nil, reason end
-  for i, node in ipairs(alive) do
-    alive[i] = { ip = node.ip, port = node.port, id = dht.hex_id(node) }
-  end
+  for i, node in ipairs(alive) do alive[i] = contact_of(node) end
   local lookups = parallel.times(20, function()
     return finds(misc.random_pick_one(alive), dht.random_id(), alive) and "right"
   end)
@@ -309,8 +339,7 @@ end
 events.run(function()
   assert(rpc.server(n.port))
   events.sleep(join_time)
-  local first = job.first
-  if job.position > 1 then join { ip = first.ip, port = first.port, id = dht.hex_id(first) } end
+  if job.position > 1 then join(contact_of(job.first)) end
   events.thread(function()
     repeat refresh() until not events.sleep(p.refresh / 4)
   end)

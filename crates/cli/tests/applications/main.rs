@@ -5,6 +5,7 @@
 
 #![allow(clippy::print_stdout)] // the table of the runs, with --no-capture
 
+mod chord_and_kademlia;
 #[path = "../support/mod.rs"]
 mod support;
 mod table;

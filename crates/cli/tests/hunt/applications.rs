@@ -41,7 +41,11 @@ subjects! {
         patched("a failed node never returns", "  suspect(node)\n", ""),
     ]),
     kademlia: application("apps/kademlia.lua", &[
-        patched("stale contacts are dropped", "suspect(table.remove(bucket, at))", "table.remove(bucket, at)"),
+        patched(
+            "silent contacts are dropped",
+            "if not nodes.find(buckets[index], contact) then return end",
+            "if nodes.remove(buckets[index], contact) then return end",
+        ),
     ]),
     kvstore: Subject {
         limits: IN_MEMORY,
