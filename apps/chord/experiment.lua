@@ -1,6 +1,8 @@
 -- The experiments around chord.lua: the set-ups of the paper's simulator, and measured lookups.
--- It reaches the protocol by its globals and by the table that `run` receives.
+-- It reaches the protocol's globals as `_G.NAME`, and its locals by the table that `run` receives.
+local events = require "splay.events"
 local measure = require "splay.measure"
+local misc = require "splay.misc"
 local nodes = require "splay.nodes"
 local observer = require "splay.observer"
 local parallel = require "splay.parallel"
@@ -21,7 +23,7 @@ local function sleep_until(seconds) events.sleep(seconds - age()) end
 
 -- A stable ring -------------------------------------------------------------------------------
 
-function set_neighbours(before, after) predecessor, successors = before, after end
+function set_neighbours(before, after) _G.predecessor, _G.successors = before, after end
 
 local function assign_neighbours()
   local ring = {}
@@ -57,35 +59,35 @@ local function forget(node)
   for i, other in pairs(chord.finger) do
     if nodes.same(other, node) then chord.finger[i] = nil end
   end
-  if successors[2] then nodes.remove(successors, node) end
+  if _G.successors[2] then nodes.remove(_G.successors, node) end
 end
 
 function successor_leaves(node, its_last_successor)
-  successors[#successors + 1] = its_last_successor
+  table.insert(_G.successors, its_last_successor)
   forget(node)
 end
 
-function predecessor_leaves(its_predecessor) predecessor = its_predecessor end
+function predecessor_leaves(its_predecessor) _G.predecessor = its_predecessor end
 
 local function leave()
   rpc.stop_server(job.me.port)
-  local after, last = successors[1], successors[#successors]
-  events.thread(function() rpc.acall(after, { "predecessor_leaves", predecessor }) end)
-  if predecessor then rpc.acall(predecessor, { "successor_leaves", chord.n, last }) end
+  local before, after = _G.predecessor, _G.successors
+  events.thread(function() rpc.acall(after[1], { "predecessor_leaves", before }) end)
+  if before then rpc.acall(before, { "successor_leaves", chord.n, after[#after] }) end
 end
 
 -- A node forgets the entries that time out in a lookup, and tells its neighbours when it leaves.
 -- Rounds have random lengths. Each picks one of all successors and fingers for a refresh.
 local function maintain_lazily()
-  local plain_step = step
-  function step(id, silent)
+  local plain_step = _G.step
+  _G.step = function(id, silent)
     for _, node in ipairs(silent) do forget(node) end
     return plain_step(id, silent)
   end
   job.on_stop = leave
   while true do
     events.sleep(p.period * (0.5 + math.random()))
-    stabilize() -- refreshes all successors
+    _G.stabilize() -- refreshes all successors
     local entries = p.r + math.max(1, misc.size(chord.finger))
     if math.random(entries) > p.r then chord.fix_fingers() end
     chord.check_predecessor()
@@ -147,8 +149,8 @@ end
 
 local function sample_lookup()
   local referee = find_referee()
-  local key = math.floor(math.random() * view.size)
-  local found, hops, timeouts = find_successor(key)
+  local key = math.floor(math.random() * _G.view.size)
+  local found, hops, timeouts = _G.find_successor(key)
   if found then
     measure("hops", hops)
     measure("route", hops + 1)
