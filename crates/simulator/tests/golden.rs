@@ -9,9 +9,9 @@ use crate::repeat::simulate;
 
 /// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
-    ("chord", "3202 a6a770a3d2c78c649e983cfa148e49da"),
+    ("chord", "3165 19f65947bd8ee94a97ef44698257701a"),
     ("cyclon", "1149 feeba4904c20664e3ea4a68d38360f1d"),
-    ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
+    ("kademlia", "3687 045f64debcd1cbf10028750d116c23dd"),
     ("pastry", "1919 b05929efa27fc2351385f3e28a02bb2a"),
     ("vivaldi", "14221 c49c78c1ea2559e2fce7914522acb6da"),
 ];
