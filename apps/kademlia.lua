@@ -20,6 +20,7 @@
 --             crash=0     probability that a node crashes
 --             stay        keep all nodes running after the verdict
 -- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one found.
+--    Then each node looks up a random node: `missed` is 1 if the lookup does not find it, else 0.
 -- Prints: `table correct: 50 nodes, 50 values, ...` or `table wrong: reason`, once, on the first
 --    node. Then all nodes end.
 -- Proves: Lookups of random identifiers from random nodes find the k closest live nodes. Random
@@ -326,12 +327,15 @@ end
 -- Experiments ---------------------------------------------------------------------------------
 
 local function sample_lookups()
+  local measure = require "splay.measure"
   events.sleep(joined_all + 2 * p.refresh - join_time)
   for _ = 1, p.lookups do
     events.sleep(math.random())
     local found, _, steps = lookup(dht.random_id(), "find_node")
-    require "splay.measure"("steps", steps[found[1].id])
+    measure("steps", steps[found[1].id])
   end
+  local wanted = contact_of(nodes.random(1)[1] or job.me)
+  measure("missed", lookup(wanted.id, "find_node")[1].id == wanted.id and 0 or 1)
   events.sleep(10)
   events.exit()
 end
