@@ -9,9 +9,9 @@ use crate::repeat::simulate;
 
 /// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
-    ("chord", "3202 a6a770a3d2c78c649e983cfa148e49da"),
+    ("chord", "3165 19f65947bd8ee94a97ef44698257701a"),
     ("cyclon", "1149 33a2c7c4fc27e5e71e1f19c97c53b245"),
-    ("kademlia", "4003 327be12ae6868dc6772c2bef784b6f58"),
+    ("kademlia", "3687 045f64debcd1cbf10028750d116c23dd"),
     ("pastry", "3776 d09d1943ae9368707439746e5c25e363"),
     ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),
 ];
