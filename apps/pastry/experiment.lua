@@ -268,10 +268,18 @@ end
 -- Each node looks up one key within `after` seconds of the last join. All are in one process.
 function scenarios.memory()
   local ready = pastry.join_time(total) + p.period
-  pastry.start()
-  sleep_until(ready + p.after * math.random())
-  pastry.lookup(dht.random_id(BITS))
+  local has_joined = false
+  events.thread(function() -- a late node would wait forever for those that have ended
+    pastry.start()
+    has_joined = true
+    sleep_until(ready + p.after * math.random())
+    pastry.lookup(dht.random_id(BITS))
+  end)
   sleep_until(ready + p.after)
+  if not has_joined then
+    print("not joined in time: the machine is too busy")
+    os.exit(1)
+  end
   if job.position == 1 then
     local status = assert(io.open("/proc/self/status"))
     local kibibytes = status:read("*a"):match("VmRSS:%s*(%d+)")

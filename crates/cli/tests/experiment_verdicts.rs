@@ -73,8 +73,15 @@ fn references_show_their_kind_and_differences_their_cause() {
         &[verdict, source, "It has &lt;no&gt; disk."],
     );
 
-    let fewer = EXPERIMENT.split("[[plot]]\nhistogram").next().unwrap().replace("measured = 3", "x = 2, measured = 3");
-    contains(&run(&workspace, &fewer, &[]).ended(1).err, &["expects 3 for the reference 5, but no such value differs"]);
+    let fewer = EXPERIMENT
+        .split("[[plot]]\nhistogram")
+        .next()
+        .unwrap()
+        .replace("measured = 3", "x = 2, measured = 3");
+    contains(
+        &run(&workspace, &fewer, &[]).ended(1).err,
+        &["expects 3 for the reference 5, but no such value differs"],
+    );
     assert!(!workspace.path().join("runs/experiments/e/plot-2.pdf").exists());
 
     // A declared difference excuses only its own value.
@@ -100,10 +107,12 @@ fn a_control_has_to_differ() {
     // The protocol differs too, or the control has the same values.
     let idle = EXPERIMENT.replace("grows = false", "extra = 0");
     run(&workspace, &idle.replace("differs = ", "# "), &["--control"]).ended(1);
-    run(&workspace, &idle.replace("differs = ", "control = { differs = [] }\ndiffers = "), &["--control"]).ended(1);
+    run(&workspace, &idle.replace("differs = ", "control = { differs = [] }\ndiffers = "), &["--control"])
+        .ended(1);
     // The control's argument replaces that of each level.
     let level = |k| format!("{k} = {{ arguments = {{ k = {k}, grows = true }} }}\n");
-    let together = EXPERIMENT.replace("[arguments]\nk = [1, 2, 3]\n", &format!("[together.size]\n{}{}", level(1), level(2)));
+    let together = EXPERIMENT
+        .replace("[arguments]\nk = [1, 2, 3]\n", &format!("[together.size]\n{}{}", level(1), level(2)));
     run(&workspace, &together.replace("{ k = [2] }", "{}"), &["--control"]).ended(0);
     // A control that measures nothing shows nothing.
     let broken = Workspace::with("assert(not arg[2])\nrequire 'splay.measure'('v', 2)");
@@ -168,8 +177,11 @@ fn an_archive_verifies_paths_in_errors_and_its_pictures() {
     let mut tar = std::process::Command::new("tar");
     assert!(tar.args(["xf", "e.tar.gz"]).current_dir(workspace.path()).status().unwrap().success());
     workspace.write("e/results/plot-1.svg", "<svg/>");
-workspace.write("e/results/comparison.json", "{}");
-    contains(&experiment(&["verify", "e"]).ended(1).err, &["plot-1.svg is not the picture", "the verdicts in results/ do not follow"]);
+    workspace.write("e/results/comparison.json", "{}");
+    contains(
+        &experiment(&["verify", "e"]).ended(1).err,
+        &["plot-1.svg is not the picture", "the verdicts in results/ do not follow"],
+    );
 }
 
 #[test]
@@ -187,6 +199,6 @@ fn a_run_without_an_end_and_a_changed_program_are_reported() {
     );
     assert!(!run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default limit"));
     workspace.write("app.lua", "");
-    let stale = Outcome::of(workspace.splay(&["experiment", "show", "e.toml"])).ended(3);
+    let stale = Outcome::of(workspace.splay(&["experiment", "show", "e.toml"])).ended(1);
     contains(&stale.err, &["no stored run fits the present files"]);
 }

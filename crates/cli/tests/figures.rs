@@ -1,36 +1,95 @@
-//! Runs parts of the shipped figures by name. Each is within the tolerance of its own file.
+//! Runs the quick form of each shipped figure: the protocol has its verdict, and the control differs. The measured values are
+//! those in `figures/`. After a change that moves them on purpose, `SPLAY_PIN=1` writes them there.
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use serde_json::Value;
 
 use crate::support::{Outcome, Workspace};
 
-fn agrees(figure: &str, part: &[&str]) {
-    let workspace = Workspace::new();
-    let mut command = workspace.splay(&[&["experiment", "run", figure, "--seeds=1"], part].concat());
-    command.timeout(Duration::from_secs(180));
-    let outcome = Outcome::of(command).ended(0);
-    assert!(outcome.err.contains("within"), "{outcome:#?}");
+/// A test for each experiment with a verdict: `chord::path_length` for chord/path-length.
+macro_rules! figures {
+    ($($app:ident: $($figure:ident)*;)*) => {
+        const TESTED: &[&str] = &[$($(concat!(stringify!($app), "/", stringify!($figure)),)*)*];
+
+        $(mod $app { $(#[test] fn $figure() { super::check(concat!(stringify!($app), "/", stringify!($figure))); })* })*
+    };
+}
+
+figures! {
+    antientropy: rounds;
+    chord: churn failures lost_keys path_length route_lengths;
+    cyclon: convergence dead_links failures gossip in_degree overlay;
+    epidemic: rounds;
+    hyparview: failures overlay plumtree recovery;
+    kademlia: steps;
+    kvstore: staleness visibility;
+    pastry: failures hops massive_failure stretch;
+    peersampling: in_degree;
+    raft: randomness timeouts wan;
+    rumor: blind pull push;
+    splitstream: trees;
+    tman: convergence;
+    trees: dissemination;
+    vivaldi: error;
+}
+
+fn folder(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+}
+
+fn check(test: &str) {
+    let (workspace, figure) = (Workspace::new(), test.replace('_', "-"));
+    let run = |forms: &[&str]| {
+        let mut command = workspace.splay(&[&["experiment", "run", &figure, "--jobs=1"], forms].concat());
+        command.timeout(Duration::from_secs(300));
+        Outcome::of(command).ended(0)
+    };
+    assert!(run(&["--quick"]).err.contains("values within"));
+    assert!(run(&["--quick", "--control"]).err.contains("as it should"));
+
+    let name = figure.replace('/', "-");
+    let measured = values(&workspace.read(&format!("runs/experiments/{name}-quick/comparison.json")));
+    let file = folder("tests/figures").join(name).with_extension("txt");
+    if std::env::var_os("SPLAY_PIN").is_some() {
+        fs::write(&file, &measured).unwrap();
+    }
+    assert_eq!(measured, fs::read_to_string(file).unwrap(), "{figure}: SPLAY_PIN=1 accepts the new values");
+}
+
+/// A line for each compared value, with six digits.
+fn values(comparison: &str) -> String {
+    let comparison: Value = serde_json::from_str(comparison).unwrap();
+    let mut lines = Vec::new();
+    for (number, plot) in (1..).zip(comparison["plots"].as_array().unwrap()) {
+        for value in plot["values"].as_array().unwrap() {
+            let place = ["panel", "line", "x"].map(|key| value[key].as_str().unwrap()).join(" ");
+            let measured =
+                value["measured"].as_f64().map_or("none".to_owned(), |value| format!("{value:.5e}"));
+            lines.push(format!("plot {number}, {}: {measured}\n", place.trim()));
+        }
+    }
+    lines.concat()
 }
 
 #[test]
-fn blind_rumors() {
-    agrees("rumor/blind", &["--only=k=2"]);
-}
-
-#[test]
-fn gossip_over_cyclon() {
-    agrees("cyclon/gossip", &["--only=fail=0.5"]);
-}
-
-#[test]
-fn recovery_of_hyparview() {
-    agrees("hyparview/recovery", &[]);
-}
-
-#[test]
-fn elections_of_raft() {
-    agrees("raft/randomness", &["--only=spread=0.005"]);
-    agrees("raft/timeouts", &["--only=timeouts=12"]);
+fn every_reference_has_a_kind_and_every_verdict_a_test() {
+    let page = fs::read_to_string(folder("../../docs/reference/figures.md")).unwrap();
+    let apps =
+        fs::read_dir(folder("../../apps")).unwrap().flatten().filter_map(|app| fs::read_dir(app.path()).ok());
+    let files = apps.flatten().flatten().map(|file| file.path());
+    let mut judged = Vec::new();
+    for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "toml")) {
+        let text = fs::read_to_string(&file).unwrap();
+        let name = file.with_extension("").strip_prefix(folder("../../apps")).unwrap().display().to_string();
+        assert_eq!(text.contains("\nreference = "), text.contains("\n[reference."), "{name}");
+        assert!(page.contains(&format!("\n### {name}\n")), "scripts/bench/figures {name}");
+        judged.extend(text.contains("\ntolerance = ").then(|| name.replace('-', "_")));
+    }
+    judged.sort();
+    assert_eq!(judged, TESTED);
 }
 
 /// Little's law: in a closed loop, throughput times latency is the number of clients.
@@ -45,19 +104,4 @@ fn throughput_of_raft() {
         |row: &str| row.split(',').skip(1).take(2).map(|cell| cell.parse::<f64>().unwrap()).product();
     let milli_clients: Vec<f64> = plot.lines().skip(1).map(in_flight).collect();
     assert!((milli_clients[0] - 1000.0).abs() < 10.0 && (milli_clients[1] - 8000.0).abs() < 80.0, "{plot}");
-}
-
-#[test]
-fn errors_of_vivaldi() {
-    agrees("vivaldi/error", &["--only=neighbours=32"]);
-}
-
-#[test]
-fn inner_nodes_of_splitstream() {
-    agrees("splitstream/trees", &["--only=instances=64"]);
-}
-
-#[test]
-fn stale_reads_of_partial_quorums() {
-    agrees("kvstore/staleness", &[]);
 }

@@ -119,7 +119,8 @@ impl Variant {
                 let is_merged = MERGED.contains(&key.get_ref().as_ref());
                 match (keys.get_mut(&key).map(|old| old.get_mut()), value.get_ref()) {
                     (Some(DeValue::Table(old)), DeValue::Table(new)) if is_merged => old.extend(new.clone()),
-                    _ => drop(keys.insert(key, value)),
+                    // The old key would give errors its line.
+                    _ => drop((keys.remove(&key), keys.insert(key, value))),
                 }
             }
         }

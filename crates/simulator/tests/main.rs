@@ -5,7 +5,6 @@ mod determinism_sources;
 mod disks;
 mod driver_conformance;
 mod emulation;
-mod figures;
 mod golden;
 mod lualib;
 mod network;
@@ -20,3 +19,4 @@ mod virtual_driver;
 fn child() {
     repeat::be_child();
 }
+mod measures;

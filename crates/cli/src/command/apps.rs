@@ -124,7 +124,10 @@ fn copy(name: &str) -> Result<String, Failure> {
         });
     }
     let modules = application.modules();
-    let of_modules = modules.iter().flat_map(|module| module.files()).filter(|file| file.name.ends_with("/experiment.lua"));
+    let of_modules = modules
+        .iter()
+        .flat_map(|module| module.files())
+        .filter(|file| file.name.ends_with("/experiment.lua"));
     for file in application.files().chain(of_modules) {
         let path = Path::new(file.name);
         if let Some(folder) = path.parent() {
