@@ -84,6 +84,11 @@ fn references_show_their_kind_and_differences_their_cause() {
     );
     assert!(!workspace.path().join("runs/experiments/e/plot-2.pdf").exists());
 
+    let second = format!(
+        "{EXPERIMENT}[[plot]]\ncdf = 'v'\nonly = {{ k = 2 }}\nreference = {{ line = '1' }}\ntolerance = 0\n"
+    );
+    run(&workspace, &second, &["--only=k=1"]).ended(0);
+
     // A declared difference excuses only its own value.
     let moved =
         run(&workspace, &EXPERIMENT.replace("[arguments]", "[arguments]\nextra = 0.1"), &["--only=k=3"])
@@ -163,7 +168,7 @@ fn seeds_are_independent() {
     run(&workspace, "app = \"app.lua\"\nseeds = \"0-4\"\ninstances = 4\n[[plot]]\ncdf = \"v\"", &[]).ended(0);
     // A row for each distinct value.
     assert_eq!(workspace.read("runs/experiments/e/plot-1.csv").lines().count() - 1, 20);
-    assert!(workspace.read("runs/experiments/e/report.html").contains("--seed=1000000003"));
+    assert!(workspace.read("runs/experiments/e/report.html").contains("--seed=3 --independent"));
 }
 
 #[test]

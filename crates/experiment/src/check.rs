@@ -20,9 +20,10 @@ pub trait CommandLine {
 }
 
 /// Options that the experiment itself gives its runs.
-const DECIDED: [&str; 15] = [
+const DECIDED: [&str; 16] = [
     "seed",
     "seeds",
+    "independent",
     "runs",
     "churn_seed",
     "quiet",

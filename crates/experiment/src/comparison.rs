@@ -113,6 +113,10 @@ impl Comparison {
         self.verdicts.iter().filter(|verdict| verdict.word() == kind.word()).count()
     }
 
+    pub fn has_verdicts(&self) -> bool {
+        !self.verdicts.is_empty()
+    }
+
     pub fn has_failed(&self) -> bool {
         self.tolerance.is_some()
             && (self.verdicts.is_empty() || self.verdicts.iter().any(Verdict::is_failure))

@@ -124,7 +124,8 @@ impl Loaded {
     pub fn words(&self, run: &PlannedRun) -> Vec<String> {
         let engine = self.experiment.engine.command().to_owned();
         let app = shipped::argument_of(&run.app);
-        let mut words = vec!["splay".to_owned(), engine, app, format!("--seed={}", run.engine_seed)];
+        let mut words = vec!["splay".to_owned(), engine, app];
+        words.extend(run.seed_words(self.experiment.engine));
         words.extend(run.options.iter().cloned());
         let mut words = self.with_inputs(words);
         if !run.arguments.is_empty() {

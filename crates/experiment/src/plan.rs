@@ -6,15 +6,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
+use splay_engines::sim::args::independent_seed;
 
 use crate::design::Combination;
 use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
-
-/// Added to the seeds of a file, except to 1. Instance p of an engine's seed s draws the numbers of instance s of its seed p, so
-/// runs are independent only if at most one seed is the number of an instance.
-const SEED_OFFSET: u64 = 1_000_000_000;
 
 /// Hashes of the programs.
 pub type Programs = BTreeMap<PathBuf, String>;
@@ -25,8 +22,8 @@ pub struct PlannedRun {
     /// Name of its folder: a hash of the program and everything that decides the run.
     pub id: String,
     pub seed: u64,
-    /// The value of `--seed`: see [`SEED_OFFSET`].
-    pub engine_seed: u64,
+    /// Repeats a run of an earlier release, whose seeds were not independent.
+    pub has_plain_seed: bool,
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
     pub levels: Combination,
     pub app: PathBuf,
@@ -103,6 +100,16 @@ impl PlannedRun {
         self.levels.get("instances").and_then(|text| text.parse().ok()).unwrap_or(1)
     }
 
+    /// The options that give the engine its seed.
+    pub fn seed_words(&self, engine: Engine) -> Vec<String> {
+        let seed = if self.has_plain_seed { self.seed } else { independent_seed(self.seed) };
+        if engine == Engine::Sim && seed != self.seed {
+            vec![format!("--seed={}", self.seed), "--independent".to_owned()]
+        } else {
+            vec![format!("--seed={seed}")]
+        }
+    }
+
     fn with_seed(&self, engine: Engine, seed: u64) -> PlannedRun {
         let decides = [
             &[engine.command().to_owned(), self.program.clone(), seed.to_string()],
@@ -111,8 +118,8 @@ impl PlannedRun {
         ]
         .concat();
         let id = hex::encode(Sha256::digest(decides.join("\0")))[..16].to_owned();
-        let engine_seed = if seed == 1 { seed } else { seed.wrapping_add(SEED_OFFSET) };
-        PlannedRun { id, seed, engine_seed, ..self.clone() }
+
+        PlannedRun { id, seed, ..self.clone() }
     }
 }
 

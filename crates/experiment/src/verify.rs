@@ -77,7 +77,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     }
     for run in loaded.planned.iter_mut().filter(|run| archived.earlier_release(&run.id).is_some()) {
         run.options.push(release::EARLIER_NETWORK.to_owned());
-        run.engine_seed = run.seed;
+        run.has_plain_seed = true;
     }
     for run in &mut loaded.planned {
         let name = archived.index.as_ref().and_then(|index| index.program_names.get(&run.id));

@@ -119,6 +119,12 @@ pub struct WorldArgs {
     pub results: ResultsArgs,
 }
 
+/// Instance p of seed s draws the numbers of instance s of seed p. So runs are independent only if at most one of their seeds is
+/// the number of an instance.
+pub fn independent_seed(seed: u64) -> u64 {
+    if seed == 1 { seed } else { seed.wrapping_add(1_000_000_000) }
+}
+
 /// The default of `--for`.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
 
@@ -166,6 +172,11 @@ pub struct SimArgs {
     /// Each CPU core executes one run at a time.
     #[arg(long, value_name = "LIST", conflicts_with = "seed", help_heading = "Run")]
     pub seeds: Option<Seeds>,
+    /// Add 1000000000 to each seed but 1, as experiments do.
+    ///
+    /// Runs with different small seeds otherwise share some random numbers.
+    #[arg(long, help_heading = "Run", hide_short_help = true)]
+    pub independent: bool,
     /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
     #[arg(long, hide = true)]
     pub trunk: bool,
@@ -193,6 +204,7 @@ impl SimArgs {
             page: None,
             verify: false,
             seeds: None,
+            independent: false,
             trunk: false,
             own_files: false,
             program_name: None,

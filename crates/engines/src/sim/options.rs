@@ -13,7 +13,7 @@ use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{MANY_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
-use super::args::SimArgs;
+use super::args::{SimArgs, independent_seed};
 use super::folders::InstanceFolders;
 use crate::failure::Failure;
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
@@ -28,6 +28,7 @@ impl Options {
     /// Fills in the options of a simulated run.
     pub fn simulated(args: &SimArgs) -> Result<Options, Failure> {
         let world = &args.world;
+        let seed = if args.independent { independent_seed(world.seed) } else { world.seed };
         let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, grace }, faults } = &world.scenario;
         // Other processes and replays read the files again.
         if let Some(path) = [churn, faults].into_iter().flatten().find(|path| is_pipe(path)) {
@@ -45,12 +46,12 @@ impl Options {
             churn: churn.as_deref(),
             faults: faults.as_deref(),
             churn_seed: *churn_seed,
-            run_seed: world.seed,
+            run_seed: seed,
             initial,
         })?;
         let instances = loaded.churn.as_ref().map_or(world.instances, |churn| churn.trace.nodes());
         check_only(args.output.only.as_ref(), instances)?;
-        loaded.fault_plan(instances, world.seed)?;
+        loaded.fault_plan(instances, seed)?;
         let shares_state =
             instances > MANY_INSTANCES && !world.instance.sandbox && world.instance.memory.is_none();
         if world.garbage.is_some() && !shares_state {
@@ -73,7 +74,7 @@ impl Options {
             first_port: world.port,
             list_type: world.instance.list_type.into(),
             list_size: world.instance.list_size.filter(|&size| size > 0),
-            seed: world.seed,
+            seed,
             churn: churn.clone(),
             initial_instances: initial,
             churn_seed: *churn_seed,

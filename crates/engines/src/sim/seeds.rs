@@ -66,7 +66,10 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     let mut options = Options::simulated(args)?;
     // The command for a single seed is in that seed's folder.
     if let Some(at) = options.command_line.iter().position(|word| word == "--seed") {
-        options.command_line.splice(at..at + 2, ["--seeds".to_owned(), seeds.to_string()]);
+        let independent = args.independent.then(|| "--independent".to_owned());
+        options
+            .command_line
+            .splice(at..at + 2, ["--seeds".to_owned(), seeds.to_string()].into_iter().chain(independent));
     }
     Program::load(&options.app)?;
     super::options::network(&options)?;

@@ -34,8 +34,8 @@ pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
         .any(|one| matches!(one.source, ReferenceSource::File(_)) && !one.is_unverified());
     // Without a verdict, a table of a curve's points tells nothing.
     let compares_formulas = !has_file && (plot.tolerance.is_some() || chart.style == Style::Points);
-    // `--only` can leave out all runs of a plot.
-    let comparison = Comparison::new(plot.tolerance.filter(|_| !view.planned.is_empty()), &plot.differs);
+
+    let comparison = Comparison::new(plot.tolerance, &plot.differs);
     let mut references = References { view, chart, comparison, current: 0 };
     for (index, reference) in plot.references.iter().enumerate() {
         references.current = index;

@@ -124,6 +124,10 @@ impl Report<'_> {
     pub fn is_as_expected(&self, comparisons: &[Comparison]) -> bool {
         let passes = match self.experiment.running_control() {
             Some(_) => comparisons.iter().flat_map(|all| &all.rows).any(|one| one.is_noticed(&self.protocol)),
+            // A selection can leave a plot without any value to compare.
+            None if self.experiment.is_partial && comparisons.iter().any(Comparison::has_verdicts) => {
+                !comparisons.iter().any(|comparison| comparison.has_verdicts() && comparison.has_failed())
+            }
             None => !comparisons.iter().any(Comparison::has_failed),
         };
         passes && self.records.iter().all(RunRecord::succeeded)
