@@ -102,3 +102,10 @@ fn a_running_job_finds_names_after_their_file_was_replaced() {
         "{outcome:#?}"
     );
 }
+
+#[test]
+fn a_local_testbed_outlives_a_revoked_splayd() {
+    let script = "splay node $(splay nodes | awk 'NR == 2 { print $1 }') --revoke; sleep 5; splay submit epidemic -n 2 --wait";
+    let outcome = inside(&Workspace::new(), 2, script).ended(0);
+    assert!(outcome.err.contains("it stays stopped"), "{outcome:#?}");
+}

@@ -15,6 +15,9 @@ use splay_protocol::api::{CreatedJoinToken, LoggedIn, Login, NewJoinToken, Splay
 use self::process::Process;
 use super::client::Client;
 
+/// The exit status of a splayd that is revoked. A restart would end in the same way.
+const STATUS_REFUSED: i32 = 4;
+
 /// Greater ports are used by the system for outgoing connections.
 const MAX_PORT: u16 = 32_767;
 const CONTROLLER_START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -173,13 +176,24 @@ impl Testbed {
 
     /// Restarts processes that ended by themselves.
     pub fn restart_ended(&mut self) -> Result<(), Failure> {
+        self.splayds.retain_mut(|splayd| {
+            let is_refused = splayd.exit_status().and_then(|status| status.code()) == Some(STATUS_REFUSED);
+            if is_refused {
+                print_status(&format!("the controller refuses {}; it stays stopped", splayd.name));
+            }
+            !is_refused
+        });
         // The controller keeps its port.
         let address = self.url.trim_start_matches("https://").parse().unwrap_or(self.plan.listen);
         let listen = SocketAddr::new(self.plan.listen.ip(), address.port());
         let again = controller_arguments(&self.plan.folder.join("controller"), listen);
         let controller = std::iter::once((&mut self.controller, Some(again)));
         for (process, arguments) in controller.chain(self.splayds.iter_mut().map(|splayd| (splayd, None))) {
-            let Some(status) = process.exit_status() else { continue };
+            // A splayd that was refused just now leaves at the next call.
+            let ended = process
+                .exit_status()
+                .filter(|status| arguments.is_some() || status.code() != Some(STATUS_REFUSED));
+            let Some(status) = ended else { continue };
             let status_text = status_text(status);
             if !process.may_restart() {
                 let words = process.last_output();
