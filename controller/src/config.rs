@@ -59,6 +59,8 @@ pub struct Config {
     pub max_etcd_bytes: usize,
     /// Fraction of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
     pub max_exclusive_share: f64,
+    /// Jobs are private unless their submission says otherwise.
+    pub private_jobs: bool,
     /// Seconds between two status messages of a splayd.
     #[serde(deserialize_with = "fields::whole_seconds")]
     pub status_seconds: u32,
@@ -172,6 +174,7 @@ impl Default for Config {
             max_user_result_bytes: None,
             max_etcd_bytes: 16 << 20,
             max_exclusive_share: 0.5,
+            private_jobs: false,
             status_seconds: 10,
             silence_seconds: 60,
             request_seconds: 300,

@@ -322,6 +322,7 @@ impl ControllerNode {
         let limits = ApiConfig {
             upload_bytes: config.max_upload_bytes,
             etcd_bytes: config.max_etcd_bytes,
+            private_jobs: config.private_jobs,
             results,
             url: self.url.clone(),
             fingerprint: crate::tls::token_fingerprint(config).unwrap_or_else(|_| fingerprint.clone()),

@@ -486,7 +486,7 @@ fn encode_nodes(head: &SharedNodeList, positions: &[(u32, u32)]) -> Vec<u8> {
     for (seat, position) in positions {
         bytes.extend_from_slice(format!("li{seat}ei{position}ee").as_bytes());
     }
-    bytes.extend_from_slice(b"eee");
+    bytes.extend_from_slice(if head.unproven { b"e8:unproveni1eee" } else { b"eee" });
     bytes
 }
 
@@ -507,6 +507,7 @@ mod tests {
                 packed: packed.clone(),
                 list_type: ListType::Random,
                 list_size: 7,
+                unproven: packed.is_some(),
             };
             let positions = vec![(4, 1), (10, 2)];
             let whole = JobNodes {
@@ -516,6 +517,7 @@ mod tests {
                 positions: positions.clone(),
                 list_type: ListType::Random,
                 list_size: 7,
+                unproven: head.unproven.into(),
             };
             assert_eq!(encode_nodes(&head, &positions), encode(&ToSplayd::Nodes(whole)));
         }

@@ -11,6 +11,7 @@ mod load;
 mod operators;
 mod overlay;
 mod postgres;
+mod private;
 mod released;
 mod reports;
 mod restart;

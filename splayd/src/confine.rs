@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use splay_model::Limits;
+use splay_runtime::perimeter::MAX_UNPROVEN_CONNECTIONS;
 
 use crate::config::Config;
 use crate::facts::{KernelFolders, MachineFacts};
@@ -60,6 +61,14 @@ pub struct Confinement {
     pub processes: u64,
     /// Limit for the threads and processes of jobd's user, over all jobs.
     pub user_processes: u64,
+}
+
+impl Confinement {
+    /// Adds the descriptors of a private job: at each port an epoll, and the connections that wait for their proof.
+    pub fn add_gates(&mut self) {
+        let ports: u64 = self.ports.iter().map(|(_, count)| u64::from(*count)).sum();
+        self.descriptors = self.descriptors.saturating_add(ports * (MAX_UNPROVEN_CONNECTIONS as u64 + 2));
+    }
 }
 
 /// Limit for the threads of a job, which the kernel counts as processes.

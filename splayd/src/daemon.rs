@@ -69,6 +69,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         place: config.place,
         native: config.native_libraries.clone(),
         degraded: confine::degraded(config),
+        proofs: 1,
     }
 }
 

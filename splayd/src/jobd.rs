@@ -24,6 +24,7 @@ use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
 use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
 use splay_runtime::host::{InstanceConfig, InstanceMode, NativeLibrary, SentFiles, WorkerConfig};
+use splay_runtime::perimeter::{Perimeter, PerimeterConfig};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
@@ -54,6 +55,7 @@ pub(crate) struct JobContext {
     pub native: Arc<[NativeLibrary]>,
     /// Rate limits and the emulated network, if there are any.
     pub traffic: Option<Arc<JobTraffic>>,
+    pub perimeter: Arc<Perimeter>,
     /// Workers that are still loading instances.
     pub loading: AtomicUsize,
     /// Time when the job began, by this machine's clock, in microseconds since 1970; 0: it has not begun.
@@ -78,6 +80,7 @@ impl JobContext {
     /// Applies a new node list.
     fn set_nodes(&self, nodes: &JobNodes) -> Result<(), String> {
         let lists = build_lists(&self.setup, nodes, self.seed)?;
+        set_members(&self.perimeter, nodes);
         if let Some(traffic) = &self.traffic {
             traffic.set_nodes(&nodes.nodes);
         }
@@ -248,6 +251,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         sent: Arc::new(sent),
         native,
         traffic,
+        perimeter: Arc::new(build_perimeter(&setup, nodes)),
         loading,
         started_us: AtomicU64::new(0),
         clock_offset_us: AtomicI64::new(setup.clock.offset_us),
@@ -266,6 +270,24 @@ fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<NodeList
         Some(position) => Err(format!("position {position}: the job has {} nodes", lists.total())),
         None => Ok(lists),
     }
+}
+
+fn build_perimeter(setup: &JobSetup, nodes: &JobNodes) -> Perimeter {
+    let perimeter = Perimeter::new(PerimeterConfig {
+        key: setup.key.clone().map(|key| key.0),
+        is_private: setup.private == 1,
+        ports_per_node: setup.limits.ports,
+        machine_ports: setup.machine_ports.0..=setup.machine_ports.1,
+        ephemeral_ports: setup.ephemeral_ports.0..=setup.ephemeral_ports.1,
+    });
+    set_members(&perimeter, nodes);
+    perimeter
+}
+
+/// Gives the perimeter a node list that [`build_lists`] has checked.
+fn set_members(perimeter: &Perimeter, nodes: &JobNodes) {
+    let own: Vec<_> = local_positions(nodes).map(|position| &nodes.nodes[position as usize - 1]).collect();
+    perimeter.set_nodes(&nodes.nodes, &own, nodes.unproven == 1);
 }
 
 /// Sets up the rate limits and the emulated network; `None` if the job has neither.

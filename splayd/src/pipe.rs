@@ -12,8 +12,8 @@ use serde_bytes::ByteBuf;
 use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{
-    Ending, InstanceView, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile, TopologyOrder,
-    UsageTotals, decode, encode,
+    Ending, InstanceView, JobKey, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile,
+    TopologyOrder, UsageTotals, decode, encode,
 };
 
 use crate::confine::Confinement;
@@ -93,6 +93,15 @@ pub struct JobSetup {
     /// Address of the controller, which instances may not reach.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub controller: String,
+    /// Secret by which the instances recognise each other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<JobKey>,
+    /// 1: only the job's own instances reach it.
+    pub private: u8,
+    /// First and last port that this machine gives to jobs.
+    pub machine_ports: (u16, u16),
+    /// First and last port from which the kernel chooses for port 0.
+    pub ephemeral_ports: (u16, u16),
     /// Correction of the clock that programs see.
     pub clock: ClockCorrection,
     pub confinement: Confinement,

@@ -72,6 +72,13 @@ impl PortAllocator {
     }
 }
 
+/// Returns the first and the last port from which the kernel chooses for port 0; Linux's default if it does not tell.
+pub fn ephemeral_ports() -> (u16, u16) {
+    let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
+    let mut ports = text.split_whitespace().filter_map(|port| port.parse().ok());
+    ports.next().zip(ports.next()).unwrap_or((32768, 60999))
+}
+
 /// True if a TCP and a UDP socket can both bind the port.
 fn can_bind(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok()

@@ -414,6 +414,7 @@ async fn invalid_jobs_are_refused() {
         positions: vec![(1, 1), (2, 2)],
         list_type: splay_model::ListType::Head,
         list_size: 0,
+        unproven: 0,
     };
     session.send(ToSplayd::Nodes(nodes)).await;
     session.send(ToSplayd::Load(JobRef { job: "j2".into() })).await;

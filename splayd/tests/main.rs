@@ -9,4 +9,5 @@ mod full_disk;
 mod limits;
 mod moves;
 mod native;
+mod perimeter;
 mod rates;

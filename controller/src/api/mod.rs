@@ -55,6 +55,8 @@ pub struct ApiConfig {
     pub upload_bytes: usize,
     /// Largest size of a job's key store, in bytes.
     pub etcd_bytes: usize,
+    /// Jobs are private unless their submission says otherwise.
+    pub private_jobs: bool,
     /// Storage of result files.
     pub results: ResultStorage,
     /// URL at which splayds reach the controller.

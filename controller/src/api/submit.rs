@@ -120,6 +120,8 @@ pub async fn resubmit(
     let mut spec = super::jobs::visible_spec(&app, &caller, &id).await?;
     spec.id = random_id("j");
     spec.etcd = etcd_access(&spec.id, &spec.submission);
+    spec.key = Some(random_secret());
+    spec.private = spec.private || is_private(&app, &spec.submission)?;
     spec.owner = caller.user.name.clone();
     spec.by_admin = caller.user.role == Role::Admin;
     spec.submitted_us = now_us();
@@ -193,6 +195,16 @@ fn etcd_access(id: &str, submission: &Submission) -> Option<EtcdAccess> {
     submission.etcd.then(|| EtcdAccess { user: id.to_owned(), password: random_secret() })
 }
 
+/// Whether a job is private. The sockets of `splay.traffic` would be open in it, because they bypass the runtime.
+fn is_private(app: &ApiState, submission: &Submission) -> ApiResult<bool> {
+    let is_private = submission.private.unwrap_or(app.config.private_jobs);
+    if is_private && submission.limits.traffic_threads > 0 {
+        let text = "submission.limits.traffic_threads: a private job cannot use splay.traffic; submit it with --public";
+        return Err(ApiError::bad(text));
+    }
+    Ok(is_private)
+}
+
 /// Returns a seed below 2^53, which every JSON reader keeps exactly.
 fn random_seed() -> u64 {
     rand::random::<u64>() >> 11
@@ -258,6 +270,8 @@ async fn build_spec(
     let id = random_id("j");
     Ok(JobSpec {
         etcd: etcd_access(&id, &submission),
+        key: Some(random_secret()),
+        private: is_private(app, &submission)?,
         id,
         owner: caller.user.name.clone(),
         seed: submission.seed.unwrap_or_else(random_seed),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splay_protocol::api::{InstanceState, JobState};
-use splay_protocol::session::{JobOrder, Seat as SeatOrder, ShippedFile, ToSplayd, TopologyOrder};
+use splay_protocol::session::{JobKey, JobOrder, Seat as SeatOrder, ShippedFile, ToSplayd, TopologyOrder};
 use splay_protocol::submission::{PlaceOrder, TOPOLOGY_FILE};
 
 use super::exclusive::machines_to_reserve;
@@ -289,6 +289,8 @@ impl State {
                 shuffled: (spec.submission.topology_places == PlaceOrder::Shuffled).into(),
             }),
             etcd: spec.etcd.clone(),
+            key: spec.key.clone().map(JobKey),
+            private: spec.private.into(),
         };
         self.send(splayd, ToSplayd::Deploy(order));
     }

@@ -53,6 +53,12 @@ pub struct JobSpec {
     /// An administrator has submitted it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_admin: bool,
+    /// Secret by which its instances recognise each other. Jobs of older controllers have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// It is private, by its submission or by the testbed's default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }
 
 /// A build of a native library.

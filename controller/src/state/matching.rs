@@ -116,6 +116,9 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         ));
     }
     let info = &splayd.record.info;
+    if request.spec.private && info.proofs == 0 {
+        return Some("are too old for a private job".to_owned());
+    }
     let names: BTreeSet<&str> = request.spec.native.iter().map(|build| build.name.as_str()).collect();
     for name in names {
         let own = |build: &&NativeBuild| {

@@ -139,12 +139,17 @@ impl State {
         };
         let nodes = encode(&job.nodes(address));
         let long = Some(&nodes).filter(|nodes| nodes.len() > MAX_UNCOMPRESSED_LIST_BYTES);
+        let sends_no_proofs =
+            |splayd: &str| self.splayds.get(splayd).is_some_and(|splayd| splayd.record.info.proofs == 0);
+        let mut with_nodes =
+            job.hosts.iter().filter(|(_, host)| host.seats.values().any(|seat| seat.position > 0));
         let head = Arc::new(SharedNodeList {
             job: id.to_owned(),
             packed: long.and_then(|nodes| zstd::bulk::compress(nodes, 3).ok()),
             nodes,
             list_type: job.spec.submission.list_type,
             list_size: job.spec.submission.list_size,
+            unproven: with_nodes.any(|(splayd, _)| sends_no_proofs(splayd)),
         });
         let online =
             |splayd: &str| self.splayds.get(splayd).is_some_and(|splayd| splayd.state == SplaydState::Online);

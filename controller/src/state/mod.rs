@@ -268,6 +268,8 @@ pub struct SharedNodeList {
     pub list_type: ListType,
     /// Nodes in the list of an instance; 0: all.
     pub list_size: u32,
+    /// Some nodes run on splayds that send no proofs.
+    pub unproven: bool,
 }
 
 /// Changes to store.

@@ -56,6 +56,8 @@ pub(super) fn spec(id: &str, submission: Submission) -> JobSpec {
         submitted_us: 0,
         earlier: vec![],
         etcd: None,
+        key: None,
+        private: false,
     }
 }
 

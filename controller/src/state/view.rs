@@ -3,6 +3,7 @@
 use splay_protocol::api;
 use splay_protocol::api::{ChurnReport, InstanceState, MachineStatus};
 use splay_protocol::session::Ending;
+use splay_protocol::submission::Submission;
 
 use super::*;
 
@@ -83,6 +84,7 @@ impl State {
             started_at: job.progress.start_at_us.map(seconds),
             ended_at: job.progress.ended_us.map(seconds),
             kept_seats: self.kept_until_end(job),
+            private: job.spec.private,
         }
     }
 
@@ -119,7 +121,8 @@ impl State {
         });
         api::Job {
             summary: self.job_summary(job),
-            submission: job.spec.submission.clone(),
+            // Older commands refuse a submission with this field. The summary has it.
+            submission: Submission { private: None, ..job.spec.submission.clone() },
             seed: job.spec.seed.to_string(),
             app: job.spec.app.clone(),
             files: job.spec.files.clone(),

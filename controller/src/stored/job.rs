@@ -97,4 +97,6 @@ pub struct StoredSummary {
     ended_at: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kept_seats: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    private: bool,
 }

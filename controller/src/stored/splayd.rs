@@ -37,4 +37,10 @@ pub struct StoredSplaydInfo {
     place: Option<(i64, i64)>,
     native: Vec<String>,
     degraded: Vec<String>,
+    #[serde(skip_serializing_if = "is_zero")]
+    proofs: u8,
+}
+
+fn is_zero(flag: &u8) -> bool {
+    *flag == 0
 }

@@ -45,6 +45,8 @@ pub struct StoredSubmission {
     keep_broken: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     exclusive: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    private: Option<bool>,
 }
 
 #[derive(Serialize, Deserialize)]

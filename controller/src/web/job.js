@@ -153,7 +153,7 @@ export async function job(page, id) {
     if (page.signal.aborted) return;
     above([found, found.ended_at == null && Date.now()], () => [
       h("div", { class: "row" }, h("h1", null, found.name || id), state(found.state), h("span", { class: "dim wide" }, found.why), actions(found, page)),
-      h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}`),
+      h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "; private" : ""}`),
       figures(found), failures(found, choose), instances(found, choose),
     ]);
     // An ended job is drawn some times more, until its last reports and samples are there.

@@ -24,9 +24,9 @@ mod reports;
 mod wire;
 
 pub use orders::{
-    Ack, Action, Agenda, AgendaStep, Challenge, EtcdAccess, FilePart, JobNodes, JobOrder, JobRef, LiveNodes,
-    Notice, ProbeReply, Refused, RefusedCode, Seat, Settings, ShippedFile, StartOrder, StopOrder, ToSplayd,
-    TopologyOrder, Welcome,
+    Ack, Action, Agenda, AgendaStep, Challenge, EtcdAccess, FilePart, JobKey, JobNodes, JobOrder, JobRef,
+    LiveNodes, Notice, ProbeReply, Refused, RefusedCode, Seat, Settings, ShippedFile, StartOrder, StopOrder,
+    ToSplayd, TopologyOrder, Welcome,
 };
 pub use reports::{
     Clock, CounterRow, Counters, DeployRefused, Deployed, Ending, Enrol, Event, Hello, HostedJob,

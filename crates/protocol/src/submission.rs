@@ -81,6 +81,10 @@ pub struct Submission {
     /// No other job runs on the job's machines while it does.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
+    /// Only the job's own instances reach it; absent: as the controller's `private_jobs` says. Answers have the result in the
+    /// job's field `private` instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub private: Option<bool>,
 }
 
 /// Path of the topology among a job's files.
@@ -126,6 +130,7 @@ impl Default for Submission {
             etcd: false,
             keep_broken: false,
             exclusive: false,
+            private: None,
         }
     }
 }

@@ -20,6 +20,7 @@ fn orders_are_golden() {
         positions: vec![(4, 1)],
         list_type: ListType::Random,
         list_size: 0,
+        unproven: 0,
     });
     assert_eq!(
         text(&nodes),
@@ -47,27 +48,37 @@ fn a_job_order_is_golden() {
         churn: 1,
         topology: Some(TopologyOrder { path: ".topology".into(), shuffled: 1 }),
         etcd: Some(EtcdAccess { user: "j1".into(), password: "s".into() }),
+        key: Some(JobKey("k".into())),
+        private: 1,
     };
     let written = text(&ToSplayd::Deploy(order.clone()));
     let etcd = "4:etcdd8:password1:s4:user2:j1e";
     assert!(
         written.starts_with(&format!(
-            "d6:deployd3:app5:a.lua5:churni1e{etcd}5:filesle8:grace_msi5000e3:job2:j16:limitsd"
+            "d6:deployd3:app5:a.lua5:churni1e{etcd}5:filesle8:grace_msi5000e3:job2:j13:key1:k6:limitsd"
         )),
         "{written}"
     );
     let topology = "8:topologyd4:path9:.topology8:shuffledi1ee";
-    let end = format!("11:max_secondsi9e4:name1:n5:seatsld4:seati1eee4:seed1:7{topology}ee");
+    let end = format!("11:max_secondsi9e4:name1:n7:privatei1e5:seatsld4:seati1eee4:seed1:7{topology}ee");
     assert!(written.ends_with(&end), "{written}");
     // The first version wrote the order without these fields.
-    let later = ["5:churni1e", "8:grace_msi5000e", topology, etcd]
+    let later = ["5:churni1e", "8:grace_msi5000e", "3:key1:k", "7:privatei1e", topology, etcd]
         .into_iter()
         .chain(["28:job_receive_bytes_per_secondi0e", "25:job_send_bytes_per_secondi0e"]);
     let before = later.fold(written, |text, field| text.replace(field, ""));
     let read: ToSplayd = decode(before.as_bytes()).unwrap();
     assert_eq!(
         read,
-        ToSplayd::Deploy(JobOrder { grace_ms: 0, churn: 0, topology: None, etcd: None, ..order })
+        ToSplayd::Deploy(JobOrder {
+            grace_ms: 0,
+            churn: 0,
+            topology: None,
+            etcd: None,
+            key: None,
+            private: 0,
+            ..order
+        })
     );
 }
 

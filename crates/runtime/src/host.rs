@@ -10,6 +10,7 @@ use std::time::Duration;
 use splay_model::Job;
 pub use splay_model::message_kind::MessageCounts;
 
+use crate::perimeter::Perimeter;
 use crate::program::Program;
 use splay_model::view::View;
 
@@ -66,6 +67,8 @@ pub struct SandboxConfig {
     pub etcd: Option<SocketAddr>,
     /// Address of the host's controller, which the program may not contact.
     pub controller: Option<SocketAddr>,
+    /// Boundary of the job on a testbed, which the instance's driver must have too.
+    pub perimeter: Option<Arc<Perimeter>>,
 }
 
 /// Files that a sandboxed program may read, besides its own.
@@ -148,6 +151,7 @@ impl SandboxConfig {
             native: Arc::default(),
             etcd: None,
             controller: None,
+            perimeter: None,
             traffic_threads: 0,
         }
     }

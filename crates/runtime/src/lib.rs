@@ -11,6 +11,7 @@ pub mod fork;
 pub mod host;
 pub mod memory;
 pub mod opened_files;
+pub mod perimeter;
 pub mod program;
 pub mod real;
 pub mod registry;

@@ -2,6 +2,8 @@
 //! limit on the number of descriptors but the process's own. Knows no Lua and no instance
 //! beyond its [`Owner`] number.
 
+mod gate;
+mod guard;
 mod options;
 mod poll;
 mod refusals;
@@ -13,6 +15,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustc_hash::FxHashMap;
@@ -27,6 +30,9 @@ use crate::driver::{
     Driver, Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, UNNAMED, Wake,
     WatchMode,
 };
+use crate::perimeter::Perimeter;
+use gate::Gate;
+use guard::Guard;
 use resolver::Resolver;
 
 pub use poll::Waker;
@@ -40,6 +46,15 @@ struct Socket {
     owner: Owner,
     family: Family,
     watch: Option<WatchMode>,
+    /// On a testbed, each socket that an instance opens has one.
+    guard: Option<Box<Guard>>,
+}
+
+impl Socket {
+    /// Descriptor that the worker's epoll watches.
+    fn watched(&self) -> BorrowedFd<'_> {
+        self.guard.as_deref().and_then(Guard::gate).map_or(self.descriptor.as_fd(), Gate::descriptor)
+    }
 }
 
 /// The driver of a worker that runs programs on this machine's network and clock.
@@ -54,6 +69,7 @@ pub struct RealDriver {
     paused: FxHashMap<Owner, Duration>,
     /// Sockets of busy owners that the kernel does not report meanwhile.
     silenced: Vec<(Duration, u32)>,
+    perimeter: Option<Arc<Perimeter>>,
 }
 
 impl RealDriver {
@@ -70,7 +86,13 @@ impl RealDriver {
             random_used: RANDOM_POOL_BYTES,
             paused: FxHashMap::default(),
             silenced: Vec::new(),
+            perimeter: None,
         })
+    }
+
+    /// Keeps all sockets within the perimeter of a job.
+    pub fn within(self, perimeter: Option<Arc<Perimeter>>) -> RealDriver {
+        RealDriver { perimeter, ..self }
     }
 
     /// Returns a handle with which any OS thread makes this driver's `poll` report [`Wake::External`].
@@ -91,6 +113,24 @@ impl RealDriver {
         Ok(self.socket(socket)?.descriptor.as_fd())
     }
 
+    #[inline]
+    fn guarded(&mut self, socket: SocketId) -> io::Result<(BorrowedFd<'_>, Option<&mut Guard>)> {
+        let entry = self.sockets.get_mut(socket.0 as usize).ok_or(Errno::BADF)?;
+        Ok((entry.descriptor.as_fd(), entry.guard.as_deref_mut()))
+    }
+
+    /// If a guard has interrupted its work on a flood, reports the socket again in the next poll.
+    fn postpone<T>(&self, socket: SocketId, result: io::Result<T>) -> io::Result<T> {
+        if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
+            return result;
+        }
+        let entry = self.socket(socket)?;
+        if entry.watch == Some(WatchMode::Edge) {
+            self.poller.register(entry.watched(), socket.0, poll::flags(WatchMode::Edge), true)?;
+        }
+        Err(Errno::AGAIN.into())
+    }
+
     /// Watches the sockets of owners again that are no longer busy.
     fn unpause(&mut self) -> io::Result<()> {
         let now = self.start.elapsed();
@@ -98,7 +138,7 @@ impl RealDriver {
         for (until, key) in std::mem::take(&mut self.silenced) {
             match self.sockets.get(key as usize) {
                 Some(entry) if until <= now && entry.watch == Some(WatchMode::Readable) => {
-                    self.poller.register(entry.descriptor.as_fd(), key, epoll::EventFlags::IN, true)?;
+                    self.poller.register(entry.watched(), key, epoll::EventFlags::IN, true)?;
                 }
                 Some(_) if until > now => self.silenced.push((until, key)),
                 _ => {}
@@ -117,7 +157,7 @@ impl RealDriver {
             };
             if entry.watch == Some(WatchMode::Readable) {
                 let none = epoll::EventFlags::empty();
-                self.poller.register(entry.descriptor.as_fd(), *key, none, true)?;
+                self.poller.register(entry.watched(), *key, none, true)?;
                 self.silenced.push((until, *key));
             }
         }
@@ -125,7 +165,7 @@ impl RealDriver {
     }
 
     fn insert(&mut self, descriptor: OwnedFd, owner: Owner, family: Family) -> SocketId {
-        let key = self.sockets.insert(Socket { descriptor, owner, family, watch: None });
+        let key = self.sockets.insert(Socket { descriptor, owner, family, watch: None, guard: None });
         SocketId(u32::try_from(key).expect("descriptors are 31-bit numbers, so are their slots"))
     }
 }
@@ -177,6 +217,21 @@ fn inet(address: Option<SocketAddrAny>) -> io::Result<SocketAddr> {
     match address {
         Some(address) => SocketAddr::try_from(address).map_err(Into::into),
         None => Err(Errno::NOTCONN.into()),
+    }
+}
+
+/// Accepts a connection from the kernel.
+fn accept(listener: BorrowedFd<'_>) -> io::Result<(OwnedFd, SocketAddr)> {
+    loop {
+        match net::acceptfrom_with(listener, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC) {
+            Ok((accepted, Some(peer))) if peer.address_family() == AddressFamily::UNIX => {
+                return Ok((accepted, UNNAMED));
+            }
+            Ok((accepted, peer)) => return Ok((accepted, inet(peer)?)),
+            // The peer closed this connection while it was queued; the next one may be there.
+            Err(Errno::CONNABORTED | Errno::INTR) => continue,
+            Err(error) => return Err(error.into()),
+        }
     }
 }
 
@@ -235,30 +290,47 @@ impl Driver for RealDriver {
         };
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let descriptor = retry(|| net::socket_with(domain, kind_of(transport), flags, None))?;
-        Ok(self.insert(descriptor, owner, family))
+        let guard = |perimeter| Box::new(Guard::new(perimeter, descriptor.as_fd(), transport, family));
+        let guard = self.perimeter.clone().map(guard);
+        let socket = self.insert(descriptor, owner, family);
+        self.sockets[socket.0 as usize].guard = guard;
+        Ok(socket)
     }
 
     fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
-        let fd = self.fd(socket)?;
-        retry(|| net::bind(fd, &address))
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.bind(fd, address),
+            (fd, None) => retry(|| net::bind(fd, &address)),
+        }
     }
 
     fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
-        let fd = self.fd(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
         let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
-        retry(|| net::listen(fd, backlog))
+        retry(|| net::listen(fd, backlog))?;
+        if let Some(guard) = guard
+            && guard.add_gate(fd)?
+            && let Some(mode) = self.sockets[socket.0 as usize].watch.take()
+        {
+            self.watch(socket, mode)?;
+        }
+        Ok(())
     }
 
     fn connect(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
-        let entry = self.socket(socket)?;
-        if entry.family != family_of(&address) {
+        if self.socket(socket)?.family != family_of(&address) {
             return Err(Errno::AFNOSUPPORT.into());
         }
-        let mut result = net::connect(&entry.descriptor, &address);
-        if result == Err(Errno::CONNABORTED) {
+        let (fd, guard) = self.guarded(socket)?;
+        let connect = || match net::connect(fd, &address) {
             // Linux reports the failure of the previous attempt once more.
-            result = net::connect(&entry.descriptor, &address);
-        }
+            Err(Errno::CONNABORTED) => net::connect(fd, &address),
+            result => result,
+        };
+        let result = match guard {
+            Some(guard) => guard.connect(fd, address, connect)?,
+            None => connect(),
+        };
         match result {
             Ok(()) => Ok(()),
             // An interrupted connect continues in the kernel, like one in progress.
@@ -268,10 +340,10 @@ impl Driver for RealDriver {
     }
 
     fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
-        let fd = self.fd(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
         net::sockopt::socket_error(fd)??;
         match net::getpeername(fd) {
-            Ok(_) => Ok(()),
+            Ok(_) => guard.map_or(Ok(()), |guard| guard.send_proof(fd)),
             Err(Errno::NOTCONN) => {
                 // The attempt may have failed between the two calls.
                 net::sockopt::socket_error(fd)??;
@@ -282,26 +354,16 @@ impl Driver for RealDriver {
     }
 
     fn disconnect(&mut self, socket: SocketId) -> io::Result<()> {
-        let fd = self.fd(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
+        guard.into_iter().for_each(Guard::forget_peer);
         retry(|| net::connect_unspec(fd))
     }
 
     fn accept(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
-        let listener = self.socket(socket)?;
-        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
-        let (descriptor, address) = loop {
-            match net::acceptfrom_with(&listener.descriptor, flags) {
-                Ok(accepted) => break accepted,
-                // The peer closed this connection while it was queued; the next one may be there.
-                Err(Errno::CONNABORTED | Errno::INTR) => continue,
-                Err(error) => return Err(error.into()),
-            }
-        };
-        let (owner, family) = (listener.owner, listener.family);
-        let address = match address {
-            Some(peer) if peer.address_family() == AddressFamily::UNIX => UNNAMED,
-            peer => inet(peer)?,
-        };
+        let &Socket { owner, family, .. } = self.socket(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
+        let accepted = guard.and_then(Guard::gate_mut).map_or_else(|| accept(fd), |gate| gate.accept(fd));
+        let (descriptor, address) = self.postpone(socket, accepted)?;
         Ok((self.insert(descriptor, owner, family), address))
     }
 
@@ -342,25 +404,38 @@ impl Driver for RealDriver {
 
     #[inline]
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
-        let fd = self.fd(socket)?;
-        retry(|| net::send(fd, data, SendFlags::NOSIGNAL))
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.send(fd, data),
+            (fd, None) => retry(|| net::send(fd, data, SendFlags::NOSIGNAL)),
+        }
     }
 
     #[inline]
     fn recv(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<usize> {
-        let fd = self.fd(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
+        match guard {
+            Some(guard) if guard.filters_datagrams() => return Ok(self.recv_from(socket, buffer)?.0),
+            Some(guard) => guard.send_proof(fd)?,
+            None => {}
+        }
         retry(|| net::recv(fd, &mut *buffer, RecvFlags::empty()).map(|(length, _)| length))
     }
 
     #[inline]
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
-        let fd = self.fd(socket)?;
-        retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &address))
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.send_to(fd, data, address),
+            (fd, None) => retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &address)),
+        }
     }
 
     #[inline]
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        let fd = self.fd(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
+        if let Some(guard) = guard.filter(|guard| guard.filters_datagrams()) {
+            let received = guard.receive_admitted(fd, buffer, RecvFlags::empty());
+            return self.postpone(socket, received);
+        }
         let (length, _, address) = retry(|| net::recvfrom(fd, &mut *buffer, RecvFlags::empty()))?;
         Ok((length, inet(address)?))
     }
@@ -409,16 +484,20 @@ impl Driver for RealDriver {
     }
 
     fn readiness(&mut self, socket: SocketId) -> io::Result<Readiness> {
-        use rustix::event::{PollFd, PollFlags, Timespec, poll};
-        let mut entries = [PollFd::from_borrowed_fd(self.fd(socket)?, PollFlags::IN | PollFlags::OUT)];
-        let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-        retry(|| poll(&mut entries, Some(&at_once)))?;
-        let flags = entries[0].revents();
-        let failed = flags.intersects(PollFlags::ERR | PollFlags::HUP);
-        Ok(Readiness {
-            readable: failed || flags.contains(PollFlags::IN),
-            writable: failed || flags.contains(PollFlags::OUT),
-        })
+        let Some(mut ready) = poll::readiness(self.socket(socket)?.watched())? else {
+            return Ok(Readiness { readable: true, writable: true });
+        };
+        if let (fd, Some(guard)) = self.guarded(socket)? {
+            if ready.writable {
+                guard.send_proof(fd)?;
+            }
+            if ready.readable {
+                let found = guard.find_admitted(fd);
+                let found = self.postpone(socket, found);
+                ready.readable = !found.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+            }
+        }
+        Ok(ready)
     }
 
     fn watch(&mut self, socket: SocketId, mode: WatchMode) -> io::Result<()> {
@@ -427,16 +506,7 @@ impl Driver for RealDriver {
         if entry.watch == Some(mode) {
             return Ok(());
         }
-        let flags = match mode {
-            WatchMode::Edge => {
-                epoll::EventFlags::IN
-                    | epoll::EventFlags::OUT
-                    | epoll::EventFlags::RDHUP
-                    | epoll::EventFlags::ET
-            }
-            WatchMode::Readable => epoll::EventFlags::IN,
-        };
-        self.poller.register(entry.descriptor.as_fd(), socket.0, flags, entry.watch.is_some())?;
+        self.poller.register(entry.watched(), socket.0, poll::flags(mode), entry.watch.is_some())?;
         entry.watch = Some(mode);
         Ok(())
     }

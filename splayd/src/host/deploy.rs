@@ -22,6 +22,7 @@ use crate::file_cache::{self, PartResult};
 use crate::gateway::EtcdGateway;
 use crate::jobd_process::JobdProcess;
 use crate::pipe::{ClockCorrection, EndReport, FromJobd, JobSetup, LogBlock, ToJobd};
+use crate::ports::ephemeral_ports;
 
 /// After this many damaged transfers, splayd refuses the job.
 const MAX_DAMAGED_TRANSFERS: u32 = 3;
@@ -241,8 +242,11 @@ impl JobHost {
         // Reserve seats count too, because an instance can move there.
         let ports: Vec<u16> = job.seats.values().copied().collect();
         let workers = worker_count().min(ports.len() as u32);
-        let confinement =
+        let mut confinement =
             confine::plan_limits(&self.config, &files, &instances_folder, &order.limits, &ports, workers);
+        if order.private == 1 {
+            confinement.add_gates();
+        }
         if let Some((uid, gid)) = confinement.user {
             std::os::unix::fs::chown(&instances_folder, Some(uid), Some(gid))?;
         }
@@ -275,6 +279,10 @@ impl JobHost {
             topology: order.topology.clone(),
             etcd: job.gateway.as_ref().map(|gateway| gateway.url.clone()).unwrap_or_default(),
             controller: self.shared.controller().map(|address| address.to_string()).unwrap_or_default(),
+            key: order.key.clone(),
+            private: order.private,
+            machine_ports: self.config.ports,
+            ephemeral_ports: ephemeral_ports(),
             clock: ClockCorrection { offset_us: self.shared.clock().correction_us() },
         };
         let sent = jobd.send(ToJobd::Setup(Box::new(setup))) && jobd.send(ToJobd::Nodes(nodes.clone()));

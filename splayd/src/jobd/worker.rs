@@ -101,6 +101,7 @@ pub fn start(
     let delivering_flag = is_delivering.clone();
     let slice = Duration::from_millis(context.setup.limits.slice_milliseconds.into());
     let (config, traffic) = (WorkerConfig { slice: Some(slice) }, context.traffic.clone());
+    let perimeter = Some(context.perimeter.clone());
     let body = move |worker: NewWorker| {
         let _end = end;
         let reports = ReportWriter::new(&context.setup.limits, outgoing, blocked_flag, numbers);
@@ -137,7 +138,7 @@ pub fn start(
         }
     };
     let SpawnedWorker { waker, activity, kernel_id } =
-        worker::spawn(format!("worker-{}", index + 1), config, traffic, body)?;
+        worker::spawn(format!("worker-{}", index + 1), config, traffic, perimeter, body)?;
     Ok(WorkerHandle {
         orders,
         waker,
@@ -229,6 +230,7 @@ impl JobWorker {
             // The URL has credentials before the address.
             etcd: setup.etcd.rsplit('@').next().and_then(|address| address.parse().ok()),
             controller: setup.controller.parse().ok(),
+            perimeter: Some(self.context.perimeter.clone()),
             ..SandboxConfig::new(setup.instances_folder.join(format!("{position}.{number}")))
         };
         let config = InstanceConfig {

@@ -38,6 +38,10 @@ pub struct FakeController {
     pub reports: Vec<Report>,
     /// Time by which its clock is ahead.
     pub ahead_us: i64,
+    /// Address of the nodes in its lists.
+    pub address: &'static str,
+    /// See [`JobNodes::unproven`].
+    pub unproven: u8,
     /// True if it acknowledges reports.
     pub acknowledges: bool,
     /// Files of jobs besides their programs, each as one part.
@@ -75,6 +79,8 @@ impl FakeController {
             fingerprint,
             reports: Vec::new(),
             ahead_us: 0,
+            address: "127.0.0.1",
+            unproven: 0,
             acknowledges: true,
             more_files: Vec::new(),
         }
@@ -200,7 +206,7 @@ impl FakeController {
                 ToController::Report(Report { event: Event::Deployed(deployed), .. }) => {
                     return deployed.seats;
                 }
-                ToController::Report(report) => panic!("{report:?}"),
+                ToController::Report(report) if report.event.job() == job.job => panic!("{report:?}"),
                 _ => {}
             }
         };
@@ -241,7 +247,7 @@ impl FakeController {
     /// Deploys and loads a job.
     pub async fn load(&mut self, session: &mut Session, job: &JobOrder, source: &str) {
         let seats = self.deploy(session, job, source).await;
-        let node = |seat: &SeatPorts| Node { ip: "127.0.0.1".into(), port: seat.port };
+        let node = |seat: &SeatPorts| Node { ip: self.address.into(), port: seat.port };
         let list: Vec<Node> = seats.iter().map(node).collect();
         // Compressed, as a controller sends long lists.
         let nodes = JobNodes {
@@ -251,6 +257,7 @@ impl FakeController {
             positions: seats.iter().zip(1..).map(|(seat, position)| (seat.seat, position)).collect(),
             list_type: ListType::Head,
             list_size: 0,
+            unproven: self.unproven,
         };
         session.send(ToSplayd::Nodes(nodes)).await;
         session.send(ToSplayd::Load(JobRef { job: job.job.clone() })).await;
@@ -324,6 +331,8 @@ pub fn job(id: &str, seats: u32, source: &str) -> JobOrder {
         churn: 0,
         topology: None,
         etcd: None,
+        key: Some(JobKey(format!("key of {id}"))),
+        private: 0,
     }
 }
 

@@ -13,7 +13,7 @@ use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 
 /// The keys that `-h` shows; `--help` shows all.
-const IN_SHORT_HELP: [&str; 10] = [
+const IN_SHORT_HELP: [&str; 11] = [
     "instances",
     "name",
     "environment",
@@ -21,6 +21,7 @@ const IN_SHORT_HELP: [&str; 10] = [
     "churn",
     "topology",
     "max_time",
+    "private",
     "exclusive",
     "labels",
     "max_memory_bytes",
@@ -61,6 +62,9 @@ impl Args for SubmissionFlags {
             arg = arg.help_heading(key.group).hide_short_help(!IN_SHORT_HELP.contains(&key.name));
             if key.name == "instances" {
                 arg = arg.short('n');
+            }
+            if key.name == "public" {
+                arg = arg.conflicts_with("private");
             }
             arg = match key.value {
                 "" => arg.action(ArgAction::SetTrue),

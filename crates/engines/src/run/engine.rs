@@ -107,7 +107,7 @@ impl Engine {
                 report_sink(DispatcherInput::WorkerDone { outcome });
             };
             let name = format!("worker-{}", index + 1);
-            let spawned = worker::spawn(name, worker_config, traffic, body).map_err(Failure::Worker)?;
+            let spawned = worker::spawn(name, worker_config, traffic, None, body).map_err(Failure::Worker)?;
             Ok(Handle { commands, waker: spawned.waker, interrupter, activity: spawned.activity })
         };
         let workers = (0..config.workers).map(start).collect::<Result<_, Failure>>()?;

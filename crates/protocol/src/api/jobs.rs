@@ -95,6 +95,9 @@ pub struct JobSummary {
     /// Seats of the machines that an exclusive job keeps; absent: as many as it has instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_seats: Option<u32>,
+    /// Only the job's own instances reach it.
+    #[serde(default)]
+    pub private: bool,
 }
 
 impl JobSummary {

@@ -178,6 +178,23 @@ pub struct JobOrder {
     /// Access to the job's key store, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdAccess>,
+    /// Secret by which the instances recognise each other. Older controllers send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<JobKey>,
+    /// 1: only the job's own instances reach it. Needs [`super::SplaydInfo::proofs`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub private: u8,
+}
+
+/// 256 random bits, hexadecimal. Programs and users never see them.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct JobKey(pub String);
+
+impl std::fmt::Debug for JobKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("JobKey").finish_non_exhaustive()
+    }
 }
 
 /// Credentials for a job's key store: see [`super::ETCD_PATH`].
@@ -264,6 +281,9 @@ pub struct JobNodes {
     pub list_type: ListType,
     /// Greatest length of a node list; 0: all nodes.
     pub list_size: u32,
+    /// 1: some nodes run on splayds without [`super::SplaydInfo::proofs`], so a call without a proof can be the job's own.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unproven: u8,
 }
 
 /// The live nodes of a job. Each message has all of them and replaces the one before.
@@ -294,6 +314,10 @@ impl LiveNodes {
     pub fn positions(&self, total: u32) -> Vec<u32> {
         self.up.iter().flat_map(|&(first, last)| first.max(1)..=last.min(total)).collect()
     }
+}
+
+fn is_zero(flag: &u8) -> bool {
+    *flag == 0
 }
 
 fn is_empty(bytes: &ByteBuf) -> bool {

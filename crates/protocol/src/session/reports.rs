@@ -105,6 +105,9 @@ pub struct SplaydInfo {
     /// Confinement that the machine does not support, one text each.
     #[serde(default)]
     pub degraded: Vec<String>,
+    /// 1: its instances send and check proofs of [`super::JobOrder::key`], and it hosts private jobs.
+    #[serde(default)]
+    pub proofs: u8,
 }
 
 /// A job on a splayd.

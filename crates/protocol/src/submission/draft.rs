@@ -189,6 +189,8 @@ impl Draft {
             "etcd" => asked.etcd = switch(value)?,
             "keep_broken" => asked.keep_broken = switch(value)?,
             "exclusive" => asked.exclusive = switch(value)?,
+            "private" => asked.private = Some(switch(value)?),
+            "public" => asked.private = Some(!switch(value)?),
             "queue_timeout" => asked.queue_timeout = seconds(value)?,
             "factor" => asked.factor = within(number(value)?, 1.0, 10.0)?,
             "per_splayd" => asked.per_splayd = whole(value)?,

@@ -144,6 +144,14 @@ pub const KEYS: &[Key] = &[
         "R",
         "Drop this fraction of the outgoing datagrams, 0 to 1",
     ),
+    one(NETWORK, "private", "private", "", "Let only the job's own instances reach its ports"),
+    one(
+        NETWORK,
+        "public",
+        "public",
+        "",
+        "Let others reach the job's ports, where jobs are private by default",
+    ),
     one(
         PLACEMENT,
         "scheduled_at",

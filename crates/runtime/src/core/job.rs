@@ -113,6 +113,14 @@ fn set_start(stack: Stack, started_us: u64) {
     stack.set_field(-2, c"started");
 }
 
+/// Pushes the job table that [`push`] has made, or nil.
+pub(super) fn push_existing(cx: &Ctx, stack: Stack) {
+    match cx.extension::<JobTable>().table.get() {
+        0 => stack.push_nil(),
+        job => stack.stored(job),
+    }
+}
+
 /// Pushes the function `job.on_stop`, if the program has set it.
 fn push_on_stop(cx: &Ctx, stack: Stack) -> bool {
     let job = cx.extension::<JobTable>().table.get();

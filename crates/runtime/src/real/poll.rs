@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rustix::event::{EventfdFlags, epoll, eventfd};
+use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, epoll, eventfd, poll};
 use rustix::io::Errno;
+
+use crate::driver::{Readiness, WatchMode};
 
 /// Most waits in a row without a preceding poll, after polls that found nothing.
 const MAX_SKIPPED_POLLS: u32 = 64;
@@ -58,6 +60,27 @@ pub(super) struct Poller {
     misses: u32,
     /// The kernel knows `epoll_pwait2` (Linux 5.11), whose timeouts are in nanoseconds.
     fine_timeouts: bool,
+}
+
+/// Events that a mode reports.
+pub(super) fn flags(mode: WatchMode) -> epoll::EventFlags {
+    match mode {
+        WatchMode::Edge => {
+            epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::RDHUP | epoll::EventFlags::ET
+        }
+        WatchMode::Readable => epoll::EventFlags::IN,
+    }
+}
+
+/// Readiness of one descriptor now; `None`: it has an error or has hung up.
+pub(super) fn readiness(fd: BorrowedFd<'_>) -> io::Result<Option<Readiness>> {
+    let mut entries = [PollFd::from_borrowed_fd(fd, PollFlags::IN | PollFlags::OUT)];
+    let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
+    super::retry(|| poll(&mut entries, Some(&at_once)))?;
+    let flags = entries[0].revents();
+    let ready =
+        Readiness { readable: flags.contains(PollFlags::IN), writable: flags.contains(PollFlags::OUT) };
+    Ok((!flags.intersects(PollFlags::ERR | PollFlags::HUP)).then_some(ready))
 }
 
 impl Poller {

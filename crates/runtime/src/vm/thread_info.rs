@@ -55,7 +55,7 @@ impl Ctx {
     }
 
     /// Pushes the table of the loaded modules.
-    pub(super) fn push_modules(&self, stack: Stack) {
+    pub(crate) fn push_modules(&self, stack: Stack) {
         if self.modules.get() == 0 {
             self.make_own_tables(stack);
         }

@@ -9,6 +9,7 @@ use super::{Worker, WorkerActivity};
 use crate::driver::Driver;
 use crate::emulation::{EmulatedDriver, JobTraffic};
 use crate::host::{Report, WorkerConfig};
+use crate::perimeter::Perimeter;
 use crate::real::{RealDriver, Waker};
 
 /// A worker on another OS thread.
@@ -36,17 +37,19 @@ impl NewWorker {
 }
 
 /// Starts an OS thread that opens a driver and calls `run`. `traffic` limits and delays the traffic of the
-/// instances. Returns when the driver is open; the error is that of the thread or of the driver.
+/// instances, and `perimeter` is that of their job on a testbed. Returns when the driver is open; the error is
+/// that of the thread or of the driver.
 pub fn spawn(
     name: String,
     config: WorkerConfig,
     traffic: Option<Arc<JobTraffic>>,
+    perimeter: Option<Arc<Perimeter>>,
     run: impl FnOnce(NewWorker) + Send + 'static,
 ) -> io::Result<SpawnedWorker> {
     let (ready, started) = mpsc::sync_channel(1);
     let body = move || {
         let driver = match RealDriver::new() {
-            Ok(driver) => driver,
+            Ok(driver) => driver.within(perimeter),
             Err(error) => return drop(ready.send(Err(error))),
         };
         let activity: Arc<WorkerActivity> = Arc::default();

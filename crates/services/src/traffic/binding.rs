@@ -285,6 +285,16 @@ fn permitted(cx: &Ctx, account: &TrafficAccount, options: &Options) -> Result<()
     Ok(())
 }
 
+/// Binds any address in place of the job's own, if the machine is behind address translation. The engine uses no driver.
+fn drop_translated_host(cx: &Ctx, options: &mut Options) {
+    if let InstanceMode::Sandboxed(sandbox) = cx.mode()
+        && let Some(perimeter) = &sandbox.perimeter
+    {
+        let own = if options.client { &mut options.local_host } else { &mut options.host };
+        own.take_if(|host| perimeter.is_translated(host));
+    }
+}
+
 /// Captures the hooks in the table at `index` for the workers.
 fn hooks(stack: Stack, options: &Options) -> Result<Option<LuaHooks>, String> {
     if stack.kind(2) != LuaType::Table {
@@ -371,6 +381,7 @@ native! {
         if let Err(text) = permitted(cx, &account, &options) {
             return refuse(&text);
         }
+        drop_translated_host(cx, &mut options);
         options.allowance = account.allowance(cx);
         let hooks = match hooks(stack, &options) {
             Ok(hooks) => hooks,

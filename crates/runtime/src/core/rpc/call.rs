@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
+use super::caller::add_proof;
 use super::link::check_length;
 use super::reply::{Style, failure};
 use super::spans::{self, Span};
@@ -174,6 +175,9 @@ impl<C: Carrier> Pending<C> {
             }
             common.in_flight.set(common.in_flight.get() + 1);
             self.stage = Stage::Sent;
+            if let Some(to) = self.outgoing.to {
+                add_proof(cx, to, &mut self.outgoing.message);
+            }
             self.carrier.clone().send(cx, self.thread, &mut self.outgoing)?;
         }
         Ok(())

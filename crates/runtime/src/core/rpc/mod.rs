@@ -5,12 +5,15 @@
 //! recycled coroutines. [`call`] is what the three have in common on the caller's side, [`serve`]
 //! on the server's, [`functions`] for Lua, [`spans`] for traces, [`observe`] for calls
 //! without messages; [`rpc`], [`urpc`] and [`rpcq`] are
-//! the carriers, each with its server in a file of its own.
+//! the carriers, each with its server in a file of its own. On a testbed, [`caller`] recognises the calls of other jobs, and
+//! [`outsider`] limits them.
 
 mod call;
+mod caller;
 mod functions;
 pub(super) mod link;
 pub(crate) mod observe;
+mod outsider;
 mod reply;
 mod retransmission;
 #[allow(clippy::module_inception)] // each carrier is named after its library

@@ -2,6 +2,7 @@
 //! observes leaves the call with its worker, which makes it and brings the answers.
 
 use super::call::encode_call;
+use super::caller::Origin;
 use super::link::nil_error;
 use super::serve::push_named;
 use crate::codec::{benc, message};
@@ -103,7 +104,7 @@ fn push_answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Result<(), String> {
     let first = stack.top() + 1;
     // SAFETY: the instance's main state, on which nothing runs.
     let values = unsafe { benc::decode_list_values(stack.raw(), call) }.map_err(|error| error.to_string())?.1;
-    push_named(stack, stack.bytes(first).ok_or("call without a function name")?, None)?;
+    push_named(stack, stack.bytes(first).ok_or("call without a function name")?, None, Origin::Member)?;
     if stack.kind(-1) == LuaType::Function {
         stack.replace(first);
         if !cx.limited_call(stack, values - 1, 1).0 {

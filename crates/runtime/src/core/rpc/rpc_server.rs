@@ -9,6 +9,7 @@ use std::rc::{Rc, Weak};
 
 use rustc_hash::FxHashMap;
 
+use super::caller::{Origin, PROOF_FIELD};
 use super::link::{self, Burst, Incoming, Outbound};
 use super::rpc::Rpc;
 use super::serve::{ACCEPT_BURST, Listen, Serve, Served, outcome, serve};
@@ -185,12 +186,11 @@ impl Connection {
 
     fn serve(self: &Rc<Self>, cx: &Ctx, request: &[u8]) {
         cx.kinds.count_received(Kind::RPC_CALL);
-        let fields =
-            Reader::new(request).and_then(|reader| Ok((reader.find(b"type")?, reader.find(b"call")?)));
-        match fields {
-            Ok((Some(kind), _)) if kind.as_bytes() == Some(b"ping") => self.reply(cx, |out| out.push(b't')),
-            Ok((Some(kind), Some(call))) if kind.as_bytes() == Some(b"call") => {
-                match serve(cx, call.raw(), || self.caller(cx), || Box::new(Answer(self.clone()))) {
+        match Request::read(request) {
+            Some(Request { kind: Some(b"ping"), .. }) => self.reply(cx, |out| out.push(b't')),
+            Some(Request { kind: Some(b"call"), call: Some(call), proof }) => {
+                let origin = Origin::of(cx, self.socket, proof);
+                match serve(cx, call, origin, || self.caller(cx), || Box::new(Answer(self.clone()))) {
                     Served::Running => {}
                     Served::Results(results) => self.reply(cx, |out| out.extend_from_slice(&results)),
                     Served::Error(error) => self.reply(cx, |out| write_error(out, &error)),
@@ -237,6 +237,29 @@ impl SocketHandler for Connection {
         if writable && self.replied.get() {
             me.flush(cx);
         }
+    }
+}
+
+/// The fields of a request.
+#[derive(Default)]
+struct Request<'a> {
+    kind: Option<&'a [u8]>,
+    call: Option<&'a [u8]>,
+    proof: Option<&'a [u8]>,
+}
+
+impl Request<'_> {
+    fn read(frame: &[u8]) -> Option<Request<'_>> {
+        let (mut request, mut reader) = (Request::default(), Reader::new(frame).ok()?);
+        while let Some((key, value)) = reader.next_entry().ok()? {
+            match key {
+                b"type" => request.kind = value.as_bytes(),
+                b"call" => request.call = Some(value.raw()),
+                PROOF_FIELD => request.proof = value.as_bytes(),
+                _ => {}
+            }
+        }
+        Some(request)
     }
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use super::call::{Carrier, Common, Outgoing, encode_call};
+use super::caller::add_proof;
 use super::functions::shared_functions;
 use super::link::{self, Incoming, Outbound};
 use super::reply::{CORRUPTED, Style, failure, success};
@@ -173,6 +174,7 @@ impl Peer {
                 Ok(())
             })
             .expect("writing to memory cannot fail");
+            add_proof(cx, self.to, self.out.borrow_mut().buffer());
         }
         cx.watch_handler(socket, WatchMode::Edge, self.shared()).map_err(|error| link::text(&error))
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::caller::{Origin, PROOF_FIELD};
 use super::link::{self, Burst, Incoming, Outbound};
 use super::rpcq::Rpcq;
 use super::serve::{ACCEPT_BURST, Listen, Serve, Served, outcome, serve};
@@ -50,6 +51,8 @@ struct Session {
     answer_bytes: Cell<usize>,
     /// The caller has lost a connection and come back.
     returned: Cell<bool>,
+    /// One proof holds for the connection. Only callers of the same origin resume the session, which has their answers.
+    origin: Cell<Origin>,
 }
 
 struct Connection {
@@ -189,19 +192,27 @@ impl Connection {
         }
     }
 
+    fn origin(&self) -> Origin {
+        self.session.borrow().origin.get()
+    }
+
     fn frame(&self, cx: &Ctx, frame: &[u8]) -> Option<()> {
         let mut reader = Reader::new(frame).ok()?;
-        let (mut number, mut call, mut ping, mut was) = (None, None, false, None);
+        let (mut number, mut call, mut ping, mut was, mut proof) = (None, None, false, None, None);
         while let Some((key, value)) = reader.next_entry().ok()? {
             match key {
                 b"n" => number = value.as_number(),
                 b"call" => call = Some(value.raw()),
                 b"type" => ping = value.as_bytes() == Some(b"ping"),
                 b"was" => was = value.as_bytes(),
+                PROOF_FIELD => proof = value.as_bytes(),
                 _ => {}
             }
         }
         let number = number? as u64;
+        if self.origin() == Origin::Outsider {
+            self.session.borrow().origin.set(Origin::of(cx, self.socket, proof));
+        }
         if let Some(was) = was {
             self.resume_session(was);
         }
@@ -230,7 +241,13 @@ impl Connection {
         cx.kinds.count_received(Kind::RPCQ_CALL);
         session.running.borrow_mut().insert(number);
         let answer = |session| Answer { session, number };
-        match serve(cx, call?, || Some(self.from.get().ip()), || Box::new(answer(session.clone()))) {
+        match serve(
+            cx,
+            call?,
+            self.origin(),
+            || Some(self.from.get().ip()),
+            || Box::new(answer(session.clone())),
+        ) {
             Served::Running => {}
             Served::Results(results) => answer(session).send(cx, |out| {
                 out.extend_from_slice(&results);
@@ -246,7 +263,9 @@ impl Connection {
         let was: Option<SocketAddr> = std::str::from_utf8(was).ok().and_then(|text| text.parse().ok());
         let (Some(was), Some(server)) = (was, self.server.upgrade()) else { return };
         let mut sessions = server.sessions.borrow_mut();
-        if was.ip() != self.from.get().ip() {
+        let has_other_origin =
+            sessions.get(&was).is_some_and(|session| session.origin.get() != self.origin());
+        if was.ip() != self.from.get().ip() || has_other_origin {
             return;
         }
         if let Some(session) = sessions.remove(&was) {

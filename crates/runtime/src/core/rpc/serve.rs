@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use super::call::port_at;
+use super::caller::Origin;
 use super::link::check_length;
+use super::outsider::{self, Denial};
 use super::{link, spans};
 use crate::codec::benc;
 use crate::native;
@@ -105,9 +107,19 @@ native! {
 
 /// One step of a remote name.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Step<'a> {
+pub(super) enum Step<'a> {
     Name(&'a [u8]),
     Index(f64),
+}
+
+impl Step<'_> {
+    #[inline]
+    pub fn push(&self, stack: Stack) {
+        match self {
+            Step::Name(name) => push_text(stack, name),
+            Step::Index(number) => stack.push_number(*number),
+        }
+    }
 }
 
 /// Splits a remote name: `a.b['c'][2]`. `None`: it is not a path.
@@ -162,7 +174,12 @@ fn closed(steps: &[Step<'_>]) -> bool {
 }
 
 /// Pushes what a remote name stands for (nil if nothing).
-pub(super) fn push_named(stack: Stack, name: &[u8], offered: Option<&[u8]>) -> Result<(), String> {
+pub(super) fn push_named(
+    stack: Stack,
+    name: &[u8],
+    offered: Option<&[u8]>,
+    origin: Origin,
+) -> Result<(), String> {
     let plain = !name.is_empty() && identifier_length(name) == name.len();
     let single = [Step::Name(name)];
     let path;
@@ -174,8 +191,15 @@ pub(super) fn push_named(stack: Stack, name: &[u8], offered: Option<&[u8]>) -> R
         &path[..]
     };
     let withheld = offered.is_some_and(|only| steps.first() != Some(&Step::Name(only)));
+    let not_available = || format!("not available to remote callers: {}", name.escape_ascii());
     if withheld || closed(steps) {
-        return Err(format!("not available to remote callers: {}", name.escape_ascii()));
+        return Err(not_available());
+    }
+    if origin == Origin::Outsider {
+        return outsider::push_own(Ctx::current(), stack, steps).map_err(|denial| match denial {
+            Denial::Withheld => not_available(),
+            Denial::Failed(error) => error,
+        });
     }
     push_path(stack, steps)?;
     // A table that the instance borrows has only some fields.
@@ -195,15 +219,11 @@ fn push_path(stack: Stack, steps: &[Step<'_>]) -> Result<(), String> {
             stack.push_nil();
             return Ok(());
         }
-        let push_key = || match step {
-            Step::Name(name) => push_text(stack, name),
-            Step::Index(number) => stack.push_number(*number),
-        };
-        push_key();
+        step.push(stack);
         stack.raw_get(-2);
         if stack.is_nil(-1) && stack.metatable(-2) {
             stack.pop(2);
-            push_key();
+            step.push(stack);
             get_protected(stack)?;
         }
         stack.remove(-2);
@@ -218,7 +238,7 @@ unsafe extern "C-unwind" fn get(state: crate::vm::State) -> std::ffi::c_int {
 }
 
 /// Replaces the key on top by `table[key]` (table below it), metamethods included.
-fn get_protected(stack: Stack) -> Result<(), String> {
+pub(super) fn get_protected(stack: Stack) -> Result<(), String> {
     stack.push_native(get);
     stack.push_value(-3);
     stack.push_value(-3);
@@ -230,9 +250,10 @@ fn get_protected(stack: Stack) -> Result<(), String> {
 
 /// Serves an encoded call: a name, or a list of a name and arguments. `from` is asked where calls are
 /// traced.
-pub fn serve(
+pub(super) fn serve(
     cx: &Ctx,
     call: &[u8],
+    origin: Origin,
     from: impl FnOnce() -> Option<IpAddr>,
     end: impl FnOnce() -> Box<dyn ThreadEnd>,
 ) -> Served {
@@ -241,7 +262,7 @@ pub fn serve(
     let mut served = Served::Error("corrupted call".to_owned());
     add(&cx.tasks().calls_served, 1);
     let offered = cx.existing_extension::<Offered>().and_then(|offered| offered.0.borrow().clone());
-    let started = cx.run_native(end, |stack| match prepare(stack, call, offered.as_deref()) {
+    let started = cx.run_native(end, |stack| match prepare(stack, call, offered.as_deref(), origin) {
         Ok(Prepared::Run(arguments)) => Some(arguments),
         Ok(Prepared::Value(results)) => {
             served = Served::Results(results);
@@ -264,7 +285,7 @@ enum Prepared {
     Value(Vec<u8>),
 }
 
-fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>) -> Result<Prepared, String> {
+fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) -> Result<Prepared, String> {
     let values = match call.first() {
         Some(b'l' | b'd') => {
             // SAFETY: the stack is a fresh thread's.
@@ -277,7 +298,7 @@ fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>) -> Result<Prepared
         }
     };
     let name = stack.bytes(1).ok_or("call without a function name")?;
-    push_named(stack, name, offered)?;
+    push_named(stack, name, offered, origin)?;
     if stack.kind(-1) == LuaType::Function {
         stack.insert(1);
         stack.remove(2);

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use splay_model::seed::SplitMix64;
 
 use super::call::{Carrier, Common, Outgoing, encode_call, literal};
+use super::caller::{Origin, PROOF_FIELD};
 use super::functions::shared_functions;
 use super::link;
 use super::reply::{CORRUPTED, Style, failure, success};
@@ -82,7 +83,9 @@ pub(super) struct Urpc {
     waiting: RefCell<SmallMap<u64, Waiting>>,
     round_trips: RoundTrips,
     /// The calls that this instance serves or has served.
-    pub(super) received: ReceivedCalls,
+    received: ReceivedCalls,
+    /// The same for outsiders, which could otherwise get the answers of members by their keys.
+    received_from_outside: OnceCell<Box<ReceivedCalls>>,
     /// Answered calls whose servers are not informed yet.
     unacknowledged: RefCell<Unacknowledged>,
     acknowledgement_planned: Cell<bool>,
@@ -208,11 +211,15 @@ impl Urpc {
         if message.free {
             cx.kinds.count_received(Kind::URPC_ACKNOWLEDGEMENT);
             let now = cx.pass_start();
-            self.received.acknowledge(message.key, now);
+            let acknowledge = |key| {
+                self.received.acknowledge(key, now);
+                self.received_from_outside.get().inspect(|received| received.acknowledge(key, now));
+            };
+            acknowledge(message.key);
             let mut more = message.keys.and_then(|keys| benc::Items::new(keys).ok());
             while let Some(Ok(Some(key))) = more.as_mut().map(benc::Items::next_item) {
                 if let Some(key) = key.as_bytes() {
-                    self.received.acknowledge(key, now);
+                    acknowledge(key);
                 }
             }
         } else if message.reply {
@@ -275,6 +282,13 @@ impl Urpc {
 
     pub(super) fn watch(self: &Rc<Self>, cx: &Ctx, socket: SocketId) -> Result<(), String> {
         cx.watch_handler(socket, WatchMode::Readable, self.clone()).map_err(|error| link::text(&error))
+    }
+
+    pub(super) fn received(&self, origin: Origin) -> &ReceivedCalls {
+        match origin {
+            Origin::Member => &self.received,
+            Origin::Outsider => self.received_from_outside.get_or_init(Box::default),
+        }
     }
 
     pub(super) fn server(&self, port: u16) -> Option<SocketId> {
@@ -447,6 +461,7 @@ impl Urpc {
 pub(super) struct Message<'a> {
     pub(super) key: &'a [u8],
     pub(super) call: Option<&'a [u8]>,
+    pub(super) proof: Option<&'a [u8]>,
     keys: Option<&'a [u8]>,
     error: Option<&'a [u8]>,
     source: Option<SocketAddr>,
@@ -464,6 +479,7 @@ impl<'a> Message<'a> {
             match key {
                 b"key" => message.key = value.as_bytes()?,
                 b"call" => message.call = Some(value.raw()),
+                PROOF_FIELD => message.proof = value.as_bytes(),
                 b"keys" => message.keys = Some(value.raw()),
                 b"error" => message.error = value.as_bytes(),
                 b"reply" => message.reply = value.as_bool() == Some(true),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::caller::Origin;
 use super::link;
 use super::serve::{Listen, Serve, Served, outcome, serve};
 use super::small_map::SmallMap;
@@ -126,6 +127,10 @@ impl Serve for Urpc {
 
 /// Answers a call or a ping, at once or when it has run.
 pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Message<'_>, to: SocketAddr) {
+    let origin = Origin::of(cx, socket, message.proof);
+    if origin.is_ignored(cx) {
+        return;
+    }
     if message.ping {
         let mut reply = b"d4:type4:ping3:key".to_vec();
         benc::write_string(&mut reply, message.key);
@@ -135,7 +140,7 @@ pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Mess
         return;
     }
     let Some(call) = message.call else { return };
-    let (received, digest) = (&urpc.received, digest(message.key));
+    let (received, digest) = (urpc.received(origin), digest(message.key));
     let is_new = match received.calls.borrow_mut().get_mut(digest) {
         Some(Received::Running) => false,
         Some(Received::Answered { reply, .. }) => {
@@ -149,8 +154,8 @@ pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Mess
         return;
     }
     received.calls.borrow_mut().add(digest, Received::Running);
-    let answer = || Answer { urpc: urpc.clone(), socket, to, key: SmallVec::from_slice(message.key) };
-    match serve(cx, call, || Some(to.ip()), || Box::new(answer())) {
+    let answer = || Answer { urpc: urpc.clone(), socket, to, origin, key: SmallVec::from_slice(message.key) };
+    match serve(cx, call, origin, || Some(to.ip()), || Box::new(answer())) {
         Served::Running => {}
         Served::Results(results) => answer().send(cx, |out| {
             out.extend_from_slice(&results);
@@ -165,6 +170,7 @@ struct Answer {
     urpc: Rc<Urpc>,
     socket: SocketId,
     to: SocketAddr,
+    origin: Origin,
     key: SmallVec<[u8; 48]>,
 }
 
@@ -189,7 +195,7 @@ impl Answer {
             link::send_to(cx, self.socket, Kind::URPC_REPLY, &reply, self.to);
         }
         let keep = self.urpc.cleaning_after(cx.main_stack());
-        self.urpc.received.keep_answer(cx.pass_start(), keep, &self.key, reply);
+        self.urpc.received(self.origin).keep_answer(cx.pass_start(), keep, &self.key, reply);
     }
 
     fn error(&self, reply: &mut Vec<u8>, error: &str) {

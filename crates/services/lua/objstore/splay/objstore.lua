@@ -633,7 +633,7 @@ function M.serve(store, service)
     functions = require("splay.objstore_access").guard(functions, service.secret)
   end
   if service.tls then return require("splay.objstore_tls").serve(functions, service) end
-  _G[service.name or "object_store"] = functions
+  _G[service.name or "object_store"] = setmetatable(functions, { __served = true })
   if not service.port then return true end
   local rpc = service.rpc or require "splay.rpc"
   return rpc.server(service.port)

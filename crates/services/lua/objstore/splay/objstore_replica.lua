@@ -130,11 +130,11 @@ function M.new(store, settings)
     name = settings.name or "object_copies", promised = {}, made = {}, heard = {}, sent = 0,
     emptied = {},
   }, Replica)
-  _G[self.name] = {
+  _G[self.name] = setmetatable({
     promise = function(...) return self:promise(...) end,
     accept = function(...) return accept(self, ...) end,
     whole = function(oid) return store:whole(oid) end,
-  }
+  }, { __served = true })
   return self
 end
 

@@ -181,7 +181,7 @@ local function two_ports()
 end
 
 --- The functions that other nodes call through the global `splay_traffic`.
-local remote = {}
+local remote = setmetatable({}, { __served = true })
 
 function remote.serve(settings)
   local ok, control, port = pcall(two_ports)
