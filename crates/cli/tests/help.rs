@@ -173,7 +173,7 @@ fn options_are_grouped_by_what_they_do() {
         ("hunt", "Search", "--seeds --budget --corpus --failures --jobs --from-start"),
         ("explore", "Network", simulated_network),
         ("explore", "Search", "--depth --budget --failures --jobs"),
-        ("submit", "Network", "--topology --topology-places --ports --udp-drop-ratio"),
+        ("submit", "Network", "--topology --topology-places --ports --udp-drop-ratio --private --public"),
         // An option without a group would appear here.
         ("run", "Options", "--help"),
         ("sim", "Options", "--help"),
