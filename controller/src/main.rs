@@ -258,7 +258,11 @@ fn serve(options: &CommonOptions, url: Option<String>) -> anyhow::Result<()> {
     let runtime = runtime()?;
     let certificate = runtime.block_on(async {
         let mut term = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-        let running = server::start(config).await?;
+        // The start can wait for the database.
+        let running = tokio::select! {
+            running = server::start(config) => running?,
+            _ = term.recv() => return Ok(()),
+        };
         let mut out = io::stdout().lock();
         let role = if running.is_standby { "; another controller leads" } else { "" };
         let fingerprint = hex::encode(running.fingerprint);

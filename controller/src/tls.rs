@@ -42,7 +42,7 @@ const DAY: u64 = 86_400;
 pub enum TlsError {
     /// A file cannot be read or written.
     #[error("{0}: {1}")]
-    File(PathBuf, #[source] std::io::Error),
+    File(PathBuf, std::io::Error),
     /// A file has invalid content.
     #[error("{0}: {1}")]
     Content(PathBuf, String),

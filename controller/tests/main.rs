@@ -18,4 +18,5 @@ mod retention;
 mod sessions;
 mod standby;
 mod storage;
+mod takeover;
 mod upkeep;

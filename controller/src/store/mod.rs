@@ -38,15 +38,15 @@ use crate::state::{
 };
 use crate::stored::{Form, StoredEvent, StoredSplaydState, from_json, to_json};
 
-/// Error of the store.
+/// Error of the store. The texts include their causes, so no variant has a source.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The database cannot be opened, or its address is not valid.
     #[error("open the database {0}: {1}")]
-    Open(String, #[source] sqlx::Error),
+    Open(String, sqlx::Error),
     /// A statement failed.
     #[error("database: {0}")]
-    Statement(#[from] sqlx::Error),
+    Statement(sqlx::Error),
     /// A record has a format that this version does not know.
     #[error("database: table {0} holds what this version cannot read: {1}")]
     Record(&'static str, String),
@@ -59,6 +59,12 @@ pub enum StoreError {
     /// Another controller has taken the lead on the database.
     #[error("another controller leads on this database")]
     Deposed,
+}
+
+impl From<sqlx::Error> for StoreError {
+    fn from(error: sqlx::Error) -> Self {
+        StoreError::Statement(error)
+    }
 }
 
 impl StoreError {
@@ -535,15 +541,27 @@ fn set_aside<T>(record: Result<T>) -> Option<T> {
 
 /// Returns a database's address without its parameters, which can have a password like its user.
 fn url_without_password(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    if url.starts_with("sqlite:") {
+        return url.to_owned();
+    }
+    // A text of another form can have a password anywhere.
+    let Some((scheme @ ("postgres" | "postgresql"), rest)) = url.split_once("://") else {
+        return "...".to_owned();
+    };
     let (authority, behind) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let path = &behind[..behind.find(['?', '#']).unwrap_or(behind.len())];
     match authority.rsplit_once('@') {
         Some((user, host)) => format!("{scheme}://{}:...@{host}{path}", user.split(':').next().unwrap_or("")),
         // A password with a `/` or `?` ends the authority too early.
         None if rest.contains('@') => format!("{scheme}://..."),
+        // Keywords such as `password=`, or a password where the port belongs.
+        None if authority.contains('=') || !has_port_or_none(authority) => format!("{scheme}://..."),
         None => format!("{scheme}://{authority}{path}"),
     }
+}
+
+fn has_port_or_none(authority: &str) -> bool {
+    authority.ends_with(']') || authority.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_ok())
 }
 
 #[cfg(test)]
@@ -563,6 +581,11 @@ mod tests {
             ("postgres://ann@db/splay?sslpassword=secret", "postgres://ann:...@db/splay"),
             ("postgres://ann:secret/x@db/splay", "postgres://..."),
             ("postgres://db/splay?password=secret@x", "postgres://..."),
+            ("host=db password=secret", "..."),
+            ("host=db password=secret://x", "..."),
+            ("postgres://host=db password=secret", "postgres://..."),
+            ("postgres://ann:secret/splay", "postgres://..."),
+            ("postgres://[::1]/splay", "postgres://[::1]/splay"),
         ] {
             assert_eq!(url_without_password(url), shown);
         }
