@@ -288,3 +288,16 @@ print(type(events.run), type(rpc.call), rpc == require(RPC), math.random(1000000
     assert!(lines[1].starts_with("function\tfunction\ttrue\t"), "{lines:#?}");
     assert_eq!(lines[..2], lines[2..]);
 }
+
+#[tokio::test]
+async fn an_instance_that_the_controller_gives_up_ends_with_that_reason() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.start(&mut session, &job("j1", 1, PORT_PRINTER), PORT_PRINTER, Duration::ZERO).await;
+    controller.event(&mut session, started_position).await;
+    session.send(ToSplayd::Forget(JobRef { job: "j1".into() })).await;
+    controller.done(&mut session, "j1").await;
+    assert_eq!(controller.ends()[&1].detail, "splayd killed it on the controller's order");
+}

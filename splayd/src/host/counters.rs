@@ -9,9 +9,6 @@ use crate::pipe::JobWork;
 /// After this time a row covers a minute.
 const FINE_SECONDS: u32 = 3600;
 
-/// Rows in one report, while they cover seconds.
-const ROWS_PER_REPORT: usize = 5;
-
 #[derive(Debug, Default)]
 pub struct JobCounters {
     /// Begin of the count, and the time that the job had run then; `None`: it has no start yet.
@@ -21,7 +18,6 @@ pub struct JobCounters {
     total: JobWork,
     /// Work in all rows so far.
     counted: JobWork,
-    rows: Vec<CounterRow>,
 }
 
 /// End of the row after the one that ends at `last`.
@@ -38,33 +34,34 @@ impl JobCounters {
         self.last = if seconds < FINE_SECONDS { seconds } else { seconds / 60 * 60 };
     }
 
-    /// Takes new totals, and returns rows once there are enough. Jobd cannot cause more rows than time has passed.
-    pub fn add(&mut self, now: Instant, total: JobWork, live: usize) -> Option<Vec<CounterRow>> {
+    /// Takes new totals, and returns the rows that are complete: a crash would lose rows that wait here. Jobd cannot cause more
+    /// rows than time has passed.
+    pub fn add(&mut self, now: Instant, total: JobWork, live: usize) -> Vec<CounterRow> {
         self.total = total;
-        let (start, age) = self.start?;
+        let mut rows = Vec::new();
+        let Some((start, age)) = self.start else { return rows };
         let since = now.saturating_duration_since(start) + age;
         while Duration::from_secs(next_end(self.last).into()) <= since {
             self.last = next_end(self.last);
             // Every splayd has a row for each end, or the sum of their live instances would be wrong.
             let later = Duration::from_secs(next_end(self.last).into()) <= since;
             let until = if later { self.counted } else { self.total };
-            self.add_row(self.last, until, live);
+            rows.push(self.take_row(self.last, until, live));
         }
-        let enough = if self.last < FINE_SECONDS { ROWS_PER_REPORT } else { 1 };
-        (self.rows.len() >= enough).then(|| std::mem::take(&mut self.rows))
+        rows
     }
 
-    /// Returns the remaining rows. The last one has the work that came after the last full second.
+    /// Returns a row with the work that came after the last full second, if there was any.
     pub fn finish(&mut self) -> Vec<CounterRow> {
-        if self.total != self.counted {
-            self.add_row(next_end(self.last), self.total, 0);
+        if self.total == self.counted {
+            return Vec::new();
         }
-        std::mem::take(&mut self.rows)
+        vec![self.take_row(next_end(self.last), self.total, 0)]
     }
 
-    fn add_row(&mut self, seconds: u32, until: JobWork, live: usize) {
+    fn take_row(&mut self, seconds: u32, until: JobWork, live: usize) -> CounterRow {
         let before = std::mem::replace(&mut self.counted, until);
-        self.rows.push(CounterRow {
+        CounterRow {
             seconds,
             live: live as u32,
             idle_broken: until.idle_broken,
@@ -72,7 +69,7 @@ impl JobCounters {
             sent_bytes: until.sent_bytes.saturating_sub(before.sent_bytes),
             calls: until.calls.saturating_sub(before.calls),
             cpu_us: until.cpu_us.saturating_sub(before.cpu_us),
-        });
+        }
     }
 }
 
@@ -93,15 +90,15 @@ mod tests {
         let start = Instant::now();
         let at = |milliseconds| start + Duration::from_millis(milliseconds);
         let mut counters = JobCounters::default();
-        assert_eq!(counters.add(at(0), work(1), 3), None, "the job has no start");
+        assert_eq!(counters.add(at(0), work(1), 3), [], "the job has no start");
         counters.start(Some(start), Duration::ZERO);
-        assert_eq!(counters.add(at(1001), work(5), 3), None);
-        assert_eq!(counters.add(at(1500), work(6), 3), None);
+        assert_eq!(seconds_and_messages(&counters.add(at(1001), work(5), 3)), [(1, 5)]);
+        assert_eq!(counters.add(at(1500), work(6), 3), []);
         // Nothing came for three seconds.
-        let rows = counters.add(at(5002), work(20), 2).unwrap();
-        assert_eq!(seconds_and_messages(&rows), [(1, 5), (2, 0), (3, 0), (4, 0), (5, 15)]);
-        assert_eq!((rows[0].live, rows[4].live), (3, 2));
-        assert_eq!(counters.add(at(5200), work(21), 2), None);
+        let rows = counters.add(at(5002), work(20), 2);
+        assert_eq!(seconds_and_messages(&rows), [(2, 0), (3, 0), (4, 0), (5, 15)]);
+        assert_eq!(rows[3].live, 2);
+        assert_eq!(counters.add(at(5200), work(21), 2), []);
         assert_eq!(seconds_and_messages(&counters.finish()), [(6, 1)]);
         assert!(counters.finish().is_empty());
     }
@@ -111,11 +108,11 @@ mod tests {
         let start = Instant::now();
         let mut counters = JobCounters::default();
         counters.start(Some(start), Duration::from_millis(40_300));
-        let rows = counters.add(start + Duration::from_secs(5), work(9), 11).unwrap();
+        let rows = counters.add(start + Duration::from_secs(5), work(9), 11);
         assert_eq!(seconds_and_messages(&rows), [(41, 0), (42, 0), (43, 0), (44, 0), (45, 9)]);
         let mut counters = JobCounters::default();
         counters.start(Some(start), Duration::from_secs(3725));
-        let rows = counters.add(start + Duration::from_secs(60), work(1), 1).unwrap();
+        let rows = counters.add(start + Duration::from_secs(60), work(1), 1);
         assert_eq!(seconds_and_messages(&rows), [(3780, 1)]);
     }
 
@@ -124,7 +121,7 @@ mod tests {
         let start = Instant::now();
         let mut counters = JobCounters::default();
         counters.start(Some(start), Duration::ZERO);
-        let rows = counters.add(start + Duration::from_secs(3725), work(1), 1).unwrap();
+        let rows = counters.add(start + Duration::from_secs(3725), work(1), 1);
         assert_eq!(rows.len(), 3602);
         assert_eq!(seconds_and_messages(&rows[3599..]), [(3600, 0), (3660, 0), (3720, 1)]);
     }

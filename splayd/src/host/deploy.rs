@@ -338,9 +338,7 @@ impl JobHost {
                 Err(error) => tracing::warn!(job = id, %error, "a block of lines is dropped"),
             },
             FromJobd::Work(work) => {
-                if let Some(rows) = job.counters.add(Instant::now(), work, job.live.len()) {
-                    self.report_counters(id, rows);
-                }
+                self.report_counters(id, job.counters.add(Instant::now(), work, job.live.len()));
             }
             FromJobd::Views(views) => self.report_views(id, views),
             FromJobd::Links(loads) => job.link_loads = Some(LinkLoads { job: id.to_owned(), ..loads }),
@@ -413,6 +411,8 @@ impl JobHost {
                 Event::WorkerLost(WorkerLost { job: id.to_owned(), how: how.to_owned() }),
             );
         }
+        // The signal alone would suggest a lack of memory.
+        let how = if job.is_forgotten() { "splayd killed it on the controller's order" } else { how };
         for position in std::mem::take(&mut job.live) {
             let sequence = self.shared.spool().next_number();
             job.ledger.instance_ended(position, sequence);

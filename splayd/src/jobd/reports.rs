@@ -215,6 +215,10 @@ impl ReportWriter {
                     let allowed = u64::from(self.limits.slice_milliseconds);
                     self.report_limit(instance, at, "slice_milliseconds", (allowed, allowed), false);
                 }
+                if error.contains("(error: not enough memory)") {
+                    let allowed = self.limits.max_memory_bytes;
+                    self.report_limit(instance, at, "max_memory_bytes", (allowed, allowed), false);
+                }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
             // Only local runs trace calls.
