@@ -18,7 +18,8 @@ fn verify(name: &str) -> Outcome {
 
 #[test]
 fn connections_keep_their_times() {
-    assert!(replay("same", &[]).ended(0).err.contains("as recorded: "));
+    let said = replay("same", &[]).ended(0).err;
+    assert!(said.contains("as recorded: ") && !said.contains("has changed"), "{said}");
     assert!(verify("same").ended(0).err.contains("every recording is the same"));
 }
 

@@ -56,7 +56,9 @@ impl Setup {
         let sim =
             SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
         let program = Arc::new(Program::load(&sim.world.app)?);
-        if recording::fingerprint(&program) != header.application {
+        if !release::has_earlier_bytecode(&header.version)
+            && recording::fingerprint(&program) != header.application
+        {
             print_status(&format!("{} has changed since it was recorded", sim.world.app.display()));
         }
         if has_earlier_model {

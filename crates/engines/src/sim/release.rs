@@ -15,6 +15,11 @@ pub fn has_earlier_model(version: &str) -> bool {
     numbers.get(..2).is_some_and(|numbers| numbers < &FIRST_WITH_PRESENT_MODEL[..])
 }
 
+/// Whether the release with this version compiled programs to other bytecode, so that their hashes say nothing about a change.
+pub fn has_earlier_bytecode(version: &str) -> bool {
+    version.starts_with("0.1.")
+}
+
 /// Says why runs of such a release can differ. `what` names them.
 pub fn explain(version: &str, what: &str) -> String {
     format!(
