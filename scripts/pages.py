@@ -123,6 +123,8 @@ def look_at_older_jobs(page: Page) -> None:
     expect(page.locator("tbody tr").last).to_contain_text("shown")
     page.get_by_role("link", name="Latest jobs").click()
     expect(page.locator("tbody tr")).to_have_count(100)
+    page.get_by_label("Filter").fill("shown killed")
+    expect(page.locator("tbody tr")).to_have_count(1)
 
 
 def end_job(page: Page) -> None:

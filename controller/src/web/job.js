@@ -36,7 +36,8 @@ function figures(job) {
 /** A cell for each instance. */
 function instances(job, choose) {
   const cell = (member) => {
-    const how = member.state === "ended" ? member.ending ?? "ended" : member.state;
+    const ending = member.failed && member.ending === "finished" ? "failed" : member.ending;
+    const how = member.state === "ended" ? ending ?? "ended" : member.state;
     const title = `${member.position}: ${how.replace("_", " ")} on ${member.splayd_name}, ${member.ip}:${member.port} ${member.detail}`;
     return h("i", { class: how, title, onclick: () => choose(member.position) });
   };
@@ -154,6 +155,7 @@ export async function job(page, id) {
     above([found, found.ended_at == null && Date.now()], () => [
       h("div", { class: "row" }, h("h1", null, found.name || id), state(found.state), h("span", { class: "dim wide" }, found.why), actions(found, page)),
       h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}`),
+      found.submission.exclusive && h("div", { class: "dim" }, "Exclusive: no other job runs on its machines."),
       figures(found), failures(found, choose), instances(found, choose),
     ]);
     // An ended job is drawn some times more, until its last reports and samples are there.

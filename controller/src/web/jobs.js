@@ -6,6 +6,9 @@ import { ago, h, shower, span, state, table } from "./page.js";
 /** Jobs on a page. */
 const SHOWN = 100;
 
+/** A filter searches this many of the latest jobs. */
+const SEARCHED = 5000;
+
 /** While the page is looked at, this often. */
 const EVERY_MS = 1500;
 
@@ -31,26 +34,37 @@ function row(job) {
 
 /** The latest jobs, or those that were submitted before another one. */
 export async function jobs(page, before) {
-  const show = shower(page.main);
-  // One more than shown tells whether there are older ones.
-  const query = { limit: SHOWN + 1, ...(before && { before }) };
-  await often(page, async () => {
-    const [all, health] = await Promise.all([get("/jobs", {}, query), get("/health")]);
-    if (page.signal.aborted) return;
+  const [head, list] = [h("div"), h("div")];
+  const [showHead, show] = [shower(head), shower(list)];
+  const filter = h("input", { type: "search", placeholder: "Filter by name, owner or state", "aria-label": "Filter", class: "wide" });
+  page.main.replaceChildren(head, h("p", { class: "row" }, filter), list);
+  const look = async () => {
+    const wanted = filter.value;
+    const words = wanted.toLowerCase().split(" ").filter(Boolean);
+    // One more than shown tells whether there are older ones.
+    const query = { limit: words.length > 0 ? SEARCHED : SHOWN + 1, ...(before && { before }) };
+    const [latest, health] = await Promise.all([get("/jobs", {}, query), get("/health")]);
+    if (page.signal.aborted || filter.value !== wanted) return;
+    const all = latest.filter((job) => words.every((word) => `${job.id} ${job.name} ${job.owner} ${job.state}`.toLowerCase().includes(word)));
     const found = all.slice(-SHOWN);
     const active = found.some((job) => job.ended_at == null);
     const older = all.length > SHOWN && h("a", { href: `#/jobs?before=${encodeURIComponent(found[0].id)}` }, "Older jobs");
-    // Ages and durations move on while something runs.
-    show([found, active ? Date.now() : Math.round(Date.now() / 30_000), health.splayds_online], () => [
+    showHead(health.splayds_online, () => [
       h("div", { class: "row" }, h("h1", { class: "wide" }, before ? "Older jobs" : "Jobs"),
-        h("span", { class: "dim" }, `${health.splayds_online} splayds online`)),
-      found.length === 0 && before && h("p", null, "No job is older."),
-      found.length === 0 && !before
+        h("span", { class: "dim" }, `${health.splayds_online} ${health.splayds_online === 1 ? "splayd" : "splayds"} online`)),
+    ]);
+    // Ages and durations move on while something runs.
+    show([found, latest.length, active ? Date.now() : Math.round(Date.now() / 30_000)], () => [
+      found.length === 0 && latest.length > 0 && h("p", null, `None of the latest ${latest.length} jobs matches.`),
+      latest.length === 0 && before && h("p", null, "No job is older."),
+      latest.length === 0 && !before
         && h("p", null, "No job yet. ", h("a", { href: "#/submit" }, "Submit one"), ", or type ",
           h("code", null, "splay submit chord -n 50"), "."),
       found.length > 0
         && table(["Job", "State", "Instances", "Why", "Owner", "Submitted", "Ran for"], [...found].reverse().map(row)),
       h("p", { class: "row" }, before && h("a", { href: "#/jobs" }, "Latest jobs"), older),
     ]);
-  });
+  };
+  filter.addEventListener("input", () => page.attempt(look));
+  await often(page, look);
 }

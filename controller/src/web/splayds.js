@@ -16,7 +16,7 @@ function row(splayd) {
   const status = splayd.status;
   const labels = Object.entries(splayd.labels).map(([name, value]) => (value ? `${name}=${value}` : name)).join(" ");
   const lacks = splayd.degraded.length === 0 ? "full"
-    : h("span", { title: splayd.degraded.join("\n") }, `${splayd.degraded.length} parts missing`);
+    : h("span", { title: splayd.degraded.join("\n") }, `${splayd.degraded.length} ${splayd.degraded.length === 1 ? "part" : "parts"} missing`);
   return [
     splayd.name,
     h("span", null, state(splayd.state), splayd.drained && " drained",
