@@ -59,6 +59,8 @@ pub struct Config {
     pub max_etcd_bytes: usize,
     /// Fraction of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
     pub max_exclusive_share: f64,
+    /// Most queued jobs of one user.
+    pub max_queued_jobs: usize,
     /// Seconds between two status messages of a splayd.
     #[serde(deserialize_with = "fields::whole_seconds")]
     pub status_seconds: u32,
@@ -87,6 +89,9 @@ pub struct TimingConfig {
     /// A splayd can be offline for this time before its instances count as lost.
     #[serde(deserialize_with = "fields::seconds")]
     pub offline_grace: f64,
+    /// The same time while most splayds are offline.
+    #[serde(deserialize_with = "fields::seconds")]
+    pub outage: f64,
     /// Time for splayds to deploy a job.
     #[serde(deserialize_with = "fields::seconds")]
     pub deploy: f64,
@@ -139,6 +144,7 @@ impl Default for TimingConfig {
         let seconds = |us: u64| us as f64 / 1e6;
         TimingConfig {
             offline_grace: seconds(t.offline_grace),
+            outage: seconds(t.outage),
             deploy: seconds(t.deploy),
             load: seconds(t.load),
             start_margin: seconds(t.start_margin),
@@ -172,6 +178,7 @@ impl Default for Config {
             max_user_result_bytes: None,
             max_etcd_bytes: 16 << 20,
             max_exclusive_share: 0.5,
+            max_queued_jobs: 10_000,
             status_seconds: 10,
             silence_seconds: 60,
             request_seconds: 300,
@@ -217,6 +224,13 @@ impl Config {
         if self.cert.is_some() != self.key.is_some() {
             return wrong("cert and key go together: give both or neither");
         }
+        let is_url = |url: &String| {
+            ["postgres:", "postgresql:", "sqlite:"].iter().any(|scheme| url.starts_with(scheme))
+        };
+        if !self.database.as_ref().is_none_or(is_url) {
+            // The value can have a password.
+            return wrong("database is not of the form postgres://user:password@host/name");
+        }
         if let Some(url) = self.url.as_ref().filter(|url| !splay_protocol::join::is_controller_url(url)) {
             return wrong(&format!("url `{url}` is not of the form https://host:port"));
         }
@@ -236,6 +250,9 @@ impl Config {
             let share = self.max_exclusive_share;
             return wrong(&format!("max_exclusive_share is {share}: it must be a fraction from 0 to 1"));
         }
+        if self.max_queued_jobs == 0 {
+            return wrong("max_queued_jobs is 0: it must be at least 1");
+        }
         if !(0.0..=36_500.0).contains(&self.retention.days) {
             return wrong(&format!(
                 "retention.days is {}: days from 0 to 36500 are allowed",
@@ -245,6 +262,7 @@ impl Config {
         let t = &self.timing;
         for (name, value) in [
             ("offline_grace", t.offline_grace),
+            ("outage", t.outage),
             ("deploy", t.deploy),
             ("load", t.load),
             ("start_margin", t.start_margin),
@@ -267,6 +285,7 @@ impl Config {
         let t = &self.timing;
         Timing {
             offline_grace: micros(t.offline_grace),
+            outage: micros(t.outage),
             deploy: micros(t.deploy),
             load: micros(t.load),
             start_margin: micros(t.start_margin),

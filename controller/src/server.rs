@@ -50,13 +50,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum ServeError {
     /// The data folder cannot be used.
     #[error("data folder {0}: {1}")]
-    Data(std::path::PathBuf, #[source] io::Error),
+    Data(std::path::PathBuf, io::Error),
     /// Another controller serves the same SQLite database.
     #[error("data folder {0}: in use by another controller")]
     InUse(std::path::PathBuf),
     /// The controller cannot listen on its address.
     #[error("listen on {0}: {1}")]
-    Listen(SocketAddr, #[source] io::Error),
+    Listen(SocketAddr, io::Error),
     /// The certificate cannot be read or issued.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -227,11 +227,15 @@ impl ControllerNode {
         mut stopping: watch::Receiver<bool>,
     ) -> Result<(), ServeError> {
         while tasks.is_none() {
-            tokio::select! {
-                () = tokio::time::sleep(LEADER_CHECK_INTERVAL) => {}
+            let next_attempt = async {
+                tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
+                self.try_lead().await
+            };
+            let attempt = tokio::select! {
+                attempt = next_attempt => attempt,
                 () = wait_for_stop(&mut stopping) => return Ok(()),
-            }
-            match self.try_lead().await {
+            };
+            match attempt {
                 Ok(Some(lock)) => {
                     tracing::info!("takes over");
                     tasks = Some(self.start_leading(lock, stopping.clone()).await?);
@@ -287,6 +291,7 @@ impl ControllerNode {
         tracing::info!(splayds = splayds.len(), jobs = jobs.len(), "state read");
         let mut state = State::new(config.timing(), config.storage_limits(), splayds, jobs, now);
         state.set_exclusive_share(config.max_exclusive_share);
+        state.set_max_queued_jobs(config.max_queued_jobs);
         state.add_past_jobs(store.finished(None, 100_000).await?);
         state.add_stored_jobs(store.stored_jobs().await?);
         let settings = Settings {

@@ -59,3 +59,21 @@ fn ports_beyond_the_last_are_refused() {
         .code(1)
         .stderr(predicate::str::contains("no position 4"));
 }
+
+#[test]
+fn errors_about_the_database_say_their_cause_once_and_no_password() {
+    let folder = tempfile::tempdir().unwrap();
+    let error = |database: &str| {
+        let mut command = cargo_bin_cmd!("splay-controller");
+        command
+            .args(["serve", "--listen", "127.0.0.1:0", "--database", database, "--data"])
+            .arg(folder.path());
+        String::from_utf8(command.output().unwrap().stderr).unwrap()
+    };
+    assert_eq!(
+        error("host=127.0.0.1 user=splay password=secret"),
+        "splay-controller: database is not of the form postgres://user:password@host/name\n"
+    );
+    let missing = error(&format!("sqlite:{}/no/such.db", folder.path().display()));
+    assert_eq!(missing.matches("unable to open").count(), 1, "{missing}");
+}

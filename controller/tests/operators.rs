@@ -209,7 +209,7 @@ async fn a_job_waits_for_machines_that_are_drained_or_restart() {
     let path = format!("/splayds/{}", all[0]["id"].as_str().unwrap());
     client.send(Method::PATCH, &path, Some(json!({ "drained": true }))).await;
     let first = client.submit(job(2, json!({ "factor": 1.0 }))).await;
-    waits(&first, "1 take no new instances").await;
+    waits(&first, "1 takes no new instances").await;
     client.send(Method::PATCH, &path, Some(json!({ "drained": false }))).await;
     controller.job_is(&first, "running").await;
     client.post(&format!("/jobs/{first}/kill"), json!({})).await;
@@ -218,7 +218,7 @@ async fn a_job_waits_for_machines_that_are_drained_or_restart() {
     splayds[0].crash(Duration::from_secs(4));
     until("it is offline", async || client.get("/health").await["splayds_online"] == 1).await;
     let second = client.submit(job(2, json!({ "factor": 1.0 }))).await;
-    waits(&second, "1 are offline").await;
+    waits(&second, "1 is offline").await;
     controller.job_is(&second, "running").await;
     let never = client.submit(job(3, json!({}))).await;
     controller.job_is(&never, "refused").await;
@@ -290,5 +290,32 @@ async fn a_clock_that_is_behind_has_one_sign_everywhere() {
     assert_eq!(client.get("/splayds").await[0]["status"]["clock"], json!([-10_800.0, 0.001]));
     let metrics = client.send(Method::GET, "/metrics", None).await.text();
     assert!(metrics.contains("splay_splayd_clock_ahead_seconds{splayd=\"late\"} -10800\n"), "{metrics}");
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_has_a_limited_number_of_queued_jobs() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = splay_controller::config::Config { max_queued_jobs: 2, ..config(folder.path()) };
+    let controller = Controller::start(settings).await;
+    let _splayds = controller.splayds(1, 1, InstanceBehaviour::forever()).await;
+    let client = &controller.client;
+    client.post("/users", json!({ "name": "ann", "password": "ann-password", "role": "user" })).await;
+    let mut ann = client.clone();
+    ann.login("ann", "ann-password").await;
+    let running = ann.submit(job(1, json!({}))).await;
+    let queued = [ann.submit(job(1, json!({}))).await, ann.submit(job(1, json!({}))).await];
+    for (path, body) in
+        [("/jobs".to_owned(), Some(job(1, json!({})))), (format!("/jobs/{running}/resubmit"), None)]
+    {
+        let refused = ann.send(Method::POST, &path, body).await;
+        assert_eq!(refused.status, 429, "{path}");
+        let reason =
+            "ann has 2 queued jobs, and no more are allowed (the controller's option max_queued_jobs)";
+        assert!(refused.text().contains(reason), "{}", refused.text());
+    }
+    client.submit(job(1, json!({}))).await;
+    ann.post(&format!("/jobs/{}/kill", queued[0]), json!({})).await;
+    ann.submit(job(1, json!({}))).await;
     controller.stop().await;
 }

@@ -82,6 +82,7 @@ impl From<Rejected> for ApiError {
         let code = match &rejected {
             Rejected::NoJob(_) | Rejected::NoSplayd(_) => ErrorCode::NotFound,
             Rejected::Over(..) | Rejected::Online(_) | Rejected::Active(..) => ErrorCode::Conflict,
+            Rejected::QueueFull(..) => ErrorCode::TooMany,
             Rejected::Submission(_) | Rejected::Protocol(_) => ErrorCode::BadRequest,
         };
         ApiError::new(code, rejected.to_string())

@@ -297,6 +297,9 @@ pub fn build() -> Value {
         if *path == "/login" {
             refuse("429", "Too many failed logins");
         }
+        if *method == "post" && (*path == "/jobs" || path.ends_with("/resubmit")) {
+            refuse("429", "The user has too many queued jobs");
+        }
         let mut parameters = if *method == "get" { query(path) } else { Vec::new() };
         for name in path.split(['{', '}']).skip(1).step_by(2) {
             parameters.push(json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string", "minLength": 1 } }));

@@ -6,14 +6,8 @@ use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{JobOrder, Seat as SeatOrder, ShippedFile, ToSplayd, TopologyOrder};
 use splay_protocol::submission::{PlaceOrder, TOPOLOGY_FILE};
 
-use super::exclusive::machines_to_reserve;
+use super::wording::counted;
 use super::*;
-
-/// Time between two looks at a job that waits for a limit of its user.
-const LIMIT_CHECK_INTERVAL: Micros = 600_000_000;
-
-/// Time between two looks at a job that waits for splayds that are away or busy.
-const AWAY_CHECK_INTERVAL: Micros = 10_000_000;
 
 /// A splayd that has been offline for this time is not waited for.
 const RETURN_TIME: Micros = 86_400_000_000;
@@ -28,6 +22,7 @@ impl State {
         mut spec: JobSpec,
         churn: Option<ChurnSchedule>,
     ) -> Result<(), Rejected> {
+        self.check_queue_length(&spec.owner)?;
         let churn = match &spec.submission.churn {
             Some(text) if churn.is_none() => {
                 Some(expand_schedule(text, spec.seed).map_err(Rejected::Submission)?)
@@ -43,13 +38,22 @@ impl State {
             }
         }
         let id = spec.id.clone();
+        let unknown = spec.submission.designated.iter().find(|word| !self.has_splayd(word));
+        let refusal = unknown.map(|word| format!("there is no splayd `{word}`, which is designated"));
         let queued = (spec.submitted_us, id.clone());
         self.jobs.insert(id.clone(), Job::new(spec, JobProgress::new(now), BTreeMap::new(), churn));
         self.queue.insert(queued);
         self.changed.specs.insert(id.clone());
         self.changed.progress.insert(id.clone());
-        self.review_job(now, &id);
+        match refusal {
+            Some(why) => self.set_job_state(now, &id, JobState::Refused, why, None),
+            None => self.review_job(now, &id),
+        }
         Ok(())
+    }
+
+    fn has_splayd(&self, word: &str) -> bool {
+        self.splayds.values().any(|splayd| splayd.state != SplaydState::Revoked && splayd.has_name(word))
     }
 
     /// Checks what a job can do next.
@@ -65,90 +69,6 @@ impl State {
         }
     }
 
-    fn review_queued(&mut self, now: Micros, id: &str) {
-        let job = &self.jobs[id];
-        let submission = &job.spec.submission;
-        let scheduled = submission.scheduled_at.map(micros);
-        let ready_us = scheduled.map_or(job.spec.submitted_us, |at| at.saturating_sub(self.timing.lead));
-        if now < ready_us {
-            let why = format!(
-                "scheduled for {} s from its submission",
-                (scheduled.unwrap_or(0).saturating_sub(job.spec.submitted_us)) / 1_000_000
-            );
-            self.set_job_state(now, id, JobState::Queued, why, Some(ready_us));
-            return;
-        }
-        let give_up = ready_us.max(job.spec.submitted_us).saturating_add(micros(submission.queue_timeout));
-        let first = job.progress.why.is_empty() || job.progress.why.starts_with("scheduled");
-        let strict = submission.strict;
-        let placed = self.place_first_seats(now, id);
-        let job = self.jobs.get_mut(id).expect("it was there above");
-        let overtakable = matches!(placed, Err(PlacementError::Limit(_) | PlacementError::Away(_)));
-        let was_overtakable = std::mem::replace(&mut job.overtakable, overtakable);
-        match &placed {
-            Err(PlacementError::Limit(_) | PlacementError::Away(_)) => job.waits_since = Some(now),
-            Err(PlacementError::Full(_)) if was_overtakable => job.waits_since = Some(now),
-            // After a restart of the controller, the time since its submission counts.
-            Err(PlacementError::Full(_)) => {
-                job.waits_since.get_or_insert(ready_us.max(job.spec.submitted_us));
-            }
-            _ => {}
-        }
-        match placed {
-            Ok(seats) => {
-                let why = format!(
-                    "requested {} seats on {} splayds",
-                    seats.len(),
-                    seats.iter().collect::<BTreeSet<_>>().len()
-                );
-                self.set_job_state(now, id, JobState::Deploying, why, Some(now + self.timing.deploy));
-                self.request_seats(now, id, &seats);
-            }
-            Err(PlacementError::Never(why)) if first || strict => {
-                self.set_job_state(now, id, JobState::Refused, why, None)
-            }
-            Err(PlacementError::Full(why) | PlacementError::Limit(why) | PlacementError::Away(why))
-                if strict =>
-            {
-                self.set_job_state(
-                    now,
-                    id,
-                    JobState::Refused,
-                    format!("{why}; strict jobs do not wait"),
-                    None,
-                );
-            }
-            Err(error) if now >= give_up => {
-                let why =
-                    format!("waited for {} s: {}", now.saturating_sub(ready_us) / 1_000_000, error.why());
-                self.set_job_state(now, id, JobState::QueueTimeout, why, None);
-            }
-            Err(error) => {
-                // Nothing else tells that enough seat-hours lie back for over 30 days, or that machines are less busy.
-                let interval = match error {
-                    PlacementError::Limit(_) => Some(LIMIT_CHECK_INTERVAL),
-                    PlacementError::Away(_) => Some(AWAY_CHECK_INTERVAL),
-                    _ => None,
-                };
-                self.set_job_state(now, id, JobState::Queued, error.why().to_owned(), Some(give_up));
-                self.set_timer(give_up, Timer::Job(id.to_owned()));
-                if let Some(interval) = interval {
-                    // At a multiple, so that several checks set one timer.
-                    self.set_timer((now / interval + 1) * interval, Timer::Job(id.to_owned()));
-                }
-            }
-        }
-    }
-
-    fn place_first_seats(&self, now: Micros, id: &str) -> Result<Vec<String>, PlacementError> {
-        let job = &self.jobs[id];
-        let least = job.instances();
-        let wanted = (f64::from(least) * job.spec.submission.factor).ceil() as u32;
-        let wanted = self.allowed_seats(now, id, least, wanted)?;
-        let reserved = self.reserved_before(now, id)?;
-        self.place(now, id, (least, wanted), &reserved, |request| place_seats(&self.splayds, &request))
-    }
-
     /// Finds splayds for more seats.
     pub(super) fn find_seats(
         &self,
@@ -156,17 +76,8 @@ impl State {
         id: &str,
         seats: u32,
     ) -> Result<Vec<String>, PlacementError> {
-        let none = BTreeSet::new();
+        let none = ReservedSeats::new();
         self.place(now, id, (seats, seats), &none, |request| place_seats(&self.splayds, &request))
-    }
-
-    /// Splayds that must get no new jobs, so that a waiting exclusive job finds them without others.
-    pub(super) fn machines_to_reserve(&self, now: Micros, id: &str) -> BTreeSet<String> {
-        let (none, seats) = (BTreeSet::new(), self.jobs[id].instances());
-        self.place(now, id, (seats, seats), &none, |request| {
-            let limits = request.exclusive.as_ref();
-            limits.map_or_else(BTreeSet::new, |limits| machines_to_reserve(&self.splayds, &request, limits))
-        })
     }
 
     /// Describes what a job needs, and passes it on.
@@ -175,7 +86,7 @@ impl State {
         now: Micros,
         id: &str,
         (least, wanted): (u32, u32),
-        reserved: &BTreeSet<String>,
+        reserved: &ReservedSeats,
         place: impl FnOnce(PlacementRequest<'_>) -> T,
     ) -> T {
         let job = &self.jobs[id];
@@ -223,6 +134,7 @@ impl State {
                 phase: HostPhase::Ordered,
                 worker_lost: false,
                 broken_since: None,
+                lost_positions: BTreeMap::new(),
                 seats: BTreeMap::new(),
             };
             let host = job.hosts.entry(splayd.clone()).or_insert_with(empty);
@@ -373,7 +285,7 @@ impl State {
                 let deadline = now + self.timing.deploy;
                 let job = self.jobs.get_mut(id).expect("it was there above");
                 job.progress.attempts = attempts;
-                let why = format!("requested {missing} seats on other splayds");
+                let why = format!("requested {} on other splayds", counted(missing, "seat"));
                 self.set_job_state(now, id, JobState::Deploying, why, Some(deadline));
                 self.request_seats(now, id, &more);
             }

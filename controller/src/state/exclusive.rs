@@ -9,6 +9,7 @@ use splay_protocol::api::SplaydState;
 use super::matching::Survey;
 use super::placement::{PlacementError, PlacementRequest};
 use super::splayds::Splayd;
+use super::wording::counted;
 use super::{Host, Job, State};
 
 /// The machines that an exclusive job may take.
@@ -57,8 +58,9 @@ pub(super) fn choose_machines<'a>(
     let (least, most) = (request.least, limits.machines);
     if attempt(&idle, 0, u64::MAX).is_none() {
         return Err(never(format!(
-            "exclusive jobs may keep {most} of {} splayds together, which lack the {least} seats that are needed",
-            survey.known.len()
+            "exclusive jobs may keep {most} of {} splayds together, which have no room for {}",
+            survey.known.len(),
+            counted(least, "instance")
         )));
     }
     if attempt(&idle, 0, budget(0)).is_none() {

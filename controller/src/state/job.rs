@@ -237,6 +237,9 @@ pub struct Host {
     /// Time since which all instances here have lost their first thread and send nothing.
     #[serde(skip)]
     pub broken_since: Option<Micros>,
+    /// Positions by seat number when the splayd was lost for being offline. Its instances may still run.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lost_positions: BTreeMap<u32, u32>,
     /// Seats by number.
     pub seats: BTreeMap<u32, Seat>,
 }
@@ -340,6 +343,8 @@ pub struct Job {
     pub updates: MembershipUpdates,
     /// Link loads that the splayds report.
     pub link_loads: SharedLinkLoads,
+    /// Equal for jobs that can be placed under the same conditions.
+    pub kind: u64,
     /// Time since which a queued job waits for seats that others hold.
     pub waits_since: Option<Micros>,
     /// True if it waits for something else than seats: a limit of its user, or splayds that are away. Later jobs may
@@ -380,6 +385,7 @@ impl Job {
             displaced: BTreeMap::new(),
             updates: MembershipUpdates::default(),
             link_loads: SharedLinkLoads::default(),
+            kind: 0,
             waits_since: None,
             overtakable: false,
             broken: false,
@@ -388,6 +394,7 @@ impl Job {
             bad_reports: 0,
         };
         job.rebuild_seat_index();
+        job.kind = super::queue::kind_of(&job);
         job
     }
 

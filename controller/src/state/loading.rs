@@ -7,6 +7,7 @@ use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{JobRef, ToSplayd};
 
 use super::deploy::join_names;
+use super::wording::counted;
 use super::*;
 
 impl State {
@@ -69,7 +70,7 @@ impl State {
         }
         let listed = self.jobs[id].active_hosts().filter(|(_, host)| host.phase == HostPhase::Listed);
         let hosts: Vec<String> = listed.map(|(splayd, _)| splayd.clone()).collect();
-        let why = format!("loading {needed} instances on {} splayds", hosts.len());
+        let why = format!("loading {} on {}", counted(needed, "instance"), counted(hosts.len(), "splayd"));
         self.set_job_state(now, id, JobState::Loading, why, Some(now + self.timing.load));
         self.send_node_lists(id, None);
         for splayd in hosts {
@@ -187,7 +188,7 @@ impl State {
             Some(word) => return self.end_or_wait(now, id, &word),
             None => {
                 let deadline = Some(now + self.timing.deploy);
-                let why = format!("replacing {empty} instances of lost splayds: {lost}");
+                let why = format!("replacing {} of lost splayds: {lost}", counted(empty, "instance"));
                 self.set_job_state(now, id, JobState::Deploying, why, deadline);
                 return self.review_deploying(now, id);
             }

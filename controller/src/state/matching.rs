@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_model::quantity::size_and_limit_text;
 use splay_protocol::api::SplaydState;
 
 use super::job::NativeBuild;
 use super::placement::PlacementRequest;
 use super::splayds::Splayd;
+use super::wording::{counted, singular};
 
 /// Why a splayd does not match. The text follows a number of splayds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,11 +64,19 @@ impl<'a> Survey<'a> {
         if ever == self.fitting.len() as u64 {
             text.push_str(&format!("; {} more needed", least - ever))
         } else {
-            text.push_str(&format!(" with {ever} seats; {} more seats needed", least - ever))
+            text.push_str(&format!(
+                " with {}; {} needed",
+                counted(ever, "seat"),
+                counted(least - ever, "more seat")
+            ))
         }
         let mut reasons: Vec<(&String, &u32)> = self.reasons.iter().collect();
         reasons.sort_by_key(|(_, count)| Reverse(**count));
-        let list: Vec<String> = reasons.iter().take(4).map(|(why, count)| format!("{count} {why}")).collect();
+        let reason = |(why, count): &(&String, &u32)| match count {
+            1 => format!("1 {}", singular(why)),
+            _ => format!("{count} {why}"),
+        };
+        let list: Vec<String> = reasons.iter().take(4).map(reason).collect();
         if !list.is_empty() {
             text.push_str(": ");
             text.push_str(&list.join(", "));
@@ -110,10 +120,12 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         return Some("have not hosted the earlier job".to_owned());
     }
     if let Err(exceeds) = submission.limits.check(&splayd.record.info.maxima) {
-        return Some(format!(
-            "allow at most {} of {}, {} asked for",
-            exceeds.allowed, exceeds.limit, exceeds.asked
-        ));
+        let (asked, allowed) = if exceeds.limit.ends_with("_bytes") {
+            size_and_limit_text(exceeds.asked, exceeds.allowed)
+        } else {
+            (exceeds.asked.to_string(), exceeds.allowed.to_string())
+        };
+        return Some(format!("allow {} up to {allowed}, not {asked}", exceeds.limit));
     }
     let info = &splayd.record.info;
     let names: BTreeSet<&str> = request.spec.native.iter().map(|build| build.name.as_str()).collect();
@@ -131,13 +143,4 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         }
     }
     None
-}
-
-/// Rewrites a reason for several splayds for a single one.
-pub(super) fn singular(why: &str) -> String {
-    let rest = |word: &str, single: &str| why.strip_prefix(word).map(|rest| format!("{single}{rest}"));
-    let found =
-        rest("have ", "it has ").or_else(|| rest("are ", "it is ")).or_else(|| rest("lack ", "it lacks "));
-    let found = found.or_else(|| rest("do ", "it does ")).or_else(|| rest("take ", "it takes "));
-    found.or_else(|| rest("allow ", "it allows ")).unwrap_or_else(|| why.to_owned())
 }

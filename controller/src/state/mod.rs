@@ -4,6 +4,7 @@
 
 mod checked_report;
 mod churn;
+mod claims;
 mod deploy;
 mod exclusive;
 mod finished;
@@ -13,6 +14,7 @@ mod links;
 mod loading;
 mod matching;
 mod membership;
+mod outage;
 mod owners;
 mod placement;
 mod queue;
@@ -27,6 +29,7 @@ mod storage;
 mod tests;
 mod view;
 mod views;
+mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +41,7 @@ pub use job::{ExtraStart, Host, HostPhase, Job, JobProgress, JobSpec, NativeBuil
 pub use links::SharedLinkLoads;
 pub use membership::MembershipUpdates;
 pub use owners::removed_owner;
-pub use placement::{PlacementError, PlacementRequest, place_seats};
+pub use placement::{PlacementError, PlacementRequest, ReservedSeats, place_seats};
 use seat_hours::PastUse;
 pub use seat_hours::UserLimit;
 use splay_model::ListType;
@@ -66,6 +69,8 @@ pub fn micros(seconds: f64) -> Micros {
 pub struct Timing {
     /// A splayd can be offline for this time before its instances count as lost.
     pub offline_grace: Micros,
+    /// The same time while most splayds are offline.
+    pub outage: Micros,
     /// Time for splayds to reserve seats and fetch files.
     pub deploy: Micros,
     /// Time for splayds to load a job.
@@ -90,6 +95,7 @@ impl Default for Timing {
     fn default() -> Self {
         Timing {
             offline_grace: 60_000_000,
+            outage: 3_600_000_000,
             deploy: 30_000_000,
             load: 60_000_000,
             start_margin: 1_000_000,
@@ -210,6 +216,12 @@ pub enum Rejected {
     /// The submission is not valid.
     #[error("{0}")]
     Submission(String),
+    /// A user has this many queued jobs, and may have no more.
+    #[error(
+        "{0} has {1} queued jobs, and no more are allowed (the controller's option max_queued_jobs): \
+         wait until some have started, or end some with `splay kill`"
+    )]
+    QueueFull(String, usize),
     /// The splayd has a session.
     #[error("splayd `{0}` is online: end it there first, or revoke it")]
     Online(String),
@@ -303,9 +315,15 @@ pub struct State {
     splayds: BTreeMap<String, Splayd>,
     /// Offline splayds. They are few, and each job that deploys or loads checks them.
     offline: BTreeSet<String>,
+    /// No splayd is lost before this time, because most splayds were offline a moment ago.
+    outage_until: Micros,
     jobs: BTreeMap<String, Job>,
     /// Queued jobs by time of submission.
     queue: BTreeSet<(Micros, String)>,
+    /// Most queued jobs of one user.
+    max_queued_jobs: usize,
+    /// Time from which a review of the queue tries every kind of job.
+    next_full_review: Micros,
     /// Jobs that each splayd hosts or has to forget.
     hosting: BTreeMap<String, BTreeSet<String>>,
     timers: BTreeSet<(Micros, Timer)>,
@@ -361,8 +379,11 @@ impl State {
             timing,
             offline: offline.map(|splayd| splayd.record.id.clone()).collect(),
             splayds: splayds.into_iter().map(|splayd| (splayd.record.id.clone(), splayd)).collect(),
+            outage_until: 0,
             jobs: BTreeMap::new(),
             queue: BTreeSet::new(),
+            max_queued_jobs: usize::MAX,
+            next_full_review: 0,
             hosting: BTreeMap::new(),
             timers: BTreeSet::new(),
             restarted: BTreeMap::new(),
@@ -389,6 +410,10 @@ impl State {
             }
             if job.progress.state.is_final() {
                 state.timers.insert((now, Timer::Job(id.clone())));
+            } else if job.progress.state == JobState::Queued {
+                let deadline = job.progress.deadline_us.filter(|at| *at > now);
+                state.timers.extend(deadline.map(|at| (at, Timer::Job(id.clone()))));
+                state.timers.insert((now, Timer::Queue));
             } else {
                 let deadline = job.progress.deadline_us.into_iter();
                 let looks = deadline.chain([now, now + state.timing.absent]);
@@ -573,8 +598,9 @@ impl State {
             job.progress.ended_us = Some(now);
             self.storage.job_ended(id, now);
         }
-        if to != JobState::Queued {
-            job.waits_since = None;
+        // Seats that were kept for it are free for later jobs.
+        if to != JobState::Queued && job.waits_since.take().is_some() {
+            self.review_queue_soon(now);
         }
         if to == JobState::Queued {
             self.queue.insert(queued)

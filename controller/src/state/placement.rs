@@ -12,8 +12,15 @@ use splay_model::seed::SplitMix64;
 use super::Micros;
 use super::exclusive::{ExclusiveLimits, choose_machines};
 use super::job::JobSpec;
-use super::matching::{Mismatch, Survey, mismatch, singular};
+use super::matching::{Mismatch, Survey, mismatch};
 use super::splayds::Splayd;
+use super::wording::singular;
+
+/// Numbers of seats that are kept free for earlier jobs, by splayd.
+pub type ReservedSeats = BTreeMap<String, u32>;
+
+/// Reserved seats of a splayd that is kept for an exclusive job.
+pub(super) const WHOLE_MACHINE: u32 = u32::MAX;
 
 /// Request for seats.
 #[derive(Debug)]
@@ -32,8 +39,8 @@ pub struct PlacementRequest<'a> {
     pub same: Option<&'a [String]>,
     /// True if the mandatory splayds must get seats in this call.
     pub mandatory: bool,
-    /// Splayds that are kept free for exclusive jobs that come first.
-    pub reserved: &'a BTreeSet<String>,
+    /// Seats that the job must leave free.
+    pub reserved: &'a ReservedSeats,
     /// For an exclusive job: what it may take.
     pub exclusive: Option<ExclusiveLimits>,
     /// Splayds that went offline before this time will not come back.
@@ -52,12 +59,13 @@ impl PlacementRequest<'_> {
     /// Seats of a splayd that the job can take now.
     pub(super) fn free(&self, splayd: &Splayd) -> u32 {
         let kept = splayd.kept_for.as_ref().is_some_and(|job| *job != self.spec.id);
-        let others = self.exclusive.is_some() && splayd.used > self.held_on(splayd);
-        if kept || others || self.reserved.contains(&splayd.record.id) {
-            0
-        } else {
-            self.most(splayd, splayd.free_seats())
-        }
+        let reserved = self.reserved_on(splayd);
+        let others = self.exclusive.is_some() && (splayd.used > self.held_on(splayd) || reserved > 0);
+        if kept || others { 0 } else { self.most(splayd, splayd.free_seats().saturating_sub(reserved)) }
+    }
+
+    fn reserved_on(&self, splayd: &Splayd) -> u32 {
+        self.reserved.get(&splayd.record.id).copied().unwrap_or(0)
     }
 
     fn held_on(&self, splayd: &Splayd) -> u32 {
@@ -120,9 +128,10 @@ pub fn place_seats(
     if free < least {
         let of = format!("{} of {} splayds match", fitting.len(), survey.known.len());
         let kept =
-            |splayd: &&&Splayd| splayd.kept_for.is_some() || request.reserved.contains(&splayd.record.id);
+            |splayd: &&&Splayd| splayd.kept_for.is_some() || request.reserved_on(splayd) == WHOLE_MACHINE;
         let kept = match fitting.iter().filter(kept).count() {
             0 => String::new(),
+            1 => "; 1 of them is kept for an exclusive job".to_owned(),
             kept => format!("; {kept} of them are kept for exclusive jobs"),
         };
         return Err(PlacementError::Full(format!(
@@ -147,9 +156,9 @@ fn missing_mandatory(survey: &Survey<'_>, request: &PlacementRequest<'_>) -> Opt
         let mismatch = mismatch(splayd, request);
         let why = singular(mismatch.as_ref().map(Mismatch::why).unwrap_or_default());
         return Some(if named(&survey.away, word) {
-            PlacementError::Away(format!("splayd `{word}` must take part, and {why}"))
+            PlacementError::Away(format!("splayd `{word}` must take part, and it {why}"))
         } else {
-            PlacementError::Never(format!("splayd `{word}` must take part and does not match: {why}"))
+            PlacementError::Never(format!("splayd `{word}` must take part and does not match: it {why}"))
         });
     }
     None
@@ -269,7 +278,7 @@ mod tests {
                 excluded: &excluded,
                 same: None,
                 mandatory: true,
-                reserved: &excluded,
+                reserved: &held,
                 exclusive,
                 gone_before: 5,
             },
@@ -352,7 +361,7 @@ mod tests {
         (splayd.state, splayd.record.since_us) = (SplaydState::Offline, 9);
         all.get_mut("s002").unwrap().record.drained = true;
         let why =
-            "1 of 3 splayds match with 2 seats; 4 more seats needed: 1 are offline, 1 take no new instances";
+            "1 of 3 splayds match with 2 seats; 4 more seats needed: 1 is offline, 1 takes no new instances";
         assert_eq!(placed(&all, ask(6), 1), Err(PlacementError::Away(why.to_owned())));
         let Err(PlacementError::Never(_)) = placed(&all, ask(7), 1) else { panic!("seven never fit") };
         // The one that is offline could not take part if it were there.
@@ -373,7 +382,7 @@ mod tests {
         // Each instance has a splayd of its own, unless that would be too many.
         assert_eq!(place(&all, 3, limits), Ok((3, 3)));
         assert_eq!(place(&all, 20, limits), Ok((20, 5)));
-        let why = "exclusive jobs may keep 5 of 10 splayds together, which lack the 21 seats that are needed";
+        let why = "exclusive jobs may keep 5 of 10 splayds together, which have no room for 21 instances";
         assert_eq!(place(&all, 21, limits), Err(PlacementError::Never(why.to_owned())));
         // Every seat of them counts for its user.
         assert_eq!(place(&all, 3, ExclusiveLimits { seats: Some(8), ..limits }), Ok((3, 2)));
@@ -408,7 +417,7 @@ mod tests {
         let mut chosen = placed(&all, submission.clone(), 1).unwrap();
         chosen.sort();
         assert_eq!(chosen, ["s001", "s001", "s002", "s002"]);
-        let why = "2 of 4 splayds match with 4 seats; 1 more seats needed: 2 are not among those designated";
+        let why = "2 of 4 splayds match with 4 seats; 1 more seat needed: 2 are not among those designated";
         assert_eq!(
             placed(&all, Submission { instances: 5, ..submission }, 1),
             Err(PlacementError::Never(why.to_owned()))

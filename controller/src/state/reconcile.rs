@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use splay_protocol::api::JobState;
 use splay_protocol::session::{JobRef, Phase, ToSplayd};
 
+use super::outage::JOB_ENDED;
 use super::*;
 
 impl State {
@@ -56,12 +57,13 @@ impl State {
         self.skip_missing_reports(now, splayd, first_report.min(MAX_NUMBER));
         let hosted: HashMap<String, HostedJob> = jobs.into_iter().map(|job| (job.job.clone(), job)).collect();
         let ours = self.hosting.get(splayd).cloned().unwrap_or_default();
-        for id in hosted.keys().filter(|id| !ours.contains(*id)) {
-            self.send(splayd, ToSplayd::Forget(JobRef { job: id.clone() }));
+        for there in hosted.values().filter(|there| !ours.contains(&there.job)) {
+            self.dismiss(splayd, there, JOB_ENDED);
         }
         let mut gone = BTreeMap::new();
         for id in &ours {
             let there = hosted.get(id);
+            self.take_back(now, id, splayd, there);
             let Some(job) = self.jobs.get_mut(id) else { continue };
             let state = job.progress.state;
             let Some(host) = job.hosts.get_mut(splayd) else { continue };
@@ -69,10 +71,11 @@ impl State {
                 (HostPhase::Released, None) => {
                     self.hosting.get_mut(splayd).map(|jobs| jobs.remove(id));
                 }
-                (HostPhase::Released | HostPhase::Lost, _) => {
-                    self.send(splayd, ToSplayd::Forget(JobRef { job: id.clone() }));
+                (HostPhase::Released | HostPhase::Lost, Some(there)) => {
+                    let reason = if state.is_final() { JOB_ENDED } else { "it was replaced" };
+                    self.dismiss(splayd, there, reason);
                 }
-                (HostPhase::Done, _) => {}
+                (HostPhase::Lost, None) | (HostPhase::Done, _) => {}
                 (HostPhase::Ordered | HostPhase::Deployed, None) if state == JobState::Deploying => {
                     host.phase = HostPhase::Ordered;
                     host.seats.values_mut().for_each(|seat| seat.port = 0);
@@ -172,18 +175,25 @@ impl State {
     pub(super) fn offline_too_long(&mut self, now: Micros, id: &str) {
         self.give_up_lost_jobs(now, id);
         let grace = self.timing.offline_grace;
-        let Some(splayd) = self.splayds.get_mut(id) else { return };
+        let Some(splayd) = self.splayds.get(id) else { return };
         if splayd.state != SplaydState::Offline || splayd.record.since_us + grace > now {
             return;
         }
-        splayd.state = SplaydState::Lost;
+        let since = splayd.record.since_us.max(self.began);
+        if let Some(until) = self.wait_for_outage(now, since) {
+            return self.set_timer(until, Timer::Splayd(id.to_owned()));
+        }
+        self.splayds.get_mut(id).expect("it was there above").state = SplaydState::Lost;
         self.offline.remove(id);
         self.actions.push(Action::Availability(id.to_owned(), now, SplaydState::Lost));
         self.changed.splayds.insert(id.to_owned());
-        self.lose_all_jobs(now, id, &format!("it was offline for more than {} s", grace / 1_000_000));
+        // Whole intervals, because a timer can be late.
+        let waited = now.saturating_sub(since);
+        let seconds = (waited - waited.checked_rem(grace).unwrap_or(0)) / 1_000_000;
+        self.lose_offline_hosts(now, id, &format!("it was offline for more than {seconds} s"));
     }
 
-    fn lose_all_jobs(&mut self, now: Micros, splayd: &str, why: &str) {
+    pub(super) fn lose_all_jobs(&mut self, now: Micros, splayd: &str, why: &str) {
         for id in self.hosting.get(splayd).cloned().unwrap_or_default() {
             let active = self
                 .jobs

@@ -3,6 +3,7 @@
 use splay_protocol::api::{InstanceState, JobState, thread_deaths};
 use splay_protocol::session::{Ending, StartOrder, StopOrder, ToSplayd};
 
+use super::wording::counted;
 use super::*;
 
 /// Time for which the instances of a broken job must have sent nothing.
@@ -52,7 +53,7 @@ impl State {
         let limit = job.spec.submission.max_time;
         let end = start.saturating_add(micros(limit));
         if job.progress.state == JobState::Starting && now >= start {
-            let why = format!("{} instances were ordered to start together", self.initial_count(id));
+            let why = format!("the splayds start {}", counted(self.initial_count(id), "instance"));
             self.set_job_state(now, id, JobState::Running, why, Some(end));
         }
         if self.jobs[id].progress.state != JobState::Running {
@@ -173,7 +174,7 @@ impl State {
         list.extend(thread_deaths(job.progress.thread_errors));
         let all_lost = counts.get("lost") == Some(&total);
         let state = if all_lost && total > 0 { JobState::Failed } else { JobState::Ended };
-        Outcome(state, format!("{total} instances: {}", list.join(", ")))
+        Outcome(state, format!("{}: {}", counted(total, "instance"), list.join(", ")))
     }
 
     pub(super) fn kill(
@@ -232,7 +233,7 @@ impl State {
         let known = job.progress.outcome.clone();
         let Outcome(state, mut why) = known.unwrap_or(Outcome(JobState::Killed, job.progress.why.clone()));
         if left > 0 {
-            why.push_str(&format!("; {left} splayds have not reported their end"));
+            why.push_str(&format!("; {} did not report the end", counted(left, "splayd")));
         }
         self.set_job_state(now, id, state, why, None);
     }

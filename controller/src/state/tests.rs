@@ -1,8 +1,10 @@
 //! Tests the state machine with simulated splayds that execute their orders at once.
 
 mod bookkeeping;
+mod claims;
 mod links;
 mod loss;
+mod outage;
 mod queue;
 mod reports;
 
@@ -340,7 +342,7 @@ fn jobs_wait_for_a_full_testbed_unless_they_are_strict() {
     sim.submit("large", ask(5));
     assert_eq!(
         sim.job("large"),
-        (JobState::Refused, "2 of 2 splayds match with 4 seats; 1 more seats needed")
+        (JobState::Refused, "2 of 2 splayds match with 4 seats; 1 more seat needed")
     );
     sim.sleep(2.0);
     sim.finish("first");
@@ -398,10 +400,6 @@ fn a_lost_splayd_ends_its_instances_and_not_the_job() {
     sim.sleep(31.0);
     let summary = sim.state.job_summary(&sim.state.jobs()["j"]);
     assert_eq!((summary.state, summary.running, summary.failed), (JobState::Running, 2, 1));
-    // The splayd returns with the job and gets the order to forget it.
-    sim.messages.clear();
-    sim.connect("s1", vec![HostedJob { job: "j".into(), phase: Phase::Running, last_step: 0 }]);
-    assert_eq!(sim.messages, [("s1".to_owned(), ToSplayd::Forget(JobRef { job: "j".into() }))]);
     sim.finish("j");
     assert_eq!(sim.job("j"), (JobState::Ended, "3 instances: 2 finished, 1 lost"));
 }

@@ -39,6 +39,7 @@ pub fn config(data: &Path) -> Config {
         listen: "127.0.0.1:0".parse().unwrap(),
         timing: TimingConfig {
             offline_grace: 3.0,
+            outage: 60.0,
             deploy: 5.0,
             load: 10.0,
             start_margin: 0.3,

@@ -7,7 +7,7 @@ fn job(instances: u32, max_time: f64) -> Submission {
 }
 
 impl Simulation {
-    fn submit_for(&mut self, owner: &str, id: &str, submission: Submission) {
+    pub(super) fn submit_for(&mut self, owner: &str, id: &str, submission: Submission) {
         let spec = JobSpec { owner: owner.to_owned(), submitted_us: self.now, ..spec(id, submission) };
         self.apply(Input::Submit(Box::new(spec), None));
         self.sleep(2.0);
@@ -18,7 +18,7 @@ impl Simulation {
         (progress.state, &progress.why)
     }
 
-    fn end(&mut self, id: &str) {
+    pub(super) fn end(&mut self, id: &str) {
         self.apply(Input::Kill { job: id.to_owned(), reason: String::new(), grace_us: None });
         self.sleep(60.0);
     }
@@ -140,7 +140,7 @@ fn an_exclusive_job_that_waits_for_long_gets_machines_and_leaves_the_others() {
     assert_eq!(state, JobState::Queued, "{why}");
     sim.submit_for("eve", "c", long(1));
     let (state, why) = sim.state_of("c");
-    assert!(state == JobState::Queued && why.ends_with("1 of them are kept for exclusive jobs"), "{why}");
+    assert!(state == JobState::Queued && why.ends_with("1 of them is kept for an exclusive job"), "{why}");
     sim.end("a");
     assert_eq!((sim.state_of("x").0, sim.state_of("c").0), (JobState::Running, JobState::Running));
     let kept: u32 = sim.state.kept_seats(&sim.state.jobs()["x"]);
@@ -158,7 +158,7 @@ fn a_job_whose_machine_restarts_before_the_start_waits_for_it() {
     sim.apply(Input::Disconnected("s1".into()));
     sim.sleep(11.0);
     let (state, why) = sim.job("j");
-    assert!(state == JobState::Queued && why.contains("1 are offline"), "{why}");
+    assert!(state == JobState::Queued && why.contains("1 is offline"), "{why}");
     assert_eq!(sim.used(), 0);
     sim.never_loading.clear();
     sim.sleep(100.0);
@@ -200,7 +200,7 @@ fn the_only_machine_is_for_all_unless_an_administrator_wants_it() {
     let mut sim = Simulation::new(1, 2);
     sim.state.set_exclusive_share(0.5);
     sim.submit_for("ann", "a", Submission { exclusive: true, ..job(1, 600.0) });
-    let why = "exclusive jobs may keep 0 of 1 splayds together, which lack the 1 seats that are needed";
+    let why = "exclusive jobs may keep 0 of 1 splayds together, which have no room for 1 instance";
     assert_eq!(sim.state_of("a"), (JobState::Refused, why));
     let submission = Submission { exclusive: true, ..job(1, 600.0) };
     let spec = JobSpec { by_admin: true, submitted_us: sim.now, ..spec("b", submission) };

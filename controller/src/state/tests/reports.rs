@@ -131,7 +131,7 @@ fn a_machine_with_a_full_disk_gets_no_job_and_the_user_sees_why() {
     let hosts: Vec<&String> = sim.state.jobs()["j"].hosts.keys().collect();
     assert_eq!(hosts, ["s2"]);
     sim.submit("k", Submission { factor: 1.0, ..ask(3) });
-    assert!(sim.job("k").1.contains("1 have a full disk"), "{:?}", sim.job("k"));
+    assert!(sim.job("k").1.contains("1 has a full disk"), "{:?}", sim.job("k"));
     assert!(sim.state.splayd_view(&sim.state.splayds()["s1"]).status.unwrap().disk_full);
 }
 

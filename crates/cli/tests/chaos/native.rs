@@ -67,7 +67,7 @@ fn a_library_comes_through_the_controller_and_runs_where_it_is_allowed() {
         outcome.err
     };
     let why = refused(&["tiny.math", "--splayd", "splayd-2"]);
-    let reason = "1 do not allow the native library tiny.math (native_libraries)";
+    let reason = "1 does not allow the native library tiny.math (native_libraries)";
     assert!(why.contains(reason), "{why}");
     let why = refused(&["tiny.maths"]);
     assert!(why.contains("there is no library `tiny.maths`"), "{why}");

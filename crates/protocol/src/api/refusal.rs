@@ -37,7 +37,7 @@ pub enum ErrorCode {
     Conflict,
     /// 413: the body is too long.
     TooLarge,
-    /// 429: too many attempts; the message has the time to wait.
+    /// 429: too many failed logins or queued jobs; the message says how long to wait.
     TooMany,
     /// 500: a fault of the controller; its log has more.
     Internal,
