@@ -209,6 +209,47 @@ fn all_engines_write_the_same_tables() {
 }
 
 #[test]
+fn the_experiment_of_the_guide_runs_on_all_engines() {
+    let workspace = Workspace::new();
+    let read =
+        |name: &str| std::fs::read_to_string(app(&format!("docs/guide/code/experiment/{name}"))).expect(name);
+    for name in ["gossip.lua", "figures.lua"] {
+        workspace.write(name, &read(name));
+    }
+    // Smaller and shorter, and without the loss that only a simulation has.
+    let mut experiment = read("gossip.toml");
+    for (from, to) in [
+        ("1-10", "1"),
+        ("[100, 1000]", "[10]"),
+        ("instances = 1000", "instances = 10"),
+        ("from 10s to 30s", "from 1s to 3s"),
+        ("40s", "5s"),
+        ("loss = [\"0%\", \"5%\"]", ""),
+        ("loss = \"5%\", ", ""),
+        ("\"push\", \"rumor\", ", ""),
+    ] {
+        assert!(experiment.contains(from), "{from}");
+        experiment = experiment.replace(from, to);
+    }
+    let engines = ["sim", "run", "testbed"];
+    for engine in engines {
+        workspace.write(&format!("{engine}.toml"), &experiment.replace("\"sim\"", &format!("\"{engine}\"")));
+    }
+    inside(&workspace, 2, "for name in sim run testbed; do splay experiment run $name.toml; done").ended(0);
+    for engine in engines {
+        let table = workspace.read(&format!("runs/experiments/{engine}/runs.csv"));
+        let mut reader = csv::Reader::from_reader(table.as_bytes());
+        let starts = |row: csv::Result<BTreeMap<String, String>>| {
+            let row = row.expect("a row");
+            assert!(row["delivery"].parse::<f64>().is_ok_and(|delivery| delivery > 0.0), "{table}");
+            (row["churn"].clone(), row["started.count"].parse().expect("a number"))
+        };
+        let starts: BTreeMap<String, f64> = reader.deserialize().map(starts).collect();
+        assert_eq!((starts["none"], starts["storm"]), (10.0, 13.0), "{engine}: {table}");
+    }
+}
+
+#[test]
 fn a_job_of_broken_instances_ends_by_itself() {
     let workspace = Workspace::new();
     workspace.write(

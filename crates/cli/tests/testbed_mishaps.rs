@@ -22,7 +22,7 @@ fn a_job_that_lost_its_threads_is_no_success() {
     );
     assert!(outcome.out.contains("status 1\n"), "{outcome:#?}");
     assert!(!outcome.out.contains("3 finished"), "{outcome:#?}");
-    let ended = |line: &&str| line.contains(" finished ") && line.ends_with("a thread died of an error");
+    let ended = |line: &&str| line.contains(" failed ") && line.ends_with("a thread died of an error");
     assert_eq!(outcome.out.lines().filter(ended).count(), 3, "{outcome:#?}");
 }
 
@@ -62,6 +62,31 @@ fn no_instance_counts_twice_after_a_splayd_has_crashed() {
     let live = |row: &serde_json::Value| row["live"].as_u64().expect("a number");
     let live: Vec<u64> = read("counters.json").as_array().expect("rows").iter().map(live).collect();
     assert!(live.len() > 10 && live.iter().all(|live| *live <= 6) && live.contains(&6), "{live:?}");
+}
+
+#[test]
+fn counters_have_the_seconds_before_a_crash() {
+    let workspace = Workspace::with(
+        "require 'splay.base' events.run(function() events.sleep(2.7) print('late') events.sleep(4) end)",
+    );
+    let script = "\
+        id=$(splay submit app.lua -n 4 --detach)\n\
+        until [ $(splay logs $id | grep -c late) = 4 ]; do sleep 0.1; done\n\
+        kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
+        splay logs $id -f > /dev/null\n\
+        splay job $id --counters --json > counters.json\n";
+    inside(&workspace, 2, script).ended(0);
+    let rows: serde_json::Value = serde_json::from_str(&workspace.read("counters.json")).expect("JSON");
+    assert_eq!([&rows[0]["live"], &rows[1]["live"], &rows[5]["live"]], [4, 4, 2], "{rows:#}");
+}
+
+#[test]
+fn a_thread_that_lacks_memory_names_the_limit() {
+    let source =
+        "require 'splay.base' events.run(function() local t = {} for n = 1, 1e9 do t[n] = { n } end end)";
+    let outcome =
+        inside(&Workspace::with(source), 1, "splay submit app.lua --max-memory 8MB --wait").ended(1);
+    assert!(outcome.err.contains("instance 1 met max_memory_bytes"), "{outcome:#?}");
 }
 
 /// Gives a testbed an `/etc` of its own. Another file takes the place of `/etc/hosts` while a job runs.
@@ -108,4 +133,17 @@ fn a_local_testbed_outlives_a_revoked_splayd() {
     let script = "splay node $(splay nodes | awk 'NR == 2 { print $1 }') --revoke; sleep 5; splay submit epidemic -n 2 --wait";
     let outcome = inside(&Workspace::new(), 2, script).ended(0);
     assert!(outcome.err.contains("it stays stopped"), "{outcome:#?}");
+}
+
+#[test]
+fn the_name_of_a_revoked_machine_that_has_joined_again_means_the_new_splayd() {
+    let script = "\
+        splay node splayd-2 --revoke\n\
+        splay join-tokens add > token\n\
+        splayd run --join @token --name splayd-2 --data-directory again 2> again.log &\n\
+        trap 'kill $!' EXIT\n\
+        until splay nodes | grep -q 'splayd-2 .*online'; do sleep 0.1; done\n\
+        splay node splayd-2 --json\n";
+    let outcome = inside(&Workspace::new(), 2, script).ended(0);
+    assert!(outcome.out.contains("\"state\": \"online\""), "{outcome:#?}");
 }

@@ -396,6 +396,8 @@ fn state_of(member: &Instance) -> String {
         (InstanceState::Running, _) => "running",
         (InstanceState::Ended, None) => "ended",
         (InstanceState::Ended, Some(ending)) => match ending {
+            // Threads of it have died.
+            Ending::Finished if member.failed => "failed",
             Ending::Finished => "finished",
             Ending::ExitCode => "exit status",
             Ending::Error => "error",

@@ -247,6 +247,10 @@ fn find(client: &Client, wanted: &str) -> Result<Splayd, Failure> {
     if named.is_empty() {
         named = all.iter().filter(|splayd| splayd.name == wanted).collect();
     }
+    // A revoked machine that joins again has a second entry.
+    if named.iter().any(|splayd| splayd.state != SplaydState::Revoked) {
+        named.retain(|splayd| splayd.state != SplaydState::Revoked);
+    }
     match named.as_slice() {
         [one] => Ok((*one).clone()),
         [] => Err(Failure::NotFound(format!("no splayd `{wanted}` (see `splay nodes`)"))),

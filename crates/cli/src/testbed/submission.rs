@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::churn::{load, read, read_toml_file};
+use splay_engines::input::churn::{Origin, interpret, read, read_toml_file, warn};
 use splay_engines::input::network_options::{check_sites, load_topology};
+use splay_engines::input::scenario::initial_instances;
 use splay_model::churn;
 use splay_model::topology::Generator;
 use splay_protocol::submission::Submission;
@@ -133,13 +134,8 @@ pub fn collect_options(
     flags.read(&mut draft)?;
     file = draft.churn_file.take().map(PathBuf::from).or(file);
     topology = draft.topology_file.take().or(topology);
-    if let Some(file) = file {
-        let text = read(&file)?;
-        // Errors are reported here with their line, before the controller would reject the file.
-        let settings = churn::ExpandOptions::default();
-        let loaded = load(&file, &settings)?;
-        splay_engines::input::churn::warn(&file, &loaded.warnings);
-        draft.set_churn(text);
+    if let Some(file) = &file {
+        draft.set_churn(read(file)?);
     }
     if !arguments.is_empty() {
         draft.set("arguments", &Value::List(arguments.to_vec())).expect("any list will do");
@@ -150,6 +146,12 @@ pub fn collect_options(
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
+    if let Some(text) = submission.churn.take() {
+        let file = file.as_deref().unwrap_or(Path::new("churn"));
+        let has_option = flags.0.iter().any(|(name, _)| *name == "instances");
+        let initial = initial_instances(Some(file), submission.instances).filter(|_| has_option);
+        submission.churn = Some(complete_churn(file, text, initial)?);
+    }
     if let Some(topology) = topology {
         // As for churn.
         let churn = submission.churn.is_some();
@@ -159,6 +161,25 @@ pub fn collect_options(
         submission.topology = Some(loaded.topology.to_text());
     }
     Ok(JobRequest { submission, native })
+}
+
+/// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and
+/// jobs that they have stored, take the nodes from the churn alone.
+fn complete_churn(file: &Path, text: String, initial: Option<u32>) -> Result<String, Failure> {
+    let expanded = interpret(&text, initial, &churn::ExpandOptions::default());
+    let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
+    warn(file, &expanded.warnings);
+    match (initial, expanded.origin) {
+        (Some(nodes), Origin::Script { .. }) => return Ok(format!("at 0s join {nodes}\n{text}")),
+        (Some(_), Origin::Trace) => {
+            print_status(&format!(
+                "note: {}: a trace has its own nodes, so -n has no effect",
+                file.display()
+            ));
+        }
+        (None, _) => {}
+    }
+    Ok(text)
 }
 
 /// A topology that a file names: the description of a generated one, or a path.
@@ -233,6 +254,32 @@ mod tests {
             (vec!["-v".to_owned()], Some("0 10\n5\n".to_owned()))
         );
         assert_eq!(submission.filters.near.unwrap().longitude, -7.0);
+    }
+
+    #[test]
+    fn a_script_of_churn_finds_the_nodes_of_the_option() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("storm.churn");
+        let churn = |header: &str, script: &str, words: &[&str]| {
+            std::fs::write(&file, script).unwrap();
+            let source = format!(
+                "--[[ BEGIN SPLAY RESOURCES RESERVATION\n{header}\nEND SPLAY RESOURCES RESERVATION ]]"
+            );
+            let flags = flags(&[words, &["--churn", file.to_str().unwrap()]].concat());
+            collect_options(Path::new("a.lua"), source.as_bytes(), None, &flags, &[])
+                .map(|job| job.submission.churn.unwrap())
+        };
+        let storm = "seed 3\nfrom 1s to 2s const churn 30%\n";
+        let sent = churn("", storm, &["-n", "8"]).unwrap();
+        let trace = |text, initial| interpret(text, initial, &churn::ExpandOptions::default()).unwrap().trace;
+        assert_eq!(
+            trace(&sent, None),
+            trace(storm, Some(8)),
+            "the controller expands it as `splay sim` does"
+        );
+        assert_eq!(churn("instances 5", "at 0s join 3\n", &[]).unwrap(), "at 0s join 3\n");
+        let error = churn("", "at 1s leave 1\nat 2s jion 1\n", &["-n", "8"]).unwrap_err().to_string();
+        assert!(error.contains("storm.churn:2:"), "{error}");
     }
 
     #[test]
