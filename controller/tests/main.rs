@@ -19,4 +19,5 @@ mod retention;
 mod sessions;
 mod standby;
 mod storage;
+mod takeover;
 mod upkeep;
