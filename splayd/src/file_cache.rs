@@ -1,5 +1,5 @@
 //! Cache of job files, by SHA-256. It checks each file, keeps it between jobs, and limits the total
-//! size.
+//! size. It gives way when the disk is short.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -10,6 +10,11 @@ use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 use splay_protocol::session::{FilePart, ShippedFile};
+
+use crate::status::Disk;
+
+/// The cache keeps no file while less space is free, or less than this part of a small disk. Instances need the space more.
+const AMPLE_FREE_BYTES: (u64, u64) = (1 << 30, 2);
 
 /// Result of adding a part to the cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +113,10 @@ impl FileCache {
     pub fn copy_to(&self, files: &[ShippedFile], folder: &Path) -> io::Result<()> {
         for shipped in files {
             let to = folder.join(&shipped.path);
+            // The job gets more seats, and the cache may have deleted the file since.
+            if to.metadata().is_ok_and(|placed| placed.len() == shipped.bytes) {
+                continue;
+            }
             if let Some(parent) = to.parent() {
                 std::fs::create_dir_all(parent)?;
             }
@@ -120,25 +129,59 @@ impl FileCache {
         Ok(())
     }
 
-    /// Deletes the least recently used files until the cache fits its limit. Never deletes `needed`
-    /// files.
-    pub fn trim(&self, needed: &BTreeSet<String>) -> io::Result<()> {
+    /// Makes room for the files of a new job; false: the disk has none. The files take space in the cache and in the job's
+    /// folder. So when the cache has given way, as much as they take stays free for other jobs.
+    pub fn make_room(&mut self, files: &[ShippedFile], waiting: &[&ShippedFile]) -> io::Result<bool> {
+        let all = || files.iter().chain(waiting.iter().copied());
+        let bytes = all().fold(0_u64, |sum, file| sum.saturating_add(file.bytes.saturating_mul(2)));
+        self.trim(&all().map(|file| file.sha256.clone()).collect(), bytes)?;
+        let cached: BTreeMap<&String, u64> = files
+            .iter()
+            .filter(|file| self.path(&file.sha256).is_file())
+            .map(|file| (&file.sha256, file.bytes))
+            .collect();
+        let missing = bytes.saturating_sub(cached.values().sum());
+        Ok(Disk::of(&self.folder).is_none_or(|disk| disk.has_room_for(missing)))
+    }
+
+    /// True if [`FileCache::trim`] has work although no file has arrived.
+    pub fn is_trim_due(&self) -> bool {
+        !self.downloads.is_empty() || self.lacking_bytes(0) > 0
+    }
+
+    /// Bytes that the disk lacks to have ample space beside `more` bytes.
+    fn lacking_bytes(&self, more: u64) -> u64 {
+        Disk::of(&self.folder).map_or(0, |disk| {
+            let ample = AMPLE_FREE_BYTES.0.min(disk.total / AMPLE_FREE_BYTES.1);
+            ample.saturating_add(more).saturating_sub(disk.free)
+        })
+    }
+
+    /// Deletes the least recently used files until the cache fits its limit, and the disk has ample space beside `more`
+    /// bytes. Ends the transfers that no job waits for. Never deletes `needed` files.
+    pub fn trim(&mut self, needed: &BTreeSet<String>, more: u64) -> io::Result<()> {
+        self.downloads.retain(|sha256, _| needed.contains(sha256));
         let mut unneeded: Vec<(SystemTime, u64, PathBuf)> = Vec::new();
         for entry in std::fs::read_dir(&self.folder)?.flatten() {
-            let metadata = entry.metadata()?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            if !name.ends_with(".part") && !needed.contains(&name) {
-                unneeded.push((metadata.modified()?, metadata.len(), entry.path()));
+            match name.strip_suffix(".part") {
+                Some(sha256) if !needed.contains(sha256) => std::fs::remove_file(entry.path())?,
+                None if !needed.contains(&name) => {
+                    let metadata = entry.metadata()?;
+                    unneeded.push((metadata.modified()?, metadata.len(), entry.path()));
+                }
+                _ => {}
             }
         }
         unneeded.sort();
-        let mut bytes: u64 = unneeded.iter().map(|(_, bytes, _)| bytes).sum();
+        let bytes: u64 = unneeded.iter().map(|(_, bytes, _)| bytes).sum();
+        let mut excess = bytes.saturating_sub(self.max_bytes).max(self.lacking_bytes(more));
         for (_, size, path) in unneeded {
-            if bytes <= self.max_bytes {
+            if excess == 0 {
                 break;
             }
             std::fs::remove_file(path)?;
-            bytes -= size;
+            excess = excess.saturating_sub(size);
         }
         Ok(())
     }
@@ -221,9 +264,24 @@ mod tests {
         for (file, text) in all.iter().zip([b"aaaaaa", b"bbbbbb", b"cccccc"]) {
             assert_eq!(files.add_part(&part(file, 0, text)).unwrap(), PartResult::Complete);
         }
-        files.trim(&[all[0].sha256.clone()].into()).unwrap();
+        files.trim(&[all[0].sha256.clone()].into(), 0).unwrap();
         let missing = files.request_missing(&all);
         assert!(missing.len() == 1 && !missing.contains(&all[0].sha256));
+    }
+
+    #[test]
+    fn a_transfer_that_no_job_waits_for_leaves_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut files = FileCache::open(folder.path(), 1000).unwrap();
+        let file = shipped("a", b"hello");
+        let needed = files.request_missing(std::slice::from_ref(&file));
+        files.add_part(&part(&file, 0, b"he")).unwrap();
+        files.trim(&needed, 0).unwrap();
+        assert_eq!(files.add_part(&part(&file, 2, b"l")).unwrap(), PartResult::Incomplete);
+        assert!(files.is_trim_due());
+        files.trim(&BTreeSet::new(), 0).unwrap();
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+        assert_eq!(files.add_part(&part(&file, 3, b"lo")).unwrap(), PartResult::Unexpected);
     }
 
     #[test]

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splay_protocol::session::{
-    CounterRow, Counters, Event, HostedJob, InstanceView, Phase, Settings, Status, ToController, ToSplayd,
-    Views, Welcome,
+    CounterRow, Counters, Event, HostedJob, InstanceView, Phase, Settings, ShippedFile, Status, ToController,
+    ToSplayd, Views, Welcome,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -269,6 +269,9 @@ impl JobHost {
         }
         if now >= self.next_sync {
             self.next_sync = now + SYNC_INTERVAL;
+            if self.files.is_trim_due() {
+                self.trim_cache();
+            }
             self.shared.spool().retry_disk();
             self.sync_spool();
         }
@@ -391,8 +394,16 @@ impl JobHost {
         }
     }
 
-    fn needed_files(&self) -> BTreeSet<String> {
-        let waiting = self.jobs.values().filter(|job| !job.missing.is_empty());
-        waiting.flat_map(|job| job.order.files.iter().map(|file| file.sha256.clone())).collect()
+    fn trim_cache(&mut self) {
+        let needed: BTreeSet<String> =
+            awaited_files(&self.jobs).iter().map(|file| file.sha256.clone()).collect();
+        if let Err(error) = self.files.trim(&needed, 0) {
+            tracing::warn!(%error, "the cache of files cannot be trimmed");
+        }
     }
+}
+
+/// All files of the jobs that wait for one of them.
+fn awaited_files(jobs: &BTreeMap<String, LocalJob>) -> Vec<&ShippedFile> {
+    jobs.values().filter(|job| !job.missing.is_empty()).flat_map(|job| &job.order.files).collect()
 }

@@ -17,7 +17,7 @@ pub fn read_status(data: &Path) -> Status {
         load_milli: parse_load(&fs::read_to_string("/proc/loadavg").unwrap_or_default()),
         free_memory_bytes: bytes("MemAvailable:"),
         memory_bytes: bytes("MemTotal:"),
-        free_disk_bytes: rustix::fs::statvfs(data).map_or(0, |disk| disk.f_bavail * disk.f_frsize),
+        free_disk_bytes: Disk::of(data).map_or(0, |disk| disk.free),
         uptime_seconds: uptime.split('.').next().and_then(|text| text.parse().ok()).unwrap_or(0),
         ..Status::default()
     }
@@ -26,12 +26,29 @@ pub fn read_status(data: &Path) -> Status {
 /// Free space that a job needs at least, and its part of a small disk.
 const LEAST_FREE_BYTES: (u64, u64) = (64 << 20, 20);
 
+/// Size and free space of a disk, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub struct Disk {
+    pub free: u64,
+    pub total: u64,
+}
+
+impl Disk {
+    /// Measures the disk of a folder; `None`: the system does not tell.
+    pub fn of(folder: &Path) -> Option<Disk> {
+        let disk = rustix::fs::statvfs(folder).ok()?;
+        Some(Disk { free: disk.f_bavail * disk.f_frsize, total: disk.f_blocks * disk.f_frsize })
+    }
+
+    /// True if there is room for a job beside this many bytes.
+    pub fn has_room_for(self, bytes: u64) -> bool {
+        self.free >= LEAST_FREE_BYTES.0.min(self.total / LEAST_FREE_BYTES.1).saturating_add(bytes)
+    }
+}
+
 /// True if a folder's disk has no room for a job.
 pub fn is_disk_full(folder: &Path) -> bool {
-    rustix::fs::statvfs(folder).is_ok_and(|disk| {
-        let least = LEAST_FREE_BYTES.0.min(disk.f_blocks * disk.f_frsize / LEAST_FREE_BYTES.1);
-        disk.f_bavail * disk.f_frsize < least
-    })
+    Disk::of(folder).is_some_and(|disk| !disk.has_room_for(0))
 }
 
 fn parse_load(text: &str) -> (u64, u64, u64) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::fake::{FakeController, SplaydProcess, job};
+use crate::fake::{FakeController, SplaydProcess, digest, job};
 use splay_protocol::session::*;
 
 const CONFIG: &str = "name = \"n1\"\nports = \"32700-32799\"\nmax_instances = 20\nstatus_seconds = 1\n";
@@ -43,6 +43,53 @@ impl Drop for SmallDisk {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
+}
+
+#[tokio::test]
+async fn the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(folder.path().join("data")) else { return };
+    let mut controller = FakeController::new().await;
+    let config = CONFIG.replace("32700-32799", "32400-32499");
+    let _splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    let with_input = |id: &str, text: &str| {
+        let mut order = job(id, 1, PROGRAM);
+        let (sha256, bytes) = (digest(text), text.len() as u64);
+        order.files.push(ShippedFile { path: "input".into(), sha256, bytes, native: None });
+        order
+    };
+    let answer = |event: &Event| match event {
+        Event::Deployed(_) => Some(Ok(())),
+        Event::DeployRefused(refused) => Some(Err(refused.reason.clone())),
+        _ => None,
+    };
+    // Together they have more than the disk.
+    for number in 1..=6 {
+        let (id, input) = (format!("j{number}"), number.to_string().repeat(3 << 20));
+        session.send(ToSplayd::Deploy(with_input(&id, &input))).await;
+        for text in [PROGRAM, &input] {
+            let data = text.as_bytes().to_vec().into();
+            session.send(ToSplayd::File(FilePart { sha256: digest(text), offset: 0, data })).await;
+        }
+        assert_eq!(controller.event(&mut session, answer).await, Ok(()), "{id}");
+        session.send(ToSplayd::Forget(JobRef { job: id })).await;
+    }
+    session.send(ToSplayd::Deploy(with_input("large", &"x".repeat(9 << 20)))).await;
+    let refused = controller.event(&mut session, answer).await;
+    assert_eq!(refused, Err("its disk has no room for the job's files".to_owned()));
+    controller.deploy(&mut session, &job("small", 1, PROGRAM), PROGRAM).await;
+
+    // Another program takes space while no job arrives.
+    let cached = || std::fs::read_dir(disk.0.join("cache")).unwrap().count();
+    assert!(cached() > 0);
+    std::fs::write(disk.0.join("filler"), vec![1; 10 << 20]).unwrap();
+    let emptied = async {
+        while cached() > 0 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), emptied).await.expect("the cache gives way");
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use splay_protocol::session::{
 
 use super::job::LocalJob;
 use super::ledger::{Ledger, end_without_usage};
-use super::{JobHost, results};
+use super::{JobHost, awaited_files, results};
 use crate::clock::local_us;
 use crate::confine;
 use crate::file_cache::{self, PartResult};
@@ -80,13 +80,17 @@ impl JobHost {
         if self.ending {
             return Err("this splayd is stopping".to_owned());
         }
-        if self.is_disk_full() {
-            return Err("its disk is full".to_owned());
-        }
         if !is_identifier(&order.job) {
             return Err("the job's identifier is not made of letters, digits, - and _".to_owned());
         }
         file_cache::check_files(&order.files)?;
+        let room = self.files.make_room(&order.files, &awaited_files(&self.jobs));
+        if self.is_disk_full() {
+            return Err("its disk is full".to_owned());
+        }
+        if !room.map_err(|error| format!("the cache of files: {error}"))? {
+            return Err("its disk has no room for the job's files".to_owned());
+        }
         if !order.files.iter().any(|file| file.path == order.app) {
             return Err(format!("app `{}` is not among the job's files", order.app));
         }
@@ -206,10 +210,7 @@ impl JobHost {
             }
             self.jobs.insert(id, job);
         }
-        let needed = self.needed_files();
-        if let Err(error) = self.files.trim(&needed) {
-            tracing::warn!(%error, "the cache of files cannot be trimmed");
-        }
+        self.trim_cache();
     }
 
     /// Starts a job's jobd.
