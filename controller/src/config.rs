@@ -33,6 +33,15 @@ pub struct Config {
     /// Largest size of a submission with its files, in bytes.
     #[serde(deserialize_with = "fields::bytes")]
     pub max_upload_bytes: usize,
+    /// Largest size of the files and records of one user's jobs, in bytes; `None`: half of the space, at most 8 GiB.
+    #[serde(deserialize_with = "fields::optional_bytes")]
+    pub max_user_submission_bytes: Option<u64>,
+    /// Most API tokens of one user, and most logins.
+    pub max_user_tokens: u32,
+    /// Most streams of logs, events and results that one user has open.
+    pub max_user_streams: u32,
+    /// Entries of one user that the audit log keeps.
+    pub max_user_audit_entries: u32,
     /// Free space of the disk below which logs and results are not stored; `None`: 256 MiB, or a tenth of a smaller disk.
     #[serde(deserialize_with = "fields::optional_bytes")]
     pub min_free_disk_bytes: Option<u64>,
@@ -121,7 +130,7 @@ pub struct TimingConfig {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Retention {
-    /// Number of jobs whose logs and results are kept; 0: no limit.
+    /// Number of jobs of each user whose logs and results are kept; 0: no limit.
     pub jobs: u32,
     /// Days after the end of a job; 0: no limit.
     pub days: f64,
@@ -163,6 +172,10 @@ impl Default for Config {
             key: None,
             names: Vec::new(),
             max_upload_bytes: 64 << 20,
+            max_user_submission_bytes: None,
+            max_user_tokens: 1000,
+            max_user_streams: 2000,
+            max_user_audit_entries: 100_000,
             min_free_disk_bytes: None,
             max_total_log_bytes: None,
             max_user_log_bytes: None,
@@ -236,6 +249,15 @@ impl Config {
             let share = self.max_exclusive_share;
             return wrong(&format!("max_exclusive_share is {share}: it must be a fraction from 0 to 1"));
         }
+        for (name, value) in [
+            ("max_user_tokens", self.max_user_tokens),
+            ("max_user_streams", self.max_user_streams),
+            ("max_user_audit_entries", self.max_user_audit_entries),
+        ] {
+            if value == 0 {
+                return wrong(&format!("{name} is 0: it must be at least 1"));
+            }
+        }
         if !(0.0..=36_500.0).contains(&self.retention.days) {
             return wrong(&format!(
                 "retention.days is {}: days from 0 to 36500 are allowed",
@@ -285,6 +307,7 @@ impl Config {
             job_logs: self.max_log_bytes,
             user_logs: self.max_user_log_bytes,
             total_logs: self.max_total_log_bytes.unwrap_or(u64::MAX),
+            result_file: self.max_result_bytes,
             user_results: self.max_user_result_bytes,
             total_results: self.max_total_result_bytes.unwrap_or(u64::MAX),
         }

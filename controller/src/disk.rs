@@ -9,7 +9,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use tokio::time::Instant;
 
 use crate::state::DiskRoom;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -39,32 +39,148 @@ const RESUME_BYTES: u64 = 1 << 20;
 /// With less free space, the write-ahead log of SQLite is emptied at each look. It keeps its largest size otherwise.
 const SCARCE_BYTES: u64 = 2 * RESERVE_BYTES;
 
-/// A file that takes space for nothing. When other programs have filled the disk, its removal lets the controller start, and
-/// remove data.
+/// SQLite's write-ahead log is emptied above this size, whatever the free space.
+const MAX_WRITE_AHEAD_BYTES: u64 = 64 << 20;
+
+/// Free space that SQLite needs to open a database.
+const OPEN_BYTES: u64 = 128 << 10;
+
+/// Writes up to this size may use the reserve, so that programs without large inputs run on a nearly full disk.
+const SMALL_WRITE_BYTES: u64 = 256 << 10;
+
+fn ballast_bytes(total: u64) -> u64 {
+    BALLAST_BYTES.0.min(total / BALLAST_BYTES.1)
+}
+
+/// A file that takes space for nothing, until the disk is full.
 #[derive(Debug, Clone)]
-pub struct Ballast(PathBuf);
+struct Ballast(PathBuf);
 
 impl Ballast {
-    /// Returns the ballast of a data folder.
-    pub fn in_folder(data: &Path) -> Ballast {
-        Ballast(data.join("ballast"))
+    /// Grows the file to its size, or as far as the disk allows.
+    fn fill(&self) {
+        let Some((free, total)) = self.0.parent().and_then(space) else { return };
+        let held = std::fs::metadata(&self.0).map_or(0, |file| file.len());
+        let bytes = ballast_bytes(total).min(held + free);
+        if bytes > held {
+            let file = File::options().create(true).truncate(false).write(true).open(&self.0);
+            if let Err(error) = file.and_then(|file| Ok(fallocate(&file, FallocateFlags::empty(), 0, bytes)?))
+            {
+                tracing::debug!("no ballast: {error}");
+            }
+        }
     }
 
-    /// Removes the file on a full disk, and creates it when there is room again.
-    pub fn adjust(&self) {
-        let Some((free, total)) = self.0.parent().and_then(space) else { return };
-        let bytes = BALLAST_BYTES.0.min(total / BALLAST_BYTES.1);
-        if free < bytes {
-            if std::fs::remove_file(&self.0).is_ok() {
-                tracing::warn!("the disk is full: {} is removed, to go on", self.0.display());
-            }
-        } else if free > 4 * bytes && !self.0.exists() {
-            let made = File::create(&self.0)
-                .and_then(|file| Ok(fallocate(&file, FallocateFlags::empty(), 0, bytes)?));
-            if let Err(error) = made {
-                tracing::debug!("no ballast: {error}");
-                let _ = std::fs::remove_file(&self.0);
-            }
+    /// Returns true if the file was there.
+    fn remove(&self) -> bool {
+        std::fs::remove_file(&self.0).is_ok()
+    }
+}
+
+/// The disk of an SQLite database. It has two files of ballast. The controller gives up the first one when other programs
+/// fill the disk, and goes on with its space. It only borrows the second one, to start, to log in and to delete.
+#[derive(Debug, Clone)]
+pub struct DataDisk {
+    /// Data folder; `None`: the database is elsewhere.
+    folder: Option<PathBuf>,
+    reserve: Option<u64>,
+}
+
+/// Space for a write to the database, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WriteRoom {
+    /// Space that the database can fill with writes of this size.
+    pub space: u64,
+    /// True if the write fits, also while it is in the write-ahead log and in the database.
+    pub fits: bool,
+}
+
+fn write_room(bytes: u64, (free, total): (u64, u64), reusable: u64, reserve: Option<u64>) -> WriteRoom {
+    let kept = if bytes <= SMALL_WRITE_BYTES { ballast_bytes(total) / 4 } else { reserve_of(total, reserve) };
+    let (space, _) = database_room((free, total), reusable, Some(kept));
+    let peak = bytes + bytes.saturating_sub(reusable);
+    WriteRoom { space, fits: bytes <= space && peak <= free.saturating_sub(kept / 2) }
+}
+
+impl DataDisk {
+    /// `reserve` is the configured space that stays free.
+    pub fn new(folder: Option<PathBuf>, reserve: Option<u64>) -> DataDisk {
+        DataDisk { folder, reserve }
+    }
+
+    /// Free and total bytes; `None`: the controller does not know the disk.
+    pub fn space(&self) -> Option<(u64, u64)> {
+        self.folder.as_deref().and_then(space)
+    }
+
+    fn ballast(&self) -> Option<Ballast> {
+        self.folder.as_ref().map(|folder| Ballast(folder.join("ballast")))
+    }
+
+    fn spare(&self) -> Option<Ballast> {
+        self.folder.as_ref().map(|folder| Ballast(folder.join("ballast-spare")))
+    }
+
+    /// Removes the first ballast on a full disk, and creates both when there is room.
+    pub fn adjust_ballast(&self) {
+        let Some((free, total)) = self.space() else { return };
+        if free < ballast_bytes(total) {
+            self.drop_ballast();
+        } else if free > 4 * ballast_bytes(total) {
+            self.spare().iter().chain(&self.ballast()).for_each(Ballast::fill);
+        }
+    }
+
+    /// Removes the first ballast, because the disk is full.
+    pub fn drop_ballast(&self) {
+        if let Some(ballast) = self.ballast().filter(Ballast::remove) {
+            tracing::warn!("the disk is full: {} is removed, to go on", ballast.0.display());
+        }
+    }
+
+    /// Opens the database, also on a full disk.
+    pub async fn open(&self, url: &str) -> Result<Store, StoreError> {
+        let is_full = self.space().is_some_and(|(free, _)| free < OPEN_BYTES);
+        let borrowed = self.spare().filter(|spare| is_full && spare.remove());
+        let store = Store::open(url).await;
+        borrowed.iter().for_each(Ballast::fill);
+        store
+    }
+
+    /// Makes a small change that must succeed on a full disk too.
+    pub async fn insist<T, F>(&self, store: &Store, change: impl Fn() -> F) -> Result<T, StoreError>
+    where
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let spare = match (change().await, self.spare()) {
+            (Err(error), Some(spare)) if error.is_full() => spare,
+            (result, _) => return result,
+        };
+        spare.remove();
+        let result = change().await;
+        // First: a checkpoint can take all free space for earlier changes.
+        spare.fill();
+        store.shrink_write_ahead_log().await;
+        spare.fill();
+        result
+    }
+
+    /// Returns the space for a write of this size.
+    pub async fn room_for(&self, store: &Store, bytes: u64) -> Result<WriteRoom, StoreError> {
+        if bytes > SMALL_WRITE_BYTES {
+            self.trim_write_ahead_log(store).await;
+        }
+        Ok(match self.space() {
+            Some(space) => write_room(bytes, space, store.reusable_bytes().await?, self.reserve),
+            None => WriteRoom { space: u64::MAX, fits: true },
+        })
+    }
+
+    async fn trim_write_ahead_log(&self, store: &Store) {
+        let Some(folder) = &self.folder else { return };
+        let log_bytes = std::fs::metadata(folder.join("controller.db-wal")).map_or(0, |log| log.len());
+        if log_bytes > MAX_WRITE_AHEAD_BYTES || self.space().is_some_and(|(free, _)| free < SCARCE_BYTES) {
+            store.shrink_write_ahead_log().await;
         }
     }
 }
@@ -80,19 +196,17 @@ fn database_room((free, total): (u64, u64), reusable: u64, reserve: Option<u64>)
 /// count the reports before it, and their space would be given away twice.
 #[derive(Debug)]
 pub struct DiskWatch {
-    /// Data folder; `None`: the database is elsewhere.
-    data: Option<PathBuf>,
+    pub data: DataDisk,
     /// Folder of result files; `None`: they are in the database.
     results: Option<PathBuf>,
-    reserve: Option<u64>,
     next_look: Instant,
     was_full: bool,
 }
 
 impl DiskWatch {
     /// Watches the disks of the data folder and of the result files. The first look is due at once.
-    pub fn new(data: Option<PathBuf>, results: Option<PathBuf>, reserve: Option<u64>) -> DiskWatch {
-        DiskWatch { data, results, reserve, next_look: Instant::now(), was_full: false }
+    pub fn new(data: DataDisk, results: Option<PathBuf>) -> DiskWatch {
+        DiskWatch { data, results, next_look: Instant::now(), was_full: false }
     }
 
     /// Time at which the next look is due.
@@ -102,20 +216,16 @@ impl DiskWatch {
 
     /// Returns the room for logs and results.
     pub async fn look(&mut self, store: &Store) -> DiskRoom {
-        if let Some(data) = &self.data {
-            Ballast::in_folder(data).adjust();
-            if space(data).is_some_and(|(free, _)| free < SCARCE_BYTES) {
-                store.shrink_write_ahead_log().await;
-            }
-        }
+        self.data.adjust_ballast();
+        self.data.trim_write_ahead_log(store).await;
         let reusable = store.reusable_bytes().await.unwrap_or(0);
-        let data = self.data.as_deref().and_then(space);
+        let (data, reserve) = (self.data.space(), self.data.reserve);
         let (database, reusable) =
-            data.map_or((u64::MAX, true), |space| database_room(space, reusable, self.reserve));
+            data.map_or((u64::MAX, true), |space| database_room(space, reusable, reserve));
         // The folder appears with the first result.
         let results = self.results.as_deref().and_then(|folder| folder.ancestors().find_map(space));
         let results =
-            results.map_or(u64::MAX, |(free, total)| free.saturating_sub(reserve_of(total, self.reserve)));
+            results.map_or(u64::MAX, |(free, total)| free.saturating_sub(reserve_of(total, reserve)));
         let least = if self.was_full { RESUME_BYTES } else { 1 };
         let full = database.min(results) < least;
         if full != self.was_full {
@@ -153,9 +263,31 @@ mod tests {
     #[test]
     fn ballast_is_there_while_the_disk_has_room() {
         let folder = tempfile::tempdir().unwrap();
-        let ballast = Ballast::in_folder(folder.path());
-        ballast.adjust();
-        let size = std::fs::metadata(folder.path().join("ballast")).unwrap().len();
-        assert!((1..=BALLAST_BYTES.0).contains(&size), "{size}");
+        DataDisk::new(Some(folder.path().to_owned()), None).adjust_ballast();
+        for name in ["ballast", "ballast-spare"] {
+            let size = std::fs::metadata(folder.path().join(name)).unwrap().len();
+            assert!((1..=BALLAST_BYTES.0).contains(&size), "{name}: {size}");
+        }
+    }
+
+    #[test]
+    fn only_small_writes_use_the_reserve() {
+        const MB: u64 = 1 << 20;
+        let fits = |bytes, free, reusable| write_room(bytes, (free, 100_000 * MB), reusable, None).fits;
+        assert!(fits(SMALL_WRITE_BYTES, 5 * MB, 0) && !fits(SMALL_WRITE_BYTES, 4 * MB, 0));
+        assert!(fits(MB, 257 * MB, 0) && !fits(MB, 256 * MB, 0));
+        // The write-ahead log needs space outside the database.
+        assert!(fits(64 * MB, 200 * MB, 500 * MB) && !fits(64 * MB, 190 * MB, 500 * MB));
+    }
+
+    #[tokio::test]
+    async fn a_large_write_ahead_log_is_emptied() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open_file(&folder.path().join("controller.db")).await.unwrap();
+        store.put_files(vec![("digest".to_owned(), vec![1; MAX_WRITE_AHEAD_BYTES as usize])]).await.unwrap();
+        let log_bytes = || std::fs::metadata(folder.path().join("controller.db-wal")).unwrap().len();
+        assert!(log_bytes() > MAX_WRITE_AHEAD_BYTES);
+        DiskWatch::new(DataDisk::new(Some(folder.path().to_owned()), None), None).look(&store).await;
+        assert_eq!(log_bytes(), 0);
     }
 }

@@ -1,6 +1,6 @@
 //! The task that owns the state. It applies events from sessions and users, stores the changes in
 //! one transaction, and only then sends messages. It never waits for a session: if a session's
-//! queue is full, the session is closed.
+//! queue is full, the session is closed. On a full disk it reads no reports, and still answers users.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use splay_protocol::api::JobEvent;
 use splay_protocol::session::{LogBatch, Refused, RefusedCode, Settings, ToSplayd, Welcome};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use crate::clock::now_us;
 use crate::disk::DiskWatch;
-use crate::result_files::{ResultStorage, store_result_part};
+use crate::result_files::{ResultStorage, leave_out_result, store_result_part};
 use crate::state::{Action, Event, Micros, Rejected, SharedNodeList, State};
 use crate::store::{Commit, Store, StoreError};
 
@@ -34,9 +36,11 @@ pub enum SessionMessage {
     Close(RefusedCode, String),
 }
 
-/// Queue length of a session. A splayd that does not read for this long is disconnected. When many splayds restart
-/// at once, each gets a message for each start and end of the others' instances.
+/// Queue length of a session. A splayd that does not read for this long is disconnected.
 pub const SESSION_QUEUE: usize = 1 << 16;
+
+/// Length of the queues to the task. Senders wait when one is full.
+const INPUT_QUEUE: usize = 1024;
 
 /// Most events in one transaction.
 const MAX_BATCH_EVENTS: usize = 2000;
@@ -53,9 +57,16 @@ pub enum JobFeed {
 type StateQuery = Box<dyn FnOnce(&State) + Send>;
 type ApplyReply = oneshot::Sender<Result<(), Rejected>>;
 
+/// Input from the controller's own tasks and its users.
+enum Request {
+    Event(Box<Event>, ApplyReply),
+    Query(StateQuery),
+    Settings(Settings),
+}
+
+/// Input from the sessions of splayds.
 enum HubInput {
     Event(Box<Event>, Option<ApplyReply>),
-    Query(StateQuery),
     Open {
         event: Box<Event>,
         splayd: String,
@@ -63,7 +74,6 @@ enum HubInput {
         answer: oneshot::Sender<Result<u64, Rejected>>,
     },
     Closed(String, u64),
-    Settings(Settings),
     Session(String, oneshot::Sender<Option<OpenSession>>),
 }
 
@@ -82,6 +92,7 @@ pub struct OpenSession {
 #[derive(Clone)]
 pub struct Hub {
     inputs: mpsc::Sender<HubInput>,
+    requests: mpsc::Sender<Request>,
     feed: broadcast::Sender<JobFeed>,
 }
 
@@ -104,6 +115,9 @@ struct HubTask {
     last_arrival: u64,
     /// Jobs that splayds have reported about and that do not exist.
     unknown_jobs: HashSet<String>,
+    requests: mpsc::Receiver<Request>,
+    /// Answers to requests, which wait for the commit.
+    answers: Vec<(ApplyReply, Result<(), Rejected>)>,
     stop: watch::Receiver<bool>,
 }
 
@@ -123,7 +137,8 @@ impl Hub {
         disks: DiskWatch,
         stop: watch::Receiver<bool>,
     ) -> (Hub, tokio::task::JoinHandle<Result<(), StoreError>>) {
-        let (inputs, received) = mpsc::channel(1024);
+        let (inputs, received) = mpsc::channel(INPUT_QUEUE);
+        let (requests, requested) = mpsc::channel(INPUT_QUEUE);
         let (feed, _) = broadcast::channel(4096);
         let sessions = HashMap::new();
         let task_state = HubTask {
@@ -137,20 +152,22 @@ impl Hub {
             feed: feed.clone(),
             last_arrival: 0,
             unknown_jobs: HashSet::new(),
+            requests: requested,
+            answers: Vec::new(),
             stop,
         };
         let task = tokio::spawn(task_state.run(received));
-        (Hub { inputs, feed }, task)
+        (Hub { inputs, requests, feed }, task)
     }
 
-    /// Applies an event and waits until its effects are stored.
+    /// Applies an event and waits until its effects are stored. On a full disk the result is [`Rejected::Delayed`].
     pub async fn apply(&self, event: Event) -> Result<Result<(), Rejected>, HubStopped> {
         let (answer, answered) = oneshot::channel();
-        self.inputs.send(HubInput::Event(Box::new(event), Some(answer))).await.map_err(|_| HubStopped)?;
+        self.requests.send(Request::Event(Box::new(event), answer)).await.map_err(|_| HubStopped)?;
         answered.await.map_err(|_| HubStopped)
     }
 
-    /// Sends an event without waiting. `answer` receives the result.
+    /// Sends an event of a splayd without waiting. `answer` receives the result.
     pub async fn send_event(&self, event: Event, answer: Option<ApplyReply>) -> Result<(), HubStopped> {
         self.inputs.send(HubInput::Event(Box::new(event), answer)).await.map_err(|_| HubStopped)
     }
@@ -164,7 +181,7 @@ impl Hub {
         let query: StateQuery = Box::new(move |state| {
             let _ = answer.send(look(state));
         });
-        self.inputs.send(HubInput::Query(query)).await.map_err(|_| HubStopped)?;
+        self.requests.send(Request::Query(query)).await.map_err(|_| HubStopped)?;
         answered.await.map_err(|_| HubStopped)
     }
 
@@ -196,7 +213,7 @@ impl Hub {
 
     /// Sends new settings to all splayds.
     pub async fn set_settings(&self, settings: Settings) -> Result<(), HubStopped> {
-        self.inputs.send(HubInput::Settings(settings)).await.map_err(|_| HubStopped)
+        self.requests.send(Request::Settings(settings)).await.map_err(|_| HubStopped)
     }
 
     /// Subscribes to events and log lines.
@@ -219,30 +236,31 @@ impl HubTask {
                 }
             };
             let mut answers = Vec::new();
-            let first = tokio::select! {
+            tokio::select! {
                 biased;
                 _ = async { stop.wait_for(|stop| *stop).await.is_ok() } => break,
                 () = tokio::time::sleep_until(self.disks.next_look()) => {
-                    Some(HubInput::Event(Box::new(Event::DiskRoom(self.disks.look(&self.store).await)), None))
+                    let room = self.disks.look(&self.store).await;
+                    let _ = self.state.apply(now_us(), Event::DiskRoom(room));
                 }
                 input = inputs.recv() => match input {
-                    Some(input) => Some(input),
+                    Some(input) => self.handle_input(input, &mut answers).await?,
                     None => break,
                 },
-                () = tick => None,
-            };
-            if let Some(input) = first {
-                self.handle_input(input, &mut answers).await?;
+                Some(request) = self.requests.recv() => self.handle_request(request).await?,
+                () = tick => {}
             }
             for _ in 1..MAX_BATCH_EVENTS {
-                match inputs.try_recv() {
-                    Ok(input) => self.handle_input(input, &mut answers).await?,
-                    Err(_) => break,
-                }
+                let Ok(input) = inputs.try_recv() else { break };
+                self.handle_input(input, &mut answers).await?;
+            }
+            for _ in 0..INPUT_QUEUE {
+                let Ok(request) = self.requests.try_recv() else { break };
+                self.handle_request(request).await?;
             }
             let _ = self.state.apply(now_us(), Event::Tick);
             self.store_and_act().await?;
-            for (answer, result) in answers {
+            for (answer, result) in answers.into_iter().chain(self.answers.drain(..)) {
                 let _ = answer.send(result);
             }
         }
@@ -254,6 +272,33 @@ impl HubTask {
         Ok(())
     }
 
+    async fn handle_request(&mut self, request: Request) -> Result<(), StoreError> {
+        match request {
+            Request::Event(event, answer) => {
+                let result = self.apply(*event).await?;
+                self.answers.push((answer, result));
+            }
+            Request::Query(query) => query(&self.state),
+            Request::Settings(settings) => {
+                self.settings = settings;
+                let all: Vec<String> = self.sessions.keys().cloned().collect();
+                for splayd in all {
+                    self.send(
+                        &splayd,
+                        SessionMessage::Message(Box::new(ToSplayd::Settings(self.settings.clone()))),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self, event: Event) -> Result<Result<(), Rejected>, StoreError> {
+        let now = now_us();
+        self.load_ended_job(now, &event).await?;
+        Ok(self.state.apply(now, event))
+    }
+
     async fn handle_input(
         &mut self,
         input: HubInput,
@@ -262,13 +307,11 @@ impl HubTask {
         let now = now_us();
         match input {
             HubInput::Event(event, answer) => {
-                self.load_ended_job(now, &event).await?;
-                let result = self.state.apply(now, *event);
+                let result = self.apply(*event).await?;
                 if let Some(answer) = answer {
                     answers.push((answer, result));
                 }
             }
-            HubInput::Query(query) => query(&self.state),
             HubInput::Open { event, splayd, queue, answer } => {
                 self.next_session += 1;
                 let number = self.next_session;
@@ -308,16 +351,6 @@ impl HubTask {
             HubInput::Session(splayd, answer) => {
                 let _ = answer.send(self.sessions.get(&splayd).cloned());
             }
-            HubInput::Settings(settings) => {
-                self.settings = settings;
-                let all: Vec<String> = self.sessions.keys().cloned().collect();
-                for splayd in all {
-                    self.send(
-                        &splayd,
-                        SessionMessage::Message(Box::new(ToSplayd::Settings(self.settings.clone()))),
-                    );
-                }
-            }
         }
         Ok(())
     }
@@ -327,6 +360,11 @@ impl HubTask {
         let id = match event {
             Event::Report(_, report) => report.job(),
             Event::Remove { job, .. } | Event::RemoveLogs(job) => job,
+            Event::ForgetJob(job) => {
+                // A late report must not bring the job back before its rows are removed.
+                self.unknown_jobs.insert(job.clone());
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         if self.state.jobs().contains_key(id) || self.unknown_jobs.contains(id) {
@@ -334,12 +372,7 @@ impl HubTask {
         }
         match self.store.job(id).await? {
             Some(job) => self.state.restore_job(now, job),
-            None => {
-                if self.unknown_jobs.len() >= MAX_UNKNOWN_JOBS {
-                    self.unknown_jobs.clear();
-                }
-                self.unknown_jobs.insert(id.to_owned());
-            }
+            None => drop(self.unknown_jobs.insert(id.to_owned())),
         }
         Ok(())
     }
@@ -365,6 +398,7 @@ impl HubTask {
                 }
                 Action::RemoveJobData(job) => commit.removed.push(job.clone()),
                 Action::RemoveLogs(job) => commit.removed_logs.push(job.clone()),
+                Action::ForgetJob(job) => commit.forgotten.push(job.clone()),
                 Action::Availability(splayd, at, state) => {
                     commit.availability.retain(|known| (&known.0, known.1) != (splayd, *at));
                     commit.availability.push((splayd.clone(), *at, *state));
@@ -374,6 +408,9 @@ impl HubTask {
         }
         if !commit.is_empty() {
             self.commit(&commit).await?;
+        }
+        if self.unknown_jobs.len() >= MAX_UNKNOWN_JOBS {
+            self.unknown_jobs.clear();
         }
         let mut acknowledged: HashMap<String, u64> = HashMap::new();
         for action in actions {
@@ -397,6 +434,8 @@ impl HubTask {
                     }
                 }
                 Action::Result(_)
+                | Action::LeaveOutResult { .. }
+                | Action::ForgetJob(_)
                 | Action::Counters(..)
                 | Action::Views(..)
                 | Action::Finished(_)
@@ -415,55 +454,81 @@ impl HubTask {
 
     /// Executes the actions whose outcome the state must know before its changes are stored. Returns all actions.
     async fn prepare_actions(&mut self, commit: &mut Commit) -> Result<Vec<Action>, StoreError> {
-        let mut all = Vec::new();
-        loop {
-            let actions = self.state.take_actions();
-            if actions.is_empty() {
-                return Ok(all);
-            }
-            for action in &actions {
-                let event = match action {
-                    Action::Result(part) => {
-                        store_result_part(&self.results, &self.store, part, commit).await?
-                    }
-                    Action::MakeLogRoom(job) => Some(Event::RemoveLogs(job.clone())),
-                    _ => None,
-                };
-                let Some(event) = event else { continue };
-                let now = now_us();
-                self.load_ended_job(now, &event).await?;
-                if let (Action::MakeLogRoom(job), Err(_)) = (action, self.state.apply(now, event)) {
+        let mut all = self.state.take_actions();
+        // The actions that one causes come before the next one, which may be about the same file.
+        let mut pending: Vec<usize> = (0..all.len()).rev().collect();
+        while let Some(index) = pending.pop() {
+            let action = &all[index];
+            let events = match action {
+                Action::Result(part) => store_result_part(&self.results, &self.store, part, commit).await?,
+                Action::LeaveOutResult { job, file, named } => {
+                    leave_out_result(&self.results, &self.store, (job, file, *named), commit).await?
+                }
+                Action::MakeLogRoom(job) => vec![Event::RemoveLogs(job.clone())],
+                _ => continue,
+            };
+            for event in events {
+                if let (Action::MakeLogRoom(job), Err(_)) = (action, self.apply(event).await?) {
                     // The record of the job cannot be read.
                     commit.removed_logs.push(job.clone());
                 }
             }
-            all.extend(actions);
+            let known = all.len();
+            all.extend(self.state.take_actions());
+            pending.extend((known..all.len()).rev());
         }
+        Ok(all)
     }
 
     /// Stores a commit. On a full disk it waits for room: the splayds keep their reports, and nothing is lost.
     async fn commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        let mut told = false;
+        let mut attempts = 0_u64;
         loop {
             match self.store.commit(commit).await {
                 Err(error) if error.is_full() && !*self.stop.borrow() => {
-                    if !std::mem::replace(&mut told, true) {
-                        tracing::error!("the controller waits for space on its disk: {error}");
+                    attempts += 1;
+                    self.disks.data.drop_ballast();
+                    if attempts == 1 {
+                        // Before a checkpoint, which could use up the space of the ballast.
+                        continue;
                     }
                     self.store.shrink_write_ahead_log().await;
-                    tokio::time::sleep(FULL_DISK_PAUSE).await;
+                    match attempts {
+                        2 => continue,
+                        3 => tracing::error!("the controller waits for space on its disk: {error}"),
+                        _ => {}
+                    }
+                    self.answer_without_store().await?;
                 }
                 result => return result,
             }
         }
     }
 
+    /// Answers requests during a pause between two attempts to commit. Their changes go into the next commit.
+    async fn answer_without_store(&mut self) -> Result<(), StoreError> {
+        let end = Instant::now() + FULL_DISK_PAUSE;
+        loop {
+            for (answer, result) in self.answers.drain(..) {
+                let _ = answer.send(result.and(Err(Rejected::Delayed)));
+            }
+            if Instant::now() >= end {
+                return Ok(());
+            }
+            tokio::select! {
+                Some(request) = self.requests.recv() => self.handle_request(request).await?,
+                () = tokio::time::sleep_until(end) => {}
+            }
+        }
+    }
+
     fn send(&mut self, splayd: &str, message: SessionMessage) {
         let Some(session) = self.sessions.get(splayd) else { return };
-        if session.queue.try_send(message).is_err() {
-            // The splayd does not read, or is gone. Its session task ends when its queue is
-            // dropped.
-            tracing::warn!(splayd, "session closed: its queue of {SESSION_QUEUE} messages is full");
+        if let Err(error) = session.queue.try_send(message) {
+            // A closed queue belongs to a session that has just ended. A full one ends its session when it is dropped.
+            if let TrySendError::Full(_) = error {
+                tracing::warn!(splayd, "session closed: its queue of {SESSION_QUEUE} messages is full");
+            }
             self.sessions.remove(splayd);
             let _ = self.state.apply(now_us(), Event::Disconnected(splayd.to_owned()));
         }
@@ -474,3 +539,6 @@ impl HubTask {
 pub fn refused_message(code: RefusedCode, reason: impl Into<String>) -> ToSplayd {
     ToSplayd::Refused(Refused { code, reason: reason.into() })
 }
+
+#[cfg(test)]
+mod tests;

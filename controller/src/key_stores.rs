@@ -16,6 +16,7 @@ use splay_protocol::session::EtcdAccess;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, Semaphore, broadcast, watch};
 
+use crate::disk::DataDisk;
 use crate::hub::{Hub, JobFeed};
 use crate::state::JobSpec;
 use crate::store::{Store, StoreError};
@@ -26,6 +27,10 @@ const MAX_CONNECTIONS: usize = 20_000;
 /// A new snapshot is written when the changes since the last one are larger than it, and than this
 /// size.
 const MIN_SNAPSHOT_INTERVAL_BYTES: usize = 1 << 20;
+
+/// A store takes at most this part of the space on the disk. Its snapshot, its changes and the write-ahead log each take as
+/// much as the store.
+const DISK_PART: u64 = 8;
 
 /// A key store in memory.
 struct OpenStore {
@@ -42,14 +47,15 @@ type OpenStores = Arc<Mutex<HashMap<String, Arc<OpenStore>>>>;
 pub struct KeyStores {
     hub: Hub,
     store: Store,
+    disk: DataDisk,
     max_bytes: usize,
     open: OpenStores,
 }
 
 impl KeyStores {
     /// `max_bytes` limits the keys, values and history of one job.
-    pub fn new(hub: Hub, store: Store, max_bytes: usize) -> KeyStores {
-        KeyStores { hub, store, max_bytes, open: OpenStores::default() }
+    pub fn new(hub: Hub, store: Store, disk: DataDisk, max_bytes: usize) -> KeyStores {
+        KeyStores { hub, store, disk, max_bytes, open: OpenStores::default() }
     }
 
     /// Serves a connection of one of the job's instances until the job ends.
@@ -90,7 +96,9 @@ impl KeyStores {
         }
         // Subscribes before it reads the job's state, so that it cannot miss the end.
         let feed = self.hub.subscribe();
-        let service = self.read(&spec.id).await?.with_room(self.max_bytes);
+        let space = self.disk.room_for(&self.store, 0).await?.space;
+        let room = (self.max_bytes as u64).min(space / DISK_PART) as usize;
+        let service = self.read(&spec.id).await?.with_room(room);
         let limits = ClientLimits {
             authorization: spec.etcd.as_ref().map(EtcdAccess::authorization),
             max_body_bytes: self.max_bytes / 4,

@@ -3,29 +3,34 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use splay_model::quantity::size_text;
-use splay_protocol::api::ResultFile;
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
+use splay_protocol::api::MissingResult;
 use splay_protocol::session::ResultPart;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
-use crate::state::Event;
-use crate::store::{Commit, Store, StoreError};
+use crate::state::{Event, ReplacedResult};
+use crate::store::{Commit, ResultKey, ResultRow, Store, StoreError};
 
 /// Size of the parts in which a file is read.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Location and size limit of result files.
+/// Location of result files.
 #[derive(Debug, Clone)]
 pub struct ResultStorage {
     /// Folder of result files; absent: the database.
     pub folder: Option<PathBuf>,
-    /// Largest size of one file, in bytes.
-    pub max_file_bytes: u64,
 }
 
 impl ResultStorage {
     fn path(&self, job: &str, position: u32, path: &str) -> Option<PathBuf> {
         Some(self.folder.as_ref()?.join(job).join(position.to_string()).join(path))
+    }
+
+    async fn remove_file(&self, key: &ResultKey) {
+        if let Some(path) = self.path(&key.job, key.position, &key.path) {
+            let _ = tokio::fs::remove_file(path).await;
+        }
     }
 
     /// Deletes the files of a job.
@@ -60,59 +65,93 @@ impl ResultStorage {
     }
 }
 
-/// Stores a part of a result file. A part that arrives twice is written twice. A file that cannot be stored is no error of the
-/// controller: the returned event says why.
+/// Returns the row of a file as it will be after the commit.
+async fn row(store: &Store, commit: &Commit, key: &ResultKey) -> Result<Option<ResultRow>, StoreError> {
+    match commit.results.get(key) {
+        Some(row) => Ok(row.clone()),
+        None => store.result_row(key).await,
+    }
+}
+
+/// Tells the state that a row has given way to another one.
+fn replaced(key: &ResultKey, earlier: &ResultRow) -> Event {
+    let file = match earlier {
+        ResultRow::Stored { bytes, .. } => ReplacedResult::Stored { bytes: *bytes },
+        ResultRow::Missing { .. } => ReplacedResult::Missing,
+    };
+    Event::ResultReplaced(key.job.clone(), file)
+}
+
+/// Stores a part of a result file. The first part replaces an earlier file. A file that cannot be stored is no error of
+/// the controller: one of the returned events says why.
 pub(crate) async fn store_result_part(
     storage: &ResultStorage,
     store: &Store,
     part: &ResultPart,
     commit: &mut Commit,
-) -> Result<Option<Event>, StoreError> {
-    let (job, bytes) = (part.job.clone(), part.data.len() as u64);
-    let file = (part.position, part.path.clone());
-    let failed = |why: &str| Event::ResultFailed { job: job.clone(), file, bytes, why: why.to_owned() };
+) -> Result<Vec<Event>, StoreError> {
     if !is_safe_path(&part.path) {
-        return Ok(Some(failed("this is no name for a file")));
+        return Ok(Vec::new());
     }
-    if part.total_bytes > storage.max_file_bytes {
-        let why = format!("it has {}, more than `max_result_bytes`", size_text(part.total_bytes));
-        return Ok(Some(failed(&why)));
+    let key = ResultKey { job: part.job.clone(), position: part.position, path: part.path.clone() };
+    let (bytes, mut events) = (part.total_bytes, Vec::new());
+    let before = match row(store, commit, &key).await? {
+        earlier if part.offset == 0 => {
+            events.extend(earlier.map(|earlier| replaced(&key, &earlier)));
+            0
+        }
+        Some(ResultRow::Stored { bytes: total, received }) if total == bytes => received,
+        // The file is left out.
+        _ => return Ok(events),
+    };
+    let written = match new_length(part.offset, part.data.len(), before, bytes) {
+        Some(received) => write(storage, part, commit).await.map(|()| received),
+        None => Err("its parts do not fit together".to_owned()),
+    };
+    match written {
+        Ok(received) => drop(commit.results.insert(key, Some(ResultRow::Stored { bytes, received }))),
+        Err(why) => {
+            storage.remove_file(&key).await;
+            let file = MissingResult { position: part.position, path: part.path.clone(), bytes, why };
+            events.push(Event::ResultFailed(part.job.clone(), file));
+            commit.results.insert(key, None);
+        }
     }
-    let same = |(job, known): &&(String, ResultFile)| {
-        (job, known.position, &known.path) == (&part.job, part.position, &part.path)
+    Ok(events)
+}
+
+/// Writes a part into its file, or adds it to the commit. The error is for the user of the job.
+async fn write(storage: &ResultStorage, part: &ResultPart, commit: &mut Commit) -> Result<(), String> {
+    let Some(path) = storage.path(&part.job, part.position, &part.path) else {
+        commit.parts.push(part.clone());
+        return Ok(());
     };
-    let known = match commit.results.iter().find(same) {
-        Some((_, known)) => Some((known.received_bytes, known.bytes)),
-        None => store.received(part).await?,
-    };
-    let before = known.map_or(0, |(received, _)| received);
-    let received = match storage.path(&part.job, part.position, &part.path) {
-        Some(path) => {
-            let (data, offset, total) = (part.data.to_vec(), part.offset, part.total_bytes);
-            let written = tokio::task::spawn_blocking(move || write_part(&path, offset, total, &data)).await;
-            match written.unwrap_or(Ok(None)) {
-                Ok(received) => received,
-                Err(error) => return Ok(Some(failed(&describe(&error)))),
-            }
-        }
-        None => {
-            let replaces = part.offset == 0 && known.is_none_or(|(_, total)| total != part.total_bytes);
-            let length = if replaces { 0 } else { before };
-            let end = new_length(part.offset, part.data.len(), length, part.total_bytes);
-            if end.is_some() {
-                commit.parts.push((part.clone(), replaces));
-            }
-            end
-        }
-    };
-    // The state has counted the whole part.
-    let added = received.unwrap_or(0).saturating_sub(before);
-    let shrunk = (added < bytes).then(|| Event::ResultsShrunk { job: job.clone(), bytes: bytes - added });
-    let Some(received_bytes) = received else { return Ok(shrunk) };
-    let (position, path, bytes) = (part.position, part.path.clone(), part.total_bytes);
-    commit.results.retain(|known| !same(&known));
-    commit.results.push((part.job.clone(), ResultFile { position, path, bytes, received_bytes }));
-    Ok(shrunk)
+    let (data, offset, total) = (part.data.to_vec(), part.offset, part.total_bytes);
+    let written = tokio::task::spawn_blocking(move || write_part(&path, offset, total, &data)).await;
+    written.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| describe(&error))
+}
+
+/// Records a file that is not stored. An earlier version is removed, because users would take it for the last one.
+pub(crate) async fn leave_out_result(
+    storage: &ResultStorage,
+    store: &Store,
+    (job, file, named): (&str, &MissingResult, bool),
+    commit: &mut Commit,
+) -> Result<Vec<Event>, StoreError> {
+    if !is_safe_path(&file.path) {
+        return Ok(Vec::new());
+    }
+    let key = ResultKey { job: job.to_owned(), position: file.position, path: file.path.clone() };
+    let earlier = row(store, commit, &key).await?;
+    if earlier.is_some() {
+        storage.remove_file(&key).await;
+    }
+    let events = earlier.iter().map(|earlier| replaced(&key, earlier)).collect();
+    if named || earlier.is_some() {
+        let row = named.then(|| ResultRow::Missing { bytes: file.bytes, why: file.why.clone() });
+        commit.results.insert(key, row);
+    }
+    Ok(events)
 }
 
 /// Describes an error of the file system to the user of the job.
@@ -134,22 +173,22 @@ fn new_length(offset: u64, data: usize, length: u64, total: u64) -> Option<u64> 
     (offset <= length && end <= total).then_some(length.max(end))
 }
 
-fn write_part(path: &Path, offset: u64, total: u64, data: &[u8]) -> io::Result<Option<u64>> {
+fn write_part(path: &Path, offset: u64, total: u64, data: &[u8]) -> io::Result<()> {
     use std::os::unix::fs::FileExt as _;
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
-    let file = std::fs::OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
-    let mut length = file.metadata()?.len();
-    if offset == 0 && length > total {
-        // An earlier instance at this position left a longer file.
-        file.set_len(0)?;
-        length = 0;
+    let first = offset == 0;
+    let file = std::fs::OpenOptions::new().create(true).truncate(first).write(true).open(path)?;
+    if first && total > data.len() as u64 {
+        // No other file or program can take the space of the later parts.
+        match fallocate(&file, FallocateFlags::KEEP_SIZE, 0, total) {
+            Ok(()) | Err(Errno::OPNOTSUPP) => {}
+            Err(error) => return Err(error.into()),
+        }
     }
-    let Some(end) = new_length(offset, data.len(), length, total) else { return Ok(None) };
     file.write_all_at(data, offset)?;
-    file.sync_data()?;
-    Ok(Some(end))
+    file.sync_data()
 }
 
 /// True if a path is relative and stays in its folder.
@@ -173,18 +212,24 @@ mod tests {
     }
 
     #[test]
-    fn pieces_make_a_file_whatever_comes_twice() {
+    fn a_part_leaves_no_gap_and_stays_within_the_file() {
+        assert_eq!(new_length(0, 3, 0, 6), Some(3));
+        assert_eq!(new_length(4, 1, 3, 6), None);
+        assert_eq!(new_length(3, 3, 3, 6), Some(6));
+        assert_eq!(new_length(1, 3, 6, 6), Some(6));
+        assert_eq!(new_length(6, 4, 6, 6), None);
+    }
+
+    #[test]
+    fn the_first_part_replaces_the_file_and_takes_its_space() {
+        use std::os::unix::fs::MetadataExt as _;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("j/1/out");
-        let write = |offset, data: &[u8]| write_part(&path, offset, 6, data).unwrap();
-        assert_eq!(write(0, b"abc"), Some(3));
-        assert_eq!(write(4, b"x"), None);
-        assert_eq!(write(3, b"def"), Some(6));
-        assert_eq!(write(0, b"abc"), Some(6));
-        assert_eq!(write(6, b"more"), None);
+        write_part(&path, 0, 6, b"abc").unwrap();
+        write_part(&path, 3, 6, b"def").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"abcdef");
-        // A later instance leaves a shorter file.
-        assert_eq!(write_part(&path, 0, 2, b"xy").unwrap(), Some(2));
+        write_part(&path, 0, 1 << 20, b"xy").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"xy");
+        assert!(std::fs::metadata(&path).unwrap().blocks() * 512 >= 1 << 20);
     }
 }

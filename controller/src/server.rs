@@ -22,7 +22,7 @@ use crate::api::{self, ApiConfig, ApiState};
 use crate::cleanup::remove_expired;
 use crate::clock::now_us;
 use crate::config::Config;
-use crate::disk::{Ballast, DiskWatch};
+use crate::disk::{DataDisk, DiskWatch};
 use crate::hub::Hub;
 use crate::leader_proxy::LeaderProxy;
 use crate::peer::PeerAddress;
@@ -31,6 +31,7 @@ use crate::secrets::{hash_password, random_password, random_secret};
 use crate::session::Sessions;
 use crate::state::{Event, State};
 use crate::store::{LEADER_CHECK_INTERVAL, Leader, Leadership, RetentionRules, Store, StoreError, UserRow};
+use crate::submissions::Submissions;
 use crate::tls::{RENEWAL_AGE, ServerCertificate, TlsError};
 
 /// Timeout for the TLS handshake.
@@ -110,11 +111,10 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     restrict_folder(&config.data).map_err(|error| ServeError::Data(config.data.clone(), error))?;
     let shares_database = config.database.as_ref().is_some_and(|url| url.starts_with("postgres"));
     let lock = if shares_database { None } else { Some(lock_folder(&config.data)?) };
-    if lock.is_some() {
-        Ballast::in_folder(&config.data).adjust();
-    }
+    let disk = DataDisk::new(lock.is_some().then(|| config.data.clone()), config.min_free_disk_bytes);
+    disk.adjust_ballast();
     let certificate = Arc::new(ServerCertificate::open(&config)?);
-    let store = Store::open(&config.database_url()).await?;
+    let store = disk.open(&config.database_url()).await?;
     let first_password = create_first_admin(&store).await?;
     let listener =
         TcpListener::bind(config.listen).await.map_err(|error| ServeError::Listen(config.listen, error))?;
@@ -132,6 +132,7 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     let node = ControllerNode {
         proxy: proxy.clone(),
         store,
+        disk,
         address,
         url: url.clone(),
         certificate: certificate.clone(),
@@ -179,6 +180,7 @@ fn lock_folder(data: &Path) -> Result<File, ServeError> {
 struct ControllerNode {
     proxy: Arc<LeaderProxy>,
     store: Store,
+    disk: DataDisk,
     address: SocketAddr,
     url: String,
     certificate: Arc<ServerCertificate>,
@@ -282,7 +284,6 @@ impl ControllerNode {
     ) -> Result<LeaderTasks, ServeError> {
         let (config, store) = (&self.config, &self.store);
         let now = now_us();
-        store.remove_expired_tokens(now).await?;
         let (splayds, jobs) = (store.splayds().await?, store.jobs().await?);
         tracing::info!(splayds = splayds.len(), jobs = jobs.len(), "state read");
         let mut state = State::new(config.timing(), config.storage_limits(), splayds, jobs, now);
@@ -295,12 +296,8 @@ impl ControllerNode {
             silence_seconds: config.silence_seconds,
         };
         let in_data = || (!store.is_shared()).then(|| config.data.join("results"));
-        let results = ResultStorage {
-            folder: config.results.clone().or_else(in_data),
-            max_file_bytes: config.max_result_bytes,
-        };
-        let data = (!store.is_shared()).then(|| config.data.clone());
-        let disks = DiskWatch::new(data.clone(), results.folder.clone(), config.min_free_disk_bytes);
+        let results = ResultStorage { folder: config.results.clone().or_else(in_data) };
+        let disks = DiskWatch::new(self.disk.clone(), results.folder.clone());
         let (hub, owner) =
             Hub::start(state, store.clone(), settings.clone(), results.clone(), disks, stopping);
         // The hub has just started, and the limits are no event that could be refused.
@@ -319,26 +316,34 @@ impl ControllerNode {
         };
         let request = Duration::from_secs(config.request_seconds.into());
         let fingerprint = hex::encode(self.certificate.current().fingerprint);
+        let (disk, quota) = (self.disk.clone(), config.max_user_submission_bytes);
+        let submissions =
+            Arc::new(Submissions::new(hub.clone(), store.clone(), results.clone(), disk.clone(), quota));
         let limits = ApiConfig {
             upload_bytes: config.max_upload_bytes,
             etcd_bytes: config.max_etcd_bytes,
+            user_tokens: config.max_user_tokens,
+            user_streams: config.max_user_streams,
+            user_audit_entries: config.max_user_audit_entries,
             results,
             url: self.url.clone(),
             fingerprint: crate::tls::token_fingerprint(config).unwrap_or_else(|_| fingerprint.clone()),
             settings: Settings { blacklist: Vec::new(), ..settings },
-            data,
+            disk,
         };
         let keep = RetentionRules { jobs: config.retention.jobs, days: config.retention.days };
-        let cleanup = tokio::spawn(remove_expired(hub.clone(), store.clone(), keep));
+        let cleanup = tokio::spawn(remove_expired(submissions.clone(), store.clone(), keep));
         let leader =
             Leader { url: config.url_for_controllers(self.address), fingerprint, secret: random_secret() };
         // The router must be ready before the others forward requests here.
         self.proxy.start_leading(
-            api::router(ApiState::new(hub, store.clone(), sessions, limits), request),
+            api::router(ApiState::new(hub, store.clone(), sessions, submissions, limits), request),
             request,
             leader.secret.clone(),
         );
-        store.set_leader(&leader).await?;
+        if store.is_shared() {
+            store.set_leader(&leader).await?;
+        }
         Ok(LeaderTasks { lock, leader, owner, cleanup })
     }
 }

@@ -1,8 +1,10 @@
 //! One program for all integration tests: a program for each file would take minutes to link.
 
 mod accounts;
+mod bounds;
 mod certificate;
 mod command;
+mod full_disk;
 mod harness;
 mod hostile;
 mod jobs;
@@ -14,8 +16,10 @@ mod postgres;
 mod released;
 mod reports;
 mod restart;
+mod results;
 mod retention;
 mod sessions;
 mod standby;
 mod storage;
+mod submissions;
 mod upkeep;

@@ -145,7 +145,7 @@ async fn a_second_controller_on_the_same_folder_is_refused() {
 
 /// Mounts a small disk; `None` without the rights to do so.
 #[allow(clippy::print_stdout)]
-fn small_disk(folder: &std::path::Path) -> Option<()> {
+pub fn small_disk(folder: &std::path::Path) -> Option<()> {
     let mut command = Command::new("mount");
     command.args(["-t", "tmpfs", "-o", "size=20m", "none"]).arg(folder);
     let mounted =

@@ -111,7 +111,10 @@ pub async fn login(
         created_at: now(),
         expires_at: now() + SESSION_SECONDS,
     };
-    app.store.add_token(TokenKind::Session, &about, &hash_secret(&secret)).await?;
+    // A user must be able to log in and delete data on a full disk.
+    let (store, hash) = (&app.store, hash_secret(&secret));
+    app.config.disk.insist(store, || store.add_token(TokenKind::Session, &about, &hash)).await?;
+    app.config.disk.insist(store, || store.trim_logins(&user.name, app.config.user_tokens)).await?;
     app.audit_as(&user.name, &address, "login", &user.name, "").await?;
     Ok(Json(LoggedIn { token: secret, expires_at: about.expires_at, user }))
 }
@@ -311,6 +314,17 @@ pub async fn add_token(
     check_expiry(new.expires_in).map_err(ApiError::bad)?;
     if new.name.is_empty() || new.name.chars().count() > 200 {
         return Err(ApiError::bad("name: 1 to 200 characters are needed"));
+    }
+    let (name, most) = (&caller.user.name, app.config.user_tokens);
+    // Requests of one user take turns, or they could all see room for one more token.
+    let _turn = app.token_requests.take(name).await;
+    app.store.remove_expired_tokens(now_us()).await?;
+    if app.store.tokens(Some(name)).await?.len() >= most as usize {
+        let text = format!(
+            "{name} has {most} API tokens, and may have no more (the controller's option max_user_tokens): \
+             `splay tokens remove ID` makes room"
+        );
+        return Err(ApiError::new(ErrorCode::Conflict, text));
     }
     let secret = random_secret();
     let about = Token {

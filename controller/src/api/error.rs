@@ -14,6 +14,7 @@ use splay_protocol::api::{ErrorBody, ErrorCode, ErrorDetail};
 use crate::hub::HubStopped;
 use crate::state::Rejected;
 use crate::store::StoreError;
+use crate::submissions::SubmissionError;
 
 /// An error answer.
 #[derive(Debug)]
@@ -67,7 +68,23 @@ impl IntoResponse for ApiError {
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         tracing::error!("{error}");
+        if error.is_full() {
+            let text = "the controller's disk is full; `splay delete JOB` makes room";
+            return ApiError::new(ErrorCode::Unavailable, text);
+        }
         ApiError::new(ErrorCode::Internal, "the controller's database fails; its log has more")
+    }
+}
+
+impl From<SubmissionError> for ApiError {
+    fn from(error: SubmissionError) -> Self {
+        match error {
+            SubmissionError::NoRoom(why) => ApiError::new(ErrorCode::TooLarge, why),
+            SubmissionError::FileDeleted(_) => ApiError::new(ErrorCode::Conflict, error.to_string()),
+            SubmissionError::Rejected(rejected) => rejected.into(),
+            SubmissionError::Stopped(stopped) => stopped.into(),
+            SubmissionError::Store(error) => error.into(),
+        }
     }
 }
 
@@ -82,6 +99,7 @@ impl From<Rejected> for ApiError {
         let code = match &rejected {
             Rejected::NoJob(_) | Rejected::NoSplayd(_) => ErrorCode::NotFound,
             Rejected::Over(..) | Rejected::Online(_) | Rejected::Active(..) => ErrorCode::Conflict,
+            Rejected::Delayed => ErrorCode::Unavailable,
             Rejected::Submission(_) | Rejected::Protocol(_) => ErrorCode::BadRequest,
         };
         ApiError::new(code, rejected.to_string())

@@ -117,6 +117,9 @@ pub async fn show(
     let view = view_job(&app, &id, |state, job| state.job_view(job)).await?;
     let mut job = view.ok_or_else(|| ApiError::missing("job", &id))?;
     job.history = history(&app, &id).await?;
+    if let Some(missing) = job.missing_results.as_mut().filter(|missing| missing.count > 0) {
+        missing.files = app.store.missing_results(&id).await?;
+    }
     Ok(Json(job))
 }
 
@@ -165,7 +168,7 @@ pub async fn kill(
     show(State(app), caller, Path(id)).await
 }
 
-/// Deletes the logs and results of an ended job.
+/// Deletes the logs, results and inputs of an ended job.
 pub async fn delete_data(
     State(app): State<Arc<ApiState>>,
     caller: Caller,
@@ -174,7 +177,7 @@ pub async fn delete_data(
     caller.writer()?;
     visible_spec(&app, &caller, &id).await?;
     let why = format!("{} has deleted them", caller.user.name);
-    app.hub.apply(Event::Remove { job: id.clone(), why }).await??;
+    app.submissions.delete_data(&id, why).await?;
     app.audit(&caller, "job.delete", &id, "").await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -182,7 +185,8 @@ pub async fn delete_data(
 async fn send_file(app: &ApiState, spec: &JobSpec, path: &str) -> ApiResult<Response> {
     let file =
         spec.files.iter().find(|file| file.path == path).ok_or_else(|| ApiError::missing("file", path))?;
-    let data = app.store.file(&file.sha256).await?.ok_or_else(|| ApiError::missing("file", path))?;
+    let deleted = || ApiError::new(ErrorCode::NotFound, format!("the file `{path}` was deleted"));
+    let data = app.store.file(&file.sha256).await?.ok_or_else(deleted)?;
     // Users choose the content, so a browser must not show it as a page.
     let kind = if path.ends_with(".lua") { "text/plain; charset=utf-8" } else { "application/octet-stream" };
     Ok(([(CONTENT_TYPE, kind), (axum::http::header::X_CONTENT_TYPE_OPTIONS, "nosniff")], data)
@@ -284,6 +288,7 @@ pub async fn events(
     headers: HeaderMap,
 ) -> ApiResult<Response> {
     visible_spec(&app, &caller, &id).await?;
+    let slot = app.open_stream(&caller)?;
     let feed = app.hub.subscribe();
     let over = is_over(&app, &id).await?;
     let after = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
@@ -296,5 +301,5 @@ pub async fn events(
         behind: true,
         over,
     };
-    send_events(events, over).await
+    send_events(events, over, slot).await
 }

@@ -10,19 +10,20 @@ use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
-use splay_protocol::api::{JobEventKind, LogLine, LogsInfo, ResultFile};
+use splay_protocol::api::{ErrorCode, JobEventKind, LogLine, LogsInfo, ResultFile};
 use splay_protocol::log_lines::LineKind;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::event_stream::{EventSource, StreamEvent, send_events};
 use super::page::{Page, PageParams};
+use super::user_slots::Slot;
 use super::{ApiError, ApiResult, ApiState, Caller, QueryParams};
 use crate::clock::now_us;
 use crate::hub::JobFeed;
 use crate::log_reader::{LogFilter, LogRange, LogReader, OwnedLine, last_lines, uncompress_lines};
 use crate::result_files::is_safe_path;
-use crate::store::{BlockInfo, StoreError};
+use crate::store::{BlockInfo, ResultKey, ResultRow, StoreError};
 
 /// Size of the parts in which a log is sent.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -175,6 +176,7 @@ struct LogStream {
     missing_lines: Option<OwnedLine>,
     format: LogFormat,
     done: bool,
+    _slot: Slot,
 }
 
 impl LogStream {
@@ -217,6 +219,7 @@ pub async fn logs(
 ) -> ApiResult<Response> {
     super::jobs::visible_spec(&app, &caller, &id).await?;
     let LogQuery { filter, format, tail, recent, download } = parse_query(query)?;
+    let slot = app.open_stream(&caller)?;
     let range = LogRange { until: None, recent };
     let accepts_json = |value: &axum::http::HeaderValue| {
         value.to_str().is_ok_and(|text| text.contains("application/x-ndjson"))
@@ -242,7 +245,7 @@ pub async fn logs(
         }
         None => {
             let reader = LogReader::open(app.store.clone(), id.clone(), filter, range).await?;
-            let stream = LogStream { reader, missing_lines, format, done: false };
+            let stream = LogStream { reader, missing_lines, format, done: false, _slot: slot };
             Body::from_stream(stream::unfold(stream, |mut stream| async move {
                 Some((stream.next_chunk().await?, stream))
             }))
@@ -370,6 +373,7 @@ pub async fn follow(
     super::jobs::visible_spec(&app, &caller, &id).await?;
     let LogQuery { filter, tail, recent, .. } = parse_query(query)?;
     let place = last_event_id(&headers)?;
+    let slot = app.open_stream(&caller)?;
     let feed = app.hub.subscribe();
     let over = super::jobs::is_over(&app, &id).await?;
     let until = place.map(|(start, _)| start);
@@ -401,7 +405,7 @@ pub async fn follow(
         ready,
         over,
     };
-    send_events(follower, over).await
+    send_events(follower, over, slot).await
 }
 
 pub async fn results(
@@ -420,6 +424,7 @@ struct ResultStream {
     position: u32,
     path: String,
     offset: u64,
+    _slot: Slot,
 }
 
 pub async fn result(
@@ -433,14 +438,24 @@ pub async fn result(
     if !is_safe_path(&path) {
         return Err(missing());
     }
-    let files = app.store.results(&id).await?;
-    if !files.iter().any(|file| file.position == number && file.path == path) {
-        return Err(missing());
+    let key = ResultKey { job: id.clone(), position: number, path: path.clone() };
+    match app.store.result_row(&key).await?.ok_or_else(missing)? {
+        ResultRow::Stored { bytes, received } if received < bytes => {
+            let text =
+                format!("result `{number}/{path}` is not whole: {received} of {bytes} bytes have arrived");
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
+        ResultRow::Stored { .. } => {}
+        ResultRow::Missing { why, .. } => {
+            let text = format!("result `{number}/{path}` is not stored: {why}");
+            return Err(ApiError::new(ErrorCode::NotFound, text));
+        }
     }
-    let reading = ResultStream { app, job: id, position: number, path, offset: 0 };
+    let slot = app.open_stream(&caller)?;
+    let reading = ResultStream { app, job: id, position: number, path, offset: 0, _slot: slot };
     let body = Body::from_stream(stream::unfold(Some(reading), |reading| async move {
         let mut reading = reading?;
-        let ResultStream { app, job, position, path, offset } = &mut reading;
+        let ResultStream { app, job, position, path, offset, .. } = &mut reading;
         match app.config.results.read(&app.store, job, *position, path, *offset).await {
             Ok(bytes) if bytes.is_empty() => None,
             Ok(bytes) => {

@@ -166,7 +166,7 @@ pub async fn metrics(State(app): State<Arc<ApiState>>, _caller: Caller) -> ApiRe
     gauge("jobs_waiting", "Jobs that wait for seats.", plain(figures.waiting));
     let longest = figures.waits_since_us.map_or(0, |since| now_us().saturating_sub(since) / 1_000_000);
     gauge("longest_wait_seconds", "Time that the first of them has waited.", plain(longest));
-    if let Some((free, _)) = app.config.data.as_deref().and_then(crate::disk::space) {
+    if let Some((free, _)) = app.config.disk.space() {
         gauge("disk_free_bytes", "Free space for the database and results.", plain(free));
     }
     gauge("log_lines", "Log lines stored.", plain(figures.log_lines));

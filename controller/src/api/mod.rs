@@ -13,9 +13,9 @@ mod overlay;
 mod page;
 mod splayds;
 mod submit;
+mod user_slots;
 
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -36,17 +36,26 @@ use splay_protocol::api::{AuditEntry, ErrorCode, Health, Role, SplaydState, User
 use splay_protocol::session::{ETCD_PATH, MAX_MESSAGE_BYTES, PATH, Settings};
 use tokio::sync::Semaphore;
 
+use self::user_slots::{Slot, UserSlots};
 use crate::clock::now_us;
+use crate::disk::DataDisk;
 use crate::hub::Hub;
 use crate::key_stores::KeyStores;
 use crate::peer::{PeerAddress, SeenCertificate};
 use crate::result_files::ResultStorage;
 use crate::secrets::random_id;
 use crate::session::Sessions;
-use crate::store::{Store, hash_secret};
+use crate::store::{Store, StoreError, hash_secret};
+use crate::submissions::Submissions;
 
 /// Result of a handler.
 pub type ApiResult<T> = Result<T, ApiError>;
+
+/// Submissions of one user that the controller receives at the same time. It keeps their bodies in memory.
+const MAX_USER_UPLOADS: u32 = 8;
+
+/// The audit log of a user is trimmed after this fraction of its limit, because the search for old entries takes time.
+const AUDIT_TRIM_FRACTION: u32 = 100;
 
 /// Configuration of the API.
 #[derive(Debug, Clone)]
@@ -55,6 +64,12 @@ pub struct ApiConfig {
     pub upload_bytes: usize,
     /// Largest size of a job's key store, in bytes.
     pub etcd_bytes: usize,
+    /// Most API tokens of one user, and most logins.
+    pub user_tokens: u32,
+    /// Most open streams of one user.
+    pub user_streams: u32,
+    /// Entries of one user that the audit log keeps.
+    pub user_audit_entries: u32,
     /// Storage of result files.
     pub results: ResultStorage,
     /// URL at which splayds reach the controller.
@@ -62,8 +77,8 @@ pub struct ApiConfig {
     /// SHA-256 of the certificate, for join tokens; empty: splayds trust the system's root
     /// certificates.
     pub fingerprint: String,
-    /// Folder of the database; `None`: that is elsewhere.
-    pub data: Option<PathBuf>,
+    /// Disk of the database.
+    pub disk: DataDisk,
     /// Settings for splayds, without the blacklist.
     pub settings: Settings,
 }
@@ -73,6 +88,7 @@ pub struct ApiState {
     hub: Hub,
     store: Store,
     sessions: Sessions,
+    submissions: Arc<Submissions>,
     key_stores: KeyStores,
     config: ApiConfig,
     started_us: u64,
@@ -80,23 +96,52 @@ pub struct ApiState {
     failures: Mutex<HashMap<String, (u32, Instant)>>,
     /// Limits how many passwords are hashed at the same time: each takes a core and 19 MB.
     hashing: Semaphore,
+    uploads: UserSlots,
+    streams: UserSlots,
+    token_requests: UserSlots,
+    /// Entries that each user has added to the audit log since the controller's start.
+    audited: Mutex<HashMap<String, u32>>,
 }
 
 impl ApiState {
     /// Creates the shared state.
-    pub fn new(hub: Hub, store: Store, sessions: Sessions, config: ApiConfig) -> ApiState {
+    pub fn new(
+        hub: Hub,
+        store: Store,
+        sessions: Sessions,
+        submissions: Arc<Submissions>,
+        config: ApiConfig,
+    ) -> ApiState {
         let failures = Mutex::new(HashMap::new());
-        let key_stores = KeyStores::new(hub.clone(), store.clone(), config.etcd_bytes);
+        let key_stores = KeyStores::new(hub.clone(), store.clone(), config.disk.clone(), config.etcd_bytes);
+        let streams = UserSlots::new(config.user_streams);
         ApiState {
             hub,
             store,
             sessions,
+            submissions,
             key_stores,
             config,
             started_us: now_us(),
             failures,
             hashing: Semaphore::new(2),
+            uploads: UserSlots::new(MAX_USER_UPLOADS),
+            streams,
+            token_requests: UserSlots::new(1),
+            audited: Mutex::default(),
         }
+    }
+
+    /// Counts a stream of the caller until the slot is dropped.
+    fn open_stream(&self, caller: &Caller) -> ApiResult<Slot> {
+        let (name, most) = (&caller.user.name, self.config.user_streams);
+        self.streams.try_take(name).ok_or_else(|| {
+            let text = format!(
+                "{name} has {most} open streams of logs, events and results, and may have no more \
+                 (the controller's option max_user_streams)"
+            );
+            ApiError::new(ErrorCode::TooMany, text)
+        })
     }
 
     /// Adds an entry to the audit log.
@@ -121,7 +166,26 @@ impl ApiState {
             target: target.to_owned(),
             detail: detail.to_owned(),
         };
-        Ok(self.store.audit(&entry).await?)
+        match self.store_audit_entry(&entry).await {
+            // The action has happened, and may have been the deletion that makes room.
+            Err(error) if error.is_full() => tracing::warn!(?entry, "the audit log has no room"),
+            result => result?,
+        }
+        Ok(())
+    }
+
+    async fn store_audit_entry(&self, entry: &AuditEntry) -> Result<(), StoreError> {
+        self.store.audit(entry).await?;
+        let count = {
+            let mut audited = self.audited.lock().expect("nothing panics while it is held");
+            let count = audited.entry(entry.user.clone()).or_default();
+            std::mem::replace(count, count.wrapping_add(1))
+        };
+        let most = self.config.user_audit_entries;
+        if count.is_multiple_of(most.div_ceil(AUDIT_TRIM_FRACTION)) {
+            self.store.trim_audit(&entry.user, most).await?;
+        }
+        Ok(())
     }
 }
 

@@ -50,7 +50,7 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/jobs/{id}", "get", "user", "A job", "Job"),
     ("/jobs/{id}/kill", "post", "user", "Ends a job", "Job"),
     ("/jobs/{id}/resubmit", "post", "user", "Submits a job again", "+Submitted"),
-    ("/jobs/{id}/data", "delete", "user", "Deletes its logs and results", "none"),
+    ("/jobs/{id}/data", "delete", "user", "Deletes its logs, results and input files", "none"),
     ("/jobs/{id}/code", "get", "user", "Its program", "bytes"),
     ("/jobs/{id}/files/{path}", "get", "user", "One of its files", "bytes"),
     ("/jobs/{id}/events", "get", "user", "Its events, as server-sent events", "events"),
@@ -274,7 +274,7 @@ pub fn build() -> Value {
             let about = "Address of the next part of the list, with rel=\"next\"; absent: there is none";
             good["headers"] = json!({ "Link": { "description": about, "schema": text() } });
         }
-        let mut responses = json!({ status: good, "500": refusal("Error in the controller"), "503": refusal("The controller is stopping") });
+        let mut responses = json!({ status: good, "500": refusal("Error in the controller"), "503": refusal("The controller is stopping, or its disk is full") });
         match *kind {
             "events" => responses["204"] = json!({ "description": "The job is over, and no event is left" }),
             "picture" => responses["204"] = json!({ "description": "There is nothing to draw" }),
@@ -290,12 +290,17 @@ pub fn build() -> Value {
             refuse("404", "There is no such thing");
         }
         let text = body(path, method);
-        if text.is_some() || path.contains("/kill") || path.contains("/data") || (*path == "/users/{name}") {
+        let depends_on_state =
+            ["/kill", "/data", "/resubmit", "/results/"].iter().any(|end| path.contains(end));
+        if text.is_some() || depends_on_state || (*path == "/users/{name}") {
             refuse("409", "It exists already, or its state does not allow the request");
-            refuse("413", "The body is too large");
+            refuse("413", "The body is too large, or the controller has no room for it");
         }
         if *path == "/login" {
             refuse("429", "Too many failed logins");
+        }
+        if ["/events", "/logs", "/results/"].iter().any(|end| path.contains(end)) {
+            refuse("429", "The user has too many open streams");
         }
         let mut parameters = if *method == "get" { query(path) } else { Vec::new() };
         for name in path.split(['{', '}']).skip(1).step_by(2) {

@@ -15,6 +15,7 @@ use super::page::{Page, PageParams};
 use super::{ApiError, ApiResult, ApiState, Caller, JsonBody, QueryParams};
 use crate::clock::now_us;
 use crate::state::Event;
+use crate::store::MAX_AVAILABILITY_CHANGES;
 
 pub async fn list(
     State(app): State<Arc<ApiState>>,
@@ -48,9 +49,6 @@ pub async fn show(
     view(&app, &id).await
 }
 
-/// Most changes of availability in one answer.
-const MAX_CHANGES: u32 = 10_000;
-
 pub async fn availability(
     State(app): State<Arc<ApiState>>,
     _caller: Caller,
@@ -58,7 +56,7 @@ pub async fn availability(
 ) -> ApiResult<Json<Vec<SplaydChange>>> {
     // Returns an error if the splayd does not exist.
     let _ = view(&app, &id).await?;
-    Ok(Json(app.store.availability(&id, MAX_CHANGES).await?))
+    Ok(Json(app.store.availability(&id, MAX_AVAILABILITY_CHANGES).await?))
 }
 
 pub async fn change(
@@ -163,8 +161,7 @@ pub async fn add_native(
         bytes: data.len() as u64,
         added_at: now_us() as f64 / 1e6,
     };
-    app.store.put_files(vec![(library.sha256.clone(), data)]).await?;
-    app.store.add_native(&library).await?;
+    app.submissions.add_native(&library, data).await?;
     app.audit(&caller, "native.add", &library.sha256, &library.name).await?;
     Ok((StatusCode::CREATED, Json(library)))
 }
@@ -175,7 +172,7 @@ pub async fn remove_native(
     Path(sha256): Path<String>,
 ) -> ApiResult<StatusCode> {
     caller.admin()?;
-    if !app.store.remove_native(&sha256).await? {
+    if !app.submissions.remove_native(&sha256).await? {
         return Err(ApiError::missing("native library", &sha256));
     }
     app.audit(&caller, "native.remove", &sha256, "").await?;

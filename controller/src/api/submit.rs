@@ -22,7 +22,7 @@ use super::{ApiError, ApiResult, ApiState, Caller, JsonBody};
 use crate::clock::now_us;
 use crate::result_files::is_safe_path;
 use crate::secrets::{random_id, random_secret};
-use crate::state::{Event, JobSpec, NativeBuild, expand_schedule};
+use crate::state::{JobSpec, NativeBuild, expand_schedule};
 
 const MAX_INSTANCES: u32 = 100_000;
 
@@ -41,6 +41,7 @@ pub async fn submit(
     request: Request,
 ) -> ApiResult<(StatusCode, Json<Submitted>)> {
     caller.writer()?;
+    let _upload = app.uploads.take(&caller.user.name).await;
     let kind = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
     let (submit, mut files) = if kind.starts_with("multipart/form-data") {
         let form = Multipart::from_request(request, &()).await;
@@ -67,14 +68,14 @@ pub async fn submit(
     let spec = build_spec(&app, &caller, submit, &files).await?;
     let digests = spec.files.iter().map(|file| file.sha256.clone());
     let kept = digests.zip(files).map(|(sha256, (_, data))| (sha256, data)).collect();
-    app.store.put_files(kept).await?;
-    submit_spec(&app, &caller, spec, "job.submit").await
+    submit_spec(&app, &caller, spec, kept, "job.submit").await
 }
 
 async fn submit_spec(
     app: &ApiState,
     caller: &Caller,
     spec: JobSpec,
+    files: Vec<(String, Vec<u8>)>,
     action: &str,
 ) -> ApiResult<(StatusCode, Json<Submitted>)> {
     let (id, seed) = (spec.id.clone(), spec.seed.to_string());
@@ -86,7 +87,7 @@ async fn submit_spec(
         let text = format!("the user {} was removed", caller.user.name);
         return Err(ApiError::new(ErrorCode::Unauthorized, text));
     }
-    app.hub.apply(Event::Submit(Box::new(spec), churn)).await??;
+    app.submissions.submit(spec, churn, files).await?;
     app.audit(caller, action, &id, &detail).await?;
     Ok((StatusCode::CREATED, Json(Submitted { id, seed })))
 }
@@ -117,6 +118,7 @@ pub async fn resubmit(
     Path(id): Path<String>,
 ) -> ApiResult<(StatusCode, Json<Submitted>)> {
     caller.writer()?;
+    let _upload = app.uploads.take(&caller.user.name).await;
     let mut spec = super::jobs::visible_spec(&app, &caller, &id).await?;
     spec.id = random_id("j");
     spec.etcd = etcd_access(&spec.id, &spec.submission);
@@ -127,7 +129,7 @@ pub async fn resubmit(
     // A start time in the past would mean "now".
     spec.submission.scheduled_at =
         spec.submission.scheduled_at.filter(|at| *at * 1e6 > spec.submitted_us as f64);
-    submit_spec(&app, &caller, spec, "job.resubmit").await
+    submit_spec(&app, &caller, spec, Vec::new(), "job.resubmit").await
 }
 
 /// The body has more bytes than files of the allowed size can need.

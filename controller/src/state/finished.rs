@@ -24,6 +24,10 @@ impl State {
             return;
         }
         self.store_summary(id);
+        self.unload_job(now, id);
+    }
+
+    fn unload_job(&mut self, now: Micros, id: &str) {
         let used = self.use_of(&self.jobs[id], now);
         self.past_use.add(now, id, used);
         self.jobs.remove(id);
@@ -67,6 +71,18 @@ impl State {
         );
         self.actions.push(Action::RemoveJobData(id.to_owned()));
         self.store_summary(id);
+        Ok(())
+    }
+
+    /// Removes a job altogether. Its data must have been removed before.
+    pub(super) fn forget_job(&mut self, now: Micros, id: &str) -> Result<(), Rejected> {
+        if let Some(job) = self.jobs.get(id) {
+            if !job.progress.state.is_final() {
+                return Err(Rejected::Active(id.to_owned(), job.progress.state.name()));
+            }
+            self.unload_job(now, id);
+        }
+        self.actions.push(Action::ForgetJob(id.to_owned()));
         Ok(())
     }
 }

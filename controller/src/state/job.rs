@@ -129,7 +129,13 @@ pub struct JobProgress {
     /// Numbers of stored and lost log lines.
     #[serde(with = "StoredLogsInfo")]
     pub logs: LogsInfo,
-    /// Bytes of its stored result files.
+    /// Bytes of its history; `None`: the history is full.
+    #[serde(default = "empty_history")]
+    pub history_bytes: Option<u64>,
+    /// Number of its stored result files.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub result_files: u64,
+    /// Bytes of its stored result files, with the parts that have not arrived yet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub result_bytes: u64,
     /// Number of result files that could not be stored.
@@ -185,6 +191,8 @@ impl JobProgress {
             thread_errors: 0,
             messages: CountsByKind::new(),
             logs: LogsInfo::default(),
+            history_bytes: empty_history(),
+            result_files: 0,
             result_bytes: 0,
             left_out_results: 0,
             removed_us: None,
@@ -289,6 +297,10 @@ impl Seat {
     }
 }
 
+fn empty_history() -> Option<u64> {
+    Some(0)
+}
+
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
@@ -348,8 +360,6 @@ pub struct Job {
     /// True if the history says that only idle servers are left.
     pub broken: bool,
     pub look: Option<Look>,
-    /// Result files that are left out, by position and path.
-    pub left_out: BTreeSet<(u32, String)>,
     /// Number of reports with bad values.
     pub bad_reports: u64,
 }
@@ -384,7 +394,6 @@ impl Job {
             overtakable: false,
             broken: false,
             look: None,
-            left_out: BTreeSet::new(),
             bad_reports: 0,
         };
         job.rebuild_seat_index();

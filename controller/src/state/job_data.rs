@@ -1,7 +1,7 @@
-//! Log lines and result files of the splayds, as far as there is room for them. The history of a job tells what is left out.
+//! Log lines of the splayds, as far as there is room for them. The history of a job tells what is left out.
 
 use splay_protocol::api::JobEventKind;
-use splay_protocol::session::{LogBatch, ResultPart};
+use splay_protocol::session::LogBatch;
 
 use super::storage::{DiskRoom, StoredJob};
 use super::{Action, Job, Micros, Rejected, State};
@@ -12,7 +12,7 @@ pub(super) fn is_power_of_ten(count: u64) -> bool {
 }
 
 /// Describes new data of a job for the account of the stored data.
-fn stored_job(job: &Job, log_bytes: u64, result_bytes: u64) -> StoredJob {
+pub(super) fn stored_job(job: &Job, log_bytes: u64, result_bytes: u64) -> StoredJob {
     StoredJob {
         job: job.spec.id.clone(),
         owner: job.spec.owner.clone(),
@@ -91,64 +91,6 @@ impl State {
         self.add_event(now, id, JobEventKind::Note { text });
         self.actions.push(Action::RemoveLogs(id.to_owned()));
         Ok(())
-    }
-
-    /// Stores a part of a result file, or leaves out the file if there is no room.
-    pub(super) fn add_result(&mut self, now: Micros, splayd: &str, id: &str, part: ResultPart) {
-        let job = self.jobs.get_mut(id).expect("looked up by the caller");
-        if job.progress.removed_us.is_some() {
-            return self.warn_late_data(id);
-        }
-        if job.seat_mut(splayd, part.position).is_none() {
-            return;
-        }
-        let bytes = part.data.len() as u64;
-        let file = (part.position, part.path.clone());
-        let needed = if part.offset == 0 {
-            job.left_out.remove(&file);
-            // A part of a file is useless, so there must be room for all of it.
-            part.total_bytes.max(bytes)
-        } else if job.left_out.contains(&file) {
-            return;
-        } else {
-            bytes
-        };
-        if let Some(why) = self.storage.result_shortage(&job.spec.owner, needed) {
-            return self.leave_out_result(now, id, file, &why);
-        }
-        job.progress.result_bytes += bytes;
-        let more = stored_job(job, 0, bytes);
-        self.changed.progress.insert(id.to_owned());
-        self.storage.take_result_room(bytes);
-        self.storage.add(more);
-        self.actions.push(Action::Result(part));
-    }
-
-    /// Handles a part of a result file that took fewer bytes than it has: it was there already, or the file cannot be
-    /// stored.
-    pub(super) fn shrink_results(&mut self, id: &str, bytes: u64) {
-        self.storage.shrink_results(id, bytes);
-        if let Some(job) = self.jobs.get_mut(id) {
-            job.progress.result_bytes = job.progress.result_bytes.saturating_sub(bytes);
-            self.changed.progress.insert(id.to_owned());
-        }
-    }
-
-    /// Counts a result file that is not stored. Its later parts are ignored.
-    pub(super) fn leave_out_result(&mut self, now: Micros, id: &str, file: (u32, String), why: &str) {
-        let Some(job) = self.jobs.get_mut(id) else { return };
-        let text = format!("result file `{}` of instance {} is not stored: {why}", file.1, file.0);
-        if !job.left_out.insert(file) {
-            return;
-        }
-        job.progress.left_out_results += 1;
-        let count = job.progress.left_out_results;
-        self.changed.progress.insert(id.to_owned());
-        if is_power_of_ten(count) {
-            let so_far =
-                if count > 1 { format!("; {count} files are left out so far") } else { String::new() };
-            self.add_event(now, id, JobEventKind::Note { text: format!("{text}{so_far}") });
-        }
     }
 }
 

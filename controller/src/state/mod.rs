@@ -7,6 +7,7 @@ mod churn;
 mod deploy;
 mod exclusive;
 mod finished;
+mod history;
 mod job;
 mod job_data;
 mod links;
@@ -18,6 +19,7 @@ mod placement;
 mod queue;
 mod reconcile;
 mod report;
+mod results;
 mod run;
 mod seat_hours;
 mod splayds;
@@ -39,11 +41,12 @@ pub use links::SharedLinkLoads;
 pub use membership::MembershipUpdates;
 pub use owners::removed_owner;
 pub use placement::{PlacementError, PlacementRequest, place_seats};
+pub use results::{MAX_NAMED_MISSING, ReplacedResult};
 use seat_hours::PastUse;
 pub use seat_hours::UserLimit;
 use splay_model::ListType;
 use splay_model::churn::ChurnSchedule;
-use splay_protocol::api::{JobEvent, JobEventKind, JobState, SplaydState};
+use splay_protocol::api::{JobEvent, JobEventKind, JobState, MissingResult, SplaydState};
 use splay_protocol::session::{
     CounterRow, HostedJob, InstanceView, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo, Status,
     ToSplayd,
@@ -168,24 +171,12 @@ pub enum Event {
     UserRemoved(String),
     /// The log lines of an ended job make room for newer ones.
     RemoveLogs(String),
-    /// A part of a result file took this many bytes less than it has.
-    ResultsShrunk {
-        /// Identifier of the job.
-        job: String,
-        /// Bytes that were not added.
-        bytes: u64,
-    },
-    /// A result file cannot be stored.
-    ResultFailed {
-        /// Identifier of the job.
-        job: String,
-        /// Position of the instance, and path of the file.
-        file: (u32, String),
-        /// Bytes of the part that failed.
-        bytes: u64,
-        /// Reason, for people.
-        why: String,
-    },
+    /// The record of a job whose data were removed makes room for new submissions.
+    ForgetJob(String),
+    /// A result file of a job has taken the place of an earlier one with its name.
+    ResultReplaced(String, ReplacedResult),
+    /// A result file of a job had room, and cannot be written.
+    ResultFailed(String, MissingResult),
     /// Free space of the disk.
     DiskRoom(DiskRoom),
     /// A timer is due, or reports were applied.
@@ -213,6 +204,9 @@ pub enum Rejected {
     /// The splayd has a session.
     #[error("splayd `{0}` is online: end it there first, or revoke it")]
     Online(String),
+    /// The state has the change, and the store has no room for it.
+    #[error("the controller's disk is full: the change takes effect when there is room")]
+    Delayed,
     /// The splayd does not follow the protocol.
     #[error("{0}")]
     Protocol(String),
@@ -241,6 +235,15 @@ pub enum Action {
     Availability(String, Micros, SplaydState),
     /// Store a part of a result file.
     Result(ResultPart),
+    /// Remove an earlier version of a result file that is left out, and store the name of the file if `named`.
+    LeaveOutResult {
+        /// Identifier of the job.
+        job: String,
+        /// The file.
+        file: MissingResult,
+        /// False if the job has too many such files.
+        named: bool,
+    },
     /// Add to what a job's instances did in each second.
     Counters(String, Vec<CounterRow>),
     /// Store what instances of a job show of themselves.
@@ -253,6 +256,8 @@ pub enum Action {
     MakeLogRoom(String),
     /// Remove the logs of a job.
     RemoveLogs(String),
+    /// Remove all rows of a job.
+    ForgetJob(String),
 }
 
 /// Part of a `Nodes` message that is the same for all splayds of a job.
@@ -442,13 +447,14 @@ impl State {
                 Ok(())
             }
             Event::RemoveLogs(job) => self.remove_logs(now, &job),
-            Event::ResultsShrunk { job, bytes } => {
-                self.shrink_results(&job, bytes);
+            Event::ForgetJob(job) => self.forget_job(now, &job),
+            Event::ResultReplaced(job, replaced) => {
+                self.release_result(&job, replaced);
                 Ok(())
             }
-            Event::ResultFailed { job, file, bytes, why } => {
-                self.shrink_results(&job, bytes);
-                self.leave_out_result(now, &job, file, &why);
+            Event::ResultFailed(job, file) => {
+                self.release_result(&job, ReplacedResult::Stored { bytes: file.bytes });
+                self.leave_out_result(now, &job, file);
                 Ok(())
             }
             Event::DiskRoom(room) => {
@@ -548,14 +554,6 @@ impl State {
         if self.splayds.get(splayd).is_some_and(|splayd| splayd.state == SplaydState::Online) {
             self.actions.push(Action::Send(splayd.to_owned(), Box::new(message)));
         }
-    }
-
-    fn add_event(&mut self, now: Micros, id: &str, what: JobEventKind) {
-        let Some(job) = self.jobs.get_mut(id) else { return };
-        job.progress.events += 1;
-        let event = JobEvent { number: job.progress.events, at: now as f64 / 1e6, what };
-        self.changed.progress.insert(id.to_owned());
-        self.actions.push(Action::Event(id.to_owned(), event));
     }
 
     /// Changes the state of a job.

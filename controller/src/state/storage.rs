@@ -25,6 +25,8 @@ pub struct StorageLimits {
     pub user_logs: Option<u64>,
     /// Logs of all jobs.
     pub total_logs: u64,
+    /// One result file.
+    pub result_file: u64,
     /// Result files of one user; `None`: half of the space for results.
     pub user_results: Option<u64>,
     /// Result files of all jobs.
@@ -37,6 +39,7 @@ impl Default for StorageLimits {
             job_logs: 1 << 30,
             user_logs: None,
             total_logs: u64::MAX,
+            result_file: 1 << 30,
             user_results: None,
             total_results: u64::MAX,
         }
@@ -280,7 +283,7 @@ impl Storage {
         })
     }
 
-    /// Takes space for a part of a result file.
+    /// Takes space for a result file.
     pub(super) fn take_result_room(&mut self, bytes: u64) {
         // Both are usually on one disk.
         self.disk.results = self.disk.results.saturating_sub(bytes);

@@ -86,7 +86,7 @@ impl State {
         }
     }
 
-    /// Returns a job without its history, which is in the store.
+    /// Returns a job without its history and the names of missing results, which are in the store.
     pub fn job_view(&self, job: &Job) -> api::Job {
         let member = |position: u32| {
             let (splayd, _, seat) = job.seat(position)?;
@@ -129,6 +129,10 @@ impl State {
             churn,
             history: Vec::new(),
             logs: job.progress.logs.clone(),
+            missing_results: Some(api::MissingResults {
+                count: if job.progress.removed_us.is_some() { 0 } else { job.progress.left_out_results },
+                files: Vec::new(),
+            }),
             removed_at: job.progress.removed_us.map(seconds),
             queue: self.queue_place(job),
         }

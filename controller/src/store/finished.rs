@@ -102,7 +102,8 @@ impl Store {
         let mut found: HashMap<String, String> = HashMap::new();
         let id = |row: &AnyRow| row.try_get::<String, _>(0);
         if keep.jobs > 0 {
-            let text = "SELECT job FROM finished_jobs WHERE removed_us = 0 ORDER BY ended_us DESC, job DESC LIMIT 100000 OFFSET $1";
+            let text = "SELECT job FROM (SELECT job, ROW_NUMBER() OVER (PARTITION BY owner ORDER BY ended_us DESC, job DESC) \
+                        AS age FROM finished_jobs WHERE removed_us = 0) AS kept WHERE age > $1";
             for row in sqlx::query(text).bind(i64::from(keep.jobs)).fetch_all(&self.read).await? {
                 found.insert(id(&row)?, format!("those of the last {} jobs are kept", keep.jobs));
             }
@@ -123,7 +124,7 @@ impl Store {
 /// Rules for the removal of logs and results of ended jobs.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RetentionRules {
-    /// Number of jobs whose logs and results are kept; 0: no limit.
+    /// Number of jobs of each user whose logs and results are kept; 0: no limit.
     pub jobs: u32,
     /// Days after the end of a job; 0: no limit.
     pub days: f64,

@@ -12,6 +12,9 @@ mod owners;
 mod results;
 mod rows;
 mod settings;
+mod sqlite;
+mod submissions;
+mod trimming;
 mod views;
 
 use std::collections::{BTreeMap, HashMap};
@@ -25,13 +28,16 @@ pub use finished::{FinishedFigures, RetentionRules};
 pub use keys::StoredKeys;
 pub use leader::{LEADER_CHECK_INTERVAL, Leader, Leadership};
 pub use logs::{Block, BlockInfo};
+pub use results::{ResultKey, ResultRow};
 use rows::{Value, upsert};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use splay_protocol::api::{JobEvent, NativeLib, ResultFile, SplaydChange, SplaydState};
+use splay_protocol::api::{JobEvent, NativeLib, SplaydChange, SplaydState};
 use splay_protocol::session::{CounterRow, InstanceView, LogBatch, ResultPart};
 use sqlx::any::{AnyArguments, AnyConnectOptions, AnyPoolOptions, AnyRow};
 use sqlx::{Any, AnyConnection, AnyPool, Executor as _, Row as _, Transaction};
+pub use submissions::{KeptFile, KeptJob, kept_files, record_bytes};
+pub use trimming::MAX_AVAILABILITY_CHANGES;
 
 use crate::state::{
     Changes, FinishedJob, Host, Job, JobProgress, JobSpec, Micros, Splayd, SplaydRecord, expand_schedule,
@@ -73,7 +79,7 @@ impl StoreError {
 type Result<T> = std::result::Result<T, StoreError>;
 
 /// Each migration is applied once, in order.
-const MIGRATIONS: [&str; 9] = [
+const MIGRATIONS: [&str; 10] = [
     include_str!("../../migrations/0001_begin.sql"),
     include_str!("../../migrations/0002_finished.sql"),
     include_str!("../../migrations/0003_availability.sql"),
@@ -83,6 +89,7 @@ const MIGRATIONS: [&str; 9] = [
     include_str!("../../migrations/0007_views.sql"),
     include_str!("../../migrations/0008_submitted.sql"),
     include_str!("../../migrations/0009_leadership.sql"),
+    include_str!("../../migrations/0010_submissions.sql"),
 ];
 
 const WAIT_FOR_LOCKS: &str = "PRAGMA busy_timeout = 10000";
@@ -107,10 +114,10 @@ pub struct Commit {
     pub events: Vec<(String, JobEvent)>,
     /// Log lines: splayd, number of the report, arrival, block.
     pub logs: Vec<(String, u64, u64, LogBatch)>,
-    /// Result files with their received sizes.
-    pub results: Vec<(String, ResultFile)>,
-    /// Parts of result files for the database. True if a part replaces an earlier file.
-    pub parts: Vec<(ResultPart, bool)>,
+    /// New states of result files; `None`: the file is removed.
+    pub results: BTreeMap<ResultKey, Option<ResultRow>>,
+    /// Parts of result files for the database.
+    pub parts: Vec<ResultPart>,
     /// Work of jobs on single splayds.
     pub counters: Vec<(String, Vec<CounterRow>)>,
     /// Views of jobs' instances.
@@ -121,6 +128,8 @@ pub struct Commit {
     pub removed: Vec<String>,
     /// Jobs whose logs alone are removed.
     pub removed_logs: Vec<String>,
+    /// Jobs that are removed altogether.
+    pub forgotten: Vec<String>,
     /// Splayds whose state has changed.
     pub availability: Vec<(String, Micros, SplaydState)>,
 }
@@ -137,6 +146,7 @@ impl Commit {
             && self.finished.is_empty()
             && self.removed.is_empty()
             && self.removed_logs.is_empty()
+            && self.forgotten.is_empty()
             && self.availability.is_empty()
     }
 }
@@ -202,6 +212,7 @@ impl Store {
         }
         if version < MIGRATIONS.len() as i64 {
             job_pages::fill_submission_times(&mut transaction).await?;
+            submissions::fill_from_earlier_jobs(&mut transaction).await?;
         }
         Ok(transaction.commit().await?)
     }
@@ -238,7 +249,8 @@ impl Store {
     /// Begins a change. Fails if another controller has taken the lead: this one may have been stopped for a while, or a
     /// connection pooler keeps a lock for it that it has lost.
     async fn begin(&self) -> Result<Transaction<'static, Any>> {
-        let mut transaction = self.write.begin().await?;
+        let mut transaction =
+            if self.postgres { self.write.begin().await? } else { sqlite::begin(&self.write).await? };
         let term = self.term.load(Ordering::Relaxed);
         if term > 0 {
             // The next leader changes the key of the row, and waits for this lock.
@@ -318,18 +330,8 @@ impl Store {
         let columns = ["job", "splayd", "sequence", "first_us", "last_us", "line_count", "arrival", "data"];
         let logs = commit.logs.iter().filter(|(.., batch)| !commit.removed_logs.contains(&batch.job));
         upsert(connection, "logs", &columns, 3, logs.map(block).collect()).await?;
-        let result = |(job, file): &(String, ResultFile)| {
-            vec![
-                text(job),
-                number(file.position.into()),
-                text(&file.path),
-                number(file.bytes),
-                number(file.received_bytes),
-            ]
-        };
-        let columns = ["job", "position", "path", "total_bytes", "received_bytes"];
-        upsert(connection, "results", &columns, 3, commit.results.iter().map(result).collect()).await?;
         results::store_parts(connection, &commit.parts).await?;
+        results::store_rows(connection, &commit.results).await?;
         counters::add(connection, &commit.counters).await?;
         views::replace(connection, &commit.views).await?;
         for job in &commit.removed {
@@ -345,6 +347,12 @@ impl Store {
         upsert(connection, "splayd_states", &["splayd", "at_us", "state"], 2, rows).await?;
         let rows = commit.finished.iter().map(finished::row).collect();
         upsert(connection, "finished_jobs", &finished::COLUMNS, 1, rows).await?;
+        for job in &commit.finished {
+            submissions::measure_record(connection, &job.summary.id).await?;
+        }
+        for job in &commit.forgotten {
+            submissions::forget_job(connection, job).await?;
+        }
         let rows = changes
             .sequences
             .iter()
@@ -436,25 +444,6 @@ impl Store {
         rows.iter().filter_map(|row| event(row).transpose()).collect()
     }
 
-    /// Stores files by their digests.
-    pub async fn put_files(&self, mut files: Vec<(String, Vec<u8>)>) -> Result<()> {
-        // In one order: otherwise two submissions with the same files can wait for each other.
-        files.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        let mut transaction = self.begin().await?;
-        for (sha256, data) in files {
-            let text = "INSERT INTO files (sha256, data) VALUES ($1, $2) ON CONFLICT (sha256) DO NOTHING";
-            sqlx::query(text).bind(sha256).bind(data).execute(&mut *transaction).await?;
-        }
-        Ok(transaction.commit().await?)
-    }
-
-    /// Returns a file by its digest.
-    pub async fn file(&self, sha256: &str) -> Result<Option<Vec<u8>>> {
-        let query = sqlx::query("SELECT data FROM files WHERE sha256 = $1").bind(sha256.to_owned());
-        let row = query.fetch_optional(&self.read).await?;
-        Ok(row.map(|row| row.try_get(0)).transpose()?)
-    }
-
     /// Returns all builds of native libraries.
     pub async fn native(&self) -> Result<Vec<NativeLib>> {
         let text = "SELECT name, os, architecture, sha256, bytes, added_us FROM native ORDER BY added_us";
@@ -486,11 +475,6 @@ impl Store {
         let mut transaction = self.begin().await?;
         upsert(&mut transaction, "native", &columns, 1, vec![row]).await?;
         Ok(transaction.commit().await?)
-    }
-
-    /// Removes the description of a build. Jobs that use it keep the file.
-    pub async fn remove_native(&self, sha256: &str) -> Result<bool> {
-        self.change(sqlx::query("DELETE FROM native WHERE sha256 = $1").bind(sha256.to_owned())).await
     }
 
     /// Executes one statement. Returns true if it has changed a row.

@@ -19,6 +19,8 @@ impl Store {
 
     /// Gives the ended jobs of a user to another owner.
     pub async fn rename_owner(&self, from: &str, to: &str) -> Result<()> {
+        let query = sqlx::query("UPDATE submissions SET owner = $1 WHERE owner = $2");
+        self.change(query.bind(to.to_owned()).bind(from.to_owned())).await?;
         let query = sqlx::query("SELECT job FROM finished_jobs WHERE owner = $1").bind(from.to_owned());
         let rows = query.fetch_all(&self.read).await?;
         let ids: Vec<String> =

@@ -117,12 +117,13 @@ function log({ signal, attempt }, id) {
   return { choose, part: h("section", null, h("h2", null, "Log"), h("div", { class: "row" }, position, kind, wanted, save), lines) };
 }
 
-function results(files, id, attempt) {
+function results(files, missing, id, attempt) {
   const row = ({ position, path, bytes, received_bytes: here }) => [
     h("button", { type: "button", class: "quiet", onclick: () => attempt(() => download("/jobs/{id}/results/{position}/{path}", { id, position, path }, `${position}-${path.replaceAll("/", "-")}`)) }, path),
     position, here < bytes ? `${size(here)} of ${size(bytes)}` : size(bytes),
   ];
-  return files.length > 0 && h("section", null, h("h2", null, "Results"), table(["File", ">Instance", ">Size"], files.map(row)));
+  const rows = [...files.map(row), ...missing.map(({ position, path, why }) => [`${path} is not stored: ${why}`, position, ""])];
+  return rows.length > 0 && h("section", null, h("h2", null, "Results"), table(["File", ">Instance", ">Size"], rows));
 }
 
 function actions(job, { me, attempt }) {
@@ -162,8 +163,8 @@ export async function job(page, id) {
       drawn.replaceChildren(...await draw(found));
       await shown.draw(found);
     }
-    under([found.history.at(-1)?.number, files], () => [
-      results(files, id, page.attempt),
+    under([found.history.at(-1)?.number, files, found.missing_results.count], () => [
+      results(files, found.missing_results.files, id, page.attempt),
       h("section", null, h("h2", null, "What happened"), table(["Time", "Event"], found.history.filter(notable).slice(-200).map(happened))),
     ]);
   });

@@ -77,6 +77,25 @@ impl Controller {
         self.task.await.unwrap();
     }
 
+    /// Adds an ordinary user, and logs in.
+    pub async fn user(&self, name: &str) -> Client {
+        self.client.post("/users", json!({ "name": name, "password": "a-password", "role": "user" })).await;
+        let mut user = self.client.with("");
+        user.login(name, "a-password").await;
+        user
+    }
+
+    /// Opens the database beside the controller.
+    pub async fn database(&self) -> sqlx::AnyPool {
+        sqlx::AnyPool::connect(&self.config.database_url()).await.unwrap()
+    }
+
+    /// Returns the number of rows that `SELECT ... FROM` finds with this rest of the statement.
+    pub async fn rows(&self, from: &str) -> i64 {
+        let text = sqlx::AssertSqlSafe(format!("SELECT COUNT(*) FROM {from}"));
+        sqlx::query_scalar(text).fetch_one(&self.database().await).await.unwrap()
+    }
+
     /// Creates a join token for `uses` splayds.
     pub async fn join(&self, uses: u32) -> String {
         let made = self.client.post("/join-tokens", json!({ "uses": uses })).await;
@@ -120,6 +139,19 @@ pub fn job(instances: u32, more: Value) -> Value {
     more.as_object().unwrap().iter().for_each(|(name, value)| submission[name] = value.clone());
     // "print(1)\n"
     json!({ "submission": submission, "app": "a.lua", "files": [{ "path": "a.lua", "base64": "cHJpbnQoMSkK" }] })
+}
+
+/// Adds a file `input` to a job, which has this byte `length` times.
+pub fn with_input(mut job: Value, byte: u8, length: usize) -> Value {
+    use base64::Engine as _;
+    let base64 = base64::engine::general_purpose::STANDARD.encode(vec![byte; length]);
+    job["files"].as_array_mut().unwrap().push(json!({ "path": "input", "base64": base64 }));
+    job
+}
+
+/// A job that needs no splayd, and waits until it is killed.
+pub fn waiting_job() -> Value {
+    job(1, json!({ "scheduled_at": 9e9 }))
 }
 
 /// Waits until a condition is true.

@@ -20,7 +20,7 @@ pub use jobs::{
     ChurnReport, FileInfo, Instance, InstanceState, Job, JobCounters, JobKey, JobState, JobSummary,
     QueuePlace, SeatHolder, Spread, thread_deaths,
 };
-pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, ResultFile};
+pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, MissingResult, MissingResults, ResultFile};
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};
 pub use splayds::{
     Blacklist, ChangeSplayd, Health, MachineStatus, NativeLib, NewNativeLib, Splayd, SplaydChange,

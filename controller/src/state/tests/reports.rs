@@ -112,6 +112,38 @@ fn result_files_without_room_are_left_out_and_told() {
 }
 
 #[test]
+fn a_job_has_a_bounded_number_of_result_files_and_of_missing_ones_by_name() {
+    let mut sim = running();
+    sim.apply(Input::DiskRoom(DiskRoom { database: u64::MAX, reusable: true, results: 40 << 10 }));
+    let mut named = 0;
+    for number in 0..1020 {
+        let (job, path, data) = ("j".into(), number.to_string(), ByteBuf::new());
+        let event = Event::Result(ResultPart { job, position: 1, path, offset: 0, total_bytes: 0, data });
+        let report = Report { sequence: sim.state.splayds()["s1"].sequence + 1, at_us: sim.now, event };
+        sim.state.apply(sim.now, Input::Report("s1".into(), report.into())).unwrap();
+        let is_named = |action: &&Action| matches!(action, Action::LeaveOutResult { named: true, .. });
+        named += sim.state.take_actions().iter().filter(is_named).count();
+    }
+    let progress = &sim.state.jobs()["j"].progress;
+    assert_eq!((progress.result_files, progress.left_out_results, named), (11, 1009, 1000));
+}
+
+#[test]
+fn a_full_history_keeps_only_changes_of_state() {
+    let mut sim = running();
+    sim.apply(Input::DiskRoom(DiskRoom { database: 0, reusable: true, results: 0 }));
+    for _ in 0..2000 {
+        let dropped = LogsDropped { job: "j".into(), lines: 1, bytes: 1, disk_full: 1 };
+        sim.report("s1", sim.now, Event::LogsDropped(dropped));
+    }
+    sim.finish("j");
+    assert!((500..1000).contains(&sim.events.len()), "{}", sim.events.len());
+    assert!(notes(&sim).last().unwrap().starts_with("the history is full"));
+    assert!(matches!(sim.events.last(), Some(JobEventKind::State { state: JobState::Ended, .. })));
+    assert_eq!(sim.state.jobs()["j"].progress.logs.dropped_lines, 2000);
+}
+
+#[test]
 fn data_of_a_running_job_are_not_removed() {
     let mut sim = running();
     let now = sim.now;

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splay_model::message_kind::CountsByKind;
 
-use super::outcome::{JobEvent, LogsInfo};
+use super::outcome::{JobEvent, LogsInfo, MissingResults};
 use crate::session::{Ending, UsageTotals};
 use crate::submission::Submission;
 
@@ -140,6 +140,9 @@ pub struct Job {
     pub history: Vec<JobEvent>,
     /// Data about the logs.
     pub logs: LogsInfo,
+    /// Result files that are not stored. Controllers up to release 0.2.0 do not send it.
+    #[serde(default)]
+    pub missing_results: Option<MissingResults>,
     /// Time at which the cleanup removed logs and results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<f64>,

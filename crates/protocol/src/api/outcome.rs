@@ -120,8 +120,30 @@ pub struct ResultFile {
     pub path: String,
     /// Size of the whole file.
     pub bytes: u64,
-    /// Bytes that the controller has.
+    /// Bytes that the controller has. It serves the file when it has all of them.
     pub received_bytes: u64,
+}
+
+/// The result files of a job that the controller has not stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MissingResults {
+    /// Number of files.
+    pub count: u64,
+    /// The first 1,000 of them.
+    pub files: Vec<MissingResult>,
+}
+
+/// A result file that the controller has not stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MissingResult {
+    /// Position of the instance.
+    pub position: u32,
+    /// Relative path.
+    pub path: String,
+    /// Size of the file.
+    pub bytes: u64,
+    /// Reason, for users.
+    pub why: String,
 }
 
 #[cfg(test)]

@@ -35,12 +35,12 @@ pub enum ErrorCode {
     MethodNotAllowed,
     /// 409: the object exists already, or its state does not allow the action.
     Conflict,
-    /// 413: the body is too long.
+    /// 413: the body is too long, or the controller has no room for it.
     TooLarge,
-    /// 429: too many attempts; the message has the time to wait.
+    /// 429: too many attempts or open streams; the message has the time to wait, or the limit.
     TooMany,
     /// 500: a fault of the controller; its log has more.
     Internal,
-    /// 503: the controller is shutting down, or cannot reach the leader.
+    /// 503: the controller is shutting down, cannot reach the leader, or has a full disk.
     Unavailable,
 }

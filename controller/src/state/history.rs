@@ -1,0 +1,47 @@
+//! Adds events to the history of a job, as far as the history has room.
+
+use splay_protocol::api::{JobEvent, JobEventKind, JobState};
+
+use super::{Action, Micros, State};
+
+/// Size of a history on a disk with room: a million starts and ends of instances.
+const MAX_HISTORY_BYTES: u64 = 256 << 20;
+
+/// Size of a history on a full disk. The history must be able to say that logs and results are left out.
+const MIN_HISTORY_BYTES: u64 = 256 << 10;
+
+/// Size of an event in the database, without its text.
+const EVENT_BYTES: u64 = 256;
+
+fn size_of_event(what: &JobEventKind) -> u64 {
+    let text = match what {
+        JobEventKind::State { why: text, .. }
+        | JobEventKind::InstanceEnded { detail: text, .. }
+        | JobEventKind::Limit { limit: text, .. }
+        | JobEventKind::Note { text } => text.len(),
+        JobEventKind::Started { .. } | JobEventKind::Moved { .. } => 0,
+    };
+    EVENT_BYTES + text as u64
+}
+
+impl State {
+    /// Adds an event. A full history still gets the changes of state, which are few and which commands wait for.
+    pub(super) fn add_event(&mut self, now: Micros, id: &str, mut what: JobEventKind) {
+        let Some(job) = self.jobs.get_mut(id) else { return };
+        let progress = &mut job.progress;
+        self.changed.progress.insert(id.to_owned());
+        // The reason why a job waits can change any number of times.
+        if !matches!(what, JobEventKind::State { state, .. } if state != JobState::Queued) {
+            let Some(bytes) = progress.history_bytes else { return };
+            let most = self.storage.disk.database.clamp(MIN_HISTORY_BYTES, MAX_HISTORY_BYTES);
+            progress.history_bytes = Some(bytes + size_of_event(&what)).filter(|bytes| *bytes <= most);
+            if progress.history_bytes.is_none() {
+                let text = "the history is full: of later events, only changes of state are kept".to_owned();
+                what = JobEventKind::Note { text };
+            }
+        }
+        progress.events += 1;
+        let event = JobEvent { number: progress.events, at: now as f64 / 1e6, what };
+        self.actions.push(Action::Event(id.to_owned(), event));
+    }
+}

@@ -1,0 +1,106 @@
+//! Decides which result files are stored. The first part of a file takes the room for all of it, so a file is whole or
+//! absent.
+
+use splay_model::quantity::size_text;
+use splay_protocol::api::{JobEventKind, MissingResult};
+use splay_protocol::session::ResultPart;
+
+use super::job_data::{is_power_of_ten, stored_job};
+use super::{Action, Job, Micros, State};
+use crate::result_files::is_safe_path;
+
+/// Most missing files of a job whose names are stored.
+pub const MAX_NAMED_MISSING: u64 = 1000;
+
+/// Most result files of a job.
+const MAX_FILES: u64 = 1_000_000;
+
+/// Space that even an empty file takes: its entry in a folder, and its row.
+const FILE_OVERHEAD: u64 = 4 << 10;
+
+/// The earlier version of a result file. An instance that churn starts again leaves its files again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplacedResult {
+    /// It has taken this much room.
+    Stored {
+        /// Size of the whole file.
+        bytes: u64,
+    },
+    /// It was left out.
+    Missing,
+}
+
+impl State {
+    /// Stores a part of a result file, or leaves out the file. The store ignores the later parts of such a file.
+    pub(super) fn add_result(&mut self, now: Micros, splayd: &str, id: &str, part: ResultPart) {
+        let job = self.jobs.get_mut(id).expect("looked up by the caller");
+        if job.progress.removed_us.is_some() {
+            return self.warn_late_data(id);
+        }
+        if job.seat_mut(splayd, part.position).is_none() {
+            return;
+        }
+        if part.offset == 0 {
+            let bytes = part.total_bytes;
+            if let Some(why) = self.result_refusal(&self.jobs[id], &part) {
+                let file = MissingResult { position: part.position, path: part.path, bytes, why };
+                return self.leave_out_result(now, id, file);
+            }
+            let job = self.jobs.get_mut(id).expect("it was there above");
+            job.progress.result_files += 1;
+            job.progress.result_bytes = job.progress.result_bytes.saturating_add(bytes);
+            self.storage.take_result_room(bytes);
+            self.storage.add(stored_job(job, 0, bytes));
+            self.changed.progress.insert(id.to_owned());
+        }
+        self.actions.push(Action::Result(part));
+    }
+
+    /// Returns why the file that begins with this part is not stored.
+    fn result_refusal(&self, job: &Job, first: &ResultPart) -> Option<String> {
+        let (bytes, files) = (first.total_bytes, job.progress.result_files);
+        if !is_safe_path(&first.path) {
+            return Some("this is no name for a file".to_owned());
+        }
+        if bytes > self.storage.limits.result_file {
+            return Some(format!("it has {}, more than `max_result_bytes`", size_text(bytes)));
+        }
+        self.storage.result_shortage(&job.spec.owner, bytes).or_else(|| {
+            let too_many = files >= MAX_FILES || files * FILE_OVERHEAD > self.storage.disk.results;
+            too_many.then(|| format!("the job has {files} result files, and the controller takes no more"))
+        })
+    }
+
+    /// Takes a file out of the sums of its job.
+    pub(super) fn release_result(&mut self, id: &str, file: ReplacedResult) {
+        let Some(progress) = self.jobs.get_mut(id).map(|job| &mut job.progress) else { return };
+        match file {
+            ReplacedResult::Stored { bytes } => {
+                progress.result_files = progress.result_files.saturating_sub(1);
+                progress.result_bytes = progress.result_bytes.saturating_sub(bytes);
+                self.storage.shrink_results(id, bytes);
+            }
+            ReplacedResult::Missing => {
+                progress.left_out_results = progress.left_out_results.saturating_sub(1);
+            }
+        }
+        self.changed.progress.insert(id.to_owned());
+    }
+
+    /// Counts a result file that is not stored.
+    pub(super) fn leave_out_result(&mut self, now: Micros, id: &str, file: MissingResult) {
+        let Some(job) = self.jobs.get_mut(id) else { return };
+        job.progress.left_out_results += 1;
+        let count = job.progress.left_out_results;
+        self.changed.progress.insert(id.to_owned());
+        if is_power_of_ten(count) {
+            let MissingResult { position, path, why, .. } = &file;
+            let so_far =
+                if count > 1 { format!("; {count} files are left out so far") } else { String::new() };
+            let text = format!("result file `{path}` of instance {position} is not stored: {why}{so_far}");
+            self.add_event(now, id, JobEventKind::Note { text });
+        }
+        let named = count <= MAX_NAMED_MISSING;
+        self.actions.push(Action::LeaveOutResult { job: id.to_owned(), file, named });
+    }
+}
