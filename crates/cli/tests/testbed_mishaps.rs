@@ -109,3 +109,34 @@ fn a_local_testbed_outlives_a_revoked_splayd() {
     let outcome = inside(&Workspace::new(), 2, script).ended(0);
     assert!(outcome.err.contains("it stays stopped"), "{outcome:#?}");
 }
+
+#[test]
+fn missing_results_are_named_and_are_no_success() {
+    let workspace = Workspace::new();
+    // The controller cannot store a file and a folder of one name.
+    let program = "for _, name in ipairs { 'x', 'x/y', 'z' } do\n\
+                   local file = io.open('results/' .. name, 'w') file:write(name) file:close() end";
+    workspace.write("files.lua", program);
+    let script = "\
+        splay submit files.lua --wait -q || echo submit $?\n\
+        id=$(splay jobs --json | grep -o '\"id\": \"[^\"]*' | cut -d '\"' -f 4)\n\
+        splay results $id -o got || echo results $?\n\
+        find got -type f | sort";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    assert_eq!(outcome.out, "submit 16\nresults 16\ngot/1/x\ngot/1/z\n", "{outcome:#?}");
+    for line in
+        ["1 result file is missing: `splay results j", "instance 1: `x/y` is missing: the instance has left"]
+    {
+        assert!(outcome.err.contains(line), "{line}: {outcome:#?}");
+    }
+}
+
+#[test]
+fn a_huge_file_is_refused_before_it_is_read() {
+    let workspace = Workspace::new();
+    workspace.write("a.lua", "print(1)");
+    let script = "truncate -s 30G huge.bin; ulimit -v 4000000; splay submit a.lua --file huge.bin || echo $?";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    assert_eq!(outcome.out, "9\n", "{outcome:#?}");
+    assert!(outcome.err.contains("max_upload_bytes); the largest file is huge.bin"), "{outcome:#?}");
+}

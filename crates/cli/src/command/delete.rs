@@ -1,4 +1,4 @@
-//! `splay delete`: removes the logs and results of ended jobs.
+//! `splay delete`: removes the logs, results and input files of ended jobs.
 
 use std::process::ExitCode;
 
@@ -8,11 +8,11 @@ use splay_engines::failure::{Failure, print_status};
 use crate::testbed::client::path_segment;
 use crate::testbed::{ControllerArgs, STATUSES};
 
-/// Delete the logs and results of ended jobs.
+/// Delete the logs, results and input files of ended jobs.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
     "Examples:\n  splay delete j3f0c9a1b2d4\n\nThe jobs stay, with their history and \
-     their program.\n\n{STATUSES}"
+     their program. `splay resubmit` needs the files of --file.\n\n{STATUSES}"
 ))]
 pub struct DeleteArgs {
     /// Identifiers of the jobs.

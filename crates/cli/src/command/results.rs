@@ -12,15 +12,17 @@ use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
 
 use crate::testbed::client::{Client, path_segment};
+use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;
-use crate::testbed::{ControllerArgs, STATUSES, fetch_job};
+use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetch_results};
 
 /// List or fetch files that instances left under results/.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
     "Examples:\n  splay results j3f0c9a1b2d4\n  splay results j3f0c9a1b2d4 -o out\n  \
-     splay results j3f0c9a1b2d4 -o out --instance 1-5\n\nFiles go to DIR/INSTANCE/PATH.\n\n{STATUSES}"
+     splay results j3f0c9a1b2d4 -o out --instance 1-5\n\nFiles go to DIR/INSTANCE/PATH. A file is written whole or not \
+     at all.\n\n{STATUSES}\n  16   files are missing: the command names them, and fetches the others"
 ))]
 pub struct ResultsArgs {
     /// Identifier of the job.
@@ -38,66 +40,79 @@ pub struct ResultsArgs {
 
 pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
-    let mut files: Vec<ResultFile> = client.get(&format!("/jobs/{}/results", path_segment(&args.id)))?;
-    files.retain(|file| args.instance.as_ref().is_none_or(|set| set.contains(file.position)));
-    if let Some(folder) = &args.output {
-        for file in &files {
-            fetch(&client, &args.id, file, folder)?;
-        }
-        let total = files.iter().map(|file| file.received_bytes).sum();
-        print_status(&format!("{} files, {} in {}", files.len(), size_text(total), folder.display()));
-        if !args.target.json {
-            return Ok(ExitCode::SUCCESS);
-        }
+    let mut files = fetch_results(&client, &args.id)?;
+    let job = fetch_job(&client, &args.id)?;
+    let mut missing = Missing::find(&files, job.missing_results.as_ref(), &job.history);
+    // The history of an older controller keeps its notes.
+    if job.removed_at.is_some() {
+        missing = Missing::default();
     }
-    let removed =
-        if files.is_empty() && !args.target.json { fetch_job(&client, &args.id)?.removed_at } else { None };
-    args.target.show(&files, |files| {
-        if let Some(at) = removed {
-            return format!("no results: they were kept until {} and then removed\n", local_time(at));
+    let wanted = |position| args.instance.as_ref().is_none_or(|set| set.contains(position));
+    missing.lines.retain(|(position, _)| wanted(*position));
+    files.retain(|file| wanted(file.position) && is_whole(file));
+    if let Some(folder) = &args.output {
+        let (mut count, mut bytes) = (0, 0);
+        for file in &files {
+            match fetch(&client, &args.id, file, folder)? {
+                Ok(()) => (count, bytes) = (count + 1, bytes + file.bytes),
+                Err(why) => missing.add(file.position, &file.path, &why),
+            }
         }
-        if files.is_empty() {
-            return "no results\n".to_owned();
-        }
-        let mut table = Table::new(&[">INSTANCE", ">SIZE", "FILE", ""]);
-        for file in files {
-            let missing = match file.bytes - file.received_bytes.min(file.bytes) {
-                0 => String::new(),
-                bytes => format!("{} have not come yet", size_text(bytes)),
-            };
-            table.row([file.position.to_string(), size_text(file.bytes), file.path.clone(), missing]);
-        }
-        table.to_string()
-    })?;
-    Ok(ExitCode::SUCCESS)
+        print_status(&format!("{count} files, {} in {}", size_text(bytes), folder.display()));
+    }
+    if args.output.is_none() || args.target.json {
+        args.target.show(&files, |files| list(files, job.removed_at))?;
+    }
+    if missing.count() == 0 {
+        return Ok(ExitCode::SUCCESS);
+    }
+    missing.lines.iter().for_each(|(_, line)| print_status(line));
+    print_status(&missing.summary());
+    if missing.unnamed > 0 || missing.uncertain {
+        print_status(&format!("the controller does not have all names: `splay job {}` has reasons", args.id));
+    }
+    Ok(ExitCode::from(STATUS_MISSING_RESULTS))
 }
 
-fn fetch(client: &Client, id: &str, file: &ResultFile, folder: &Path) -> Result<(), Failure> {
+fn list(files: &[ResultFile], removed_at: Option<f64>) -> String {
+    if let Some(at) = removed_at {
+        return format!("no results: they were kept until {} and then removed\n", local_time(at));
+    }
+    if files.is_empty() {
+        return "no results\n".to_owned();
+    }
+    let mut table = Table::new(&[">INSTANCE", ">SIZE", "FILE"]);
+    for file in files {
+        table.row([file.position.to_string(), size_text(file.bytes), file.path.clone()]);
+    }
+    table.to_string()
+}
+
+/// Downloads a file, which gets its name when it is whole. The inner error says why this file alone is left out.
+fn fetch(client: &Client, id: &str, file: &ResultFile, folder: &Path) -> Result<Result<(), String>, Failure> {
     let relative = Path::new(&file.path);
     // Programs choose the names: none may lead out of the folder.
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
-        print_status(&format!(
-            "instance {}: `{}` is no name for a file here; left out",
-            file.position, file.path
-        ));
-        return Ok(());
+        return Ok(Err("this is no name for a file here".to_owned()));
     }
     let path = folder.join(file.position.to_string()).join(relative);
     let failed = |source: io::Error| Failure::Write { path: path.clone(), source };
     let parent = path.parent().expect("it is in the folder");
     // The file system of an instance can have both.
     if path.is_dir() || parent.ancestors().any(Path::is_file) {
-        print_status(&format!(
-            "instance {}: `{}` has the name of another file or folder; left out",
-            file.position, file.path
-        ));
-        return Ok(());
+        return Ok(Err("it has the name of another file or folder".to_owned()));
     }
     std::fs::create_dir_all(parent).map_err(failed)?;
     let escaped: Vec<String> = file.path.split('/').map(path_segment).collect();
     let from = format!("/jobs/{}/results/{}/{}", path_segment(id), file.position, escaped.join("/"));
     let mut stream = client.stream(&from, &[])?;
-    let mut out = File::create(&path).map_err(failed)?;
-    io::copy(&mut stream, &mut out).map_err(failed)?;
-    Ok(())
+    let partial = folder.join(format!(".partial-{}", std::process::id()));
+    let copied = File::create(&partial).and_then(|mut out| io::copy(&mut stream, &mut out));
+    let outcome = match copied {
+        Ok(bytes) if bytes == file.bytes => std::fs::rename(&partial, &path).map(Ok),
+        Ok(bytes) => Ok(Err(format!("the controller has sent {bytes} of {} bytes", file.bytes))),
+        Err(error) => Err(error),
+    };
+    let _ = std::fs::remove_file(&partial);
+    outcome.map_err(failed)
 }

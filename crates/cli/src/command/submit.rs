@@ -45,7 +45,7 @@ original SPLAY. The file overrides the comment, and the command line overrides b
 is an error. docs/reference/submission.md lists all keys.
 
 With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event,
-with --wait {\"line\": ...} and at the end {\"job\": ...}.
+with --wait {\"line\": ...} and at the end {\"job\": ..., \"missing_results\": N}.
 ";
 
 /// Run an application on a testbed.
@@ -96,6 +96,7 @@ pub fn check(args: &SubmitArgs) -> Result<(), Failure> {
 }
 
 pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
+    job_files::check_sizes(&args.app, &args.files, &args.target)?;
     // Report errors of the program before sending anything.
     Program::load(&args.app)?;
     let source =

@@ -37,6 +37,11 @@ pub type Stream = BufReader<Box<dyn Read + Send>>;
 /// Smaller uploads are sent without a question about the limits.
 const ALWAYS_ACCEPTED: (usize, u64) = (1000, 1 << 20);
 
+/// False if every controller accepts an upload of this size.
+pub fn may_be_too_large(files: usize, bytes: u64) -> bool {
+    files > ALWAYS_ACCEPTED.0 || bytes > ALWAYS_ACCEPTED.1
+}
+
 impl Client {
     /// Connects to the controller at `url`. Its certificate must have this fingerprint, or be trusted by the
     /// system if the fingerprint is empty.
@@ -86,7 +91,7 @@ impl Client {
 
     /// Refuses files that the controller would refuse after it has received them.
     pub fn check_upload(&self, files: usize, bytes: u64) -> Result<(), Failure> {
-        if files <= ALWAYS_ACCEPTED.0 && bytes <= ALWAYS_ACCEPTED.1 {
+        if !may_be_too_large(files, bytes) {
             return Ok(());
         }
         match exceeded_limit(&self.get("/health")?, files, bytes) {

@@ -8,7 +8,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_engines::failure::Failure;
 use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_model::quantity::size_text;
 use splay_protocol::api::SubmitFile;
+
+use super::ControllerArgs;
+use super::client::may_be_too_large;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobFiles {
@@ -17,6 +21,29 @@ pub struct JobFiles {
     pub files: Vec<SubmitFile>,
     /// Size of all files together.
     pub bytes: u64,
+}
+
+/// Refuses the named files if the controller would, before any of them is read. The error names the largest one.
+pub fn check_sizes(app: &Path, extra: &[PathBuf], target: &ControllerArgs) -> Result<(), Failure> {
+    let mut paths = vec![app.to_owned()];
+    for path in extra {
+        paths.extend(files_below(path)?);
+    }
+    // A file that cannot be read gets its error when it is read. A file that is named twice is sent once.
+    let measure = |path: PathBuf| Some((path.canonicalize().ok()?, (path.metadata().ok()?.len(), path)));
+    let sizes: BTreeMap<PathBuf, (u64, PathBuf)> = paths.into_iter().filter_map(measure).collect();
+    let bytes = sizes.values().map(|(bytes, _)| bytes).sum();
+    let Some((most, largest)) = sizes.values().max().filter(|_| may_be_too_large(sizes.len(), bytes)) else {
+        return Ok(());
+    };
+    target.client()?.check_upload(sizes.len(), bytes).map_err(|failure| match failure {
+        Failure::Refused { code, message } => {
+            let message =
+                format!("{message}; the largest file is {}, with {}", largest.display(), size_text(*most));
+            Failure::Refused { code, message }
+        }
+        failure => failure,
+    })
 }
 
 /// Collects the files. `extra` names files or folders. A file below the program's folder keeps its relative

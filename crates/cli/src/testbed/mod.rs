@@ -6,6 +6,7 @@ mod connector;
 pub mod follow;
 pub mod job_files;
 pub mod lines;
+pub mod missing_results;
 pub mod outcome;
 pub mod sessions;
 pub mod sse;
@@ -20,7 +21,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use clap::Args;
 use serde::Serialize;
 use splay_engines::failure::Failure;
-use splay_protocol::api::Job;
+use splay_protocol::api::{Job, ResultFile};
 
 use self::client::{Client, path_segment};
 use self::sessions::Sessions;
@@ -130,6 +131,10 @@ pub fn coloured() -> bool {
 
 pub fn fetch_job(client: &Client, id: &str) -> Result<Job, Failure> {
     client.get(&format!("/jobs/{}", path_segment(id)))
+}
+
+pub fn fetch_results(client: &Client, id: &str) -> Result<Vec<ResultFile>, Failure> {
+    client.get(&format!("/jobs/{}/results", path_segment(id)))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ Exit status with --wait, in addition to those above:
   11   the job failed: it could not be deployed, loaded or kept
   12   the job was refused: the testbed lacks the splayds that it needs
   13   the job waited in the queue for longer than --queue-timeout
+  16   the instances ended well, and result files are missing: `splay results` names them
   130  interrupted: the job goes on, unless --kill-on-exit was given";
 
 /// The exit status for a job; `None`: it is not over.
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn statuses_are_told_in_the_help() {
-        for exit_status in [0, 1, 10, 11, 12, 13, 130] {
+        for exit_status in [0, 1, 10, 11, 12, 13, 16, 130] {
             assert!(
                 STATUSES.lines().any(|line| line.trim().starts_with(&format!("{exit_status} "))),
                 "{exit_status}"

@@ -13,8 +13,9 @@ use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, 
 use super::client::{Client, path_segment};
 use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
+use super::missing_results::{Missing, STATUS_MISSING_RESULTS};
 use super::outcome::{exit_status, move_text, state_text, summary_text};
-use super::{coloured, fetch_job, print};
+use super::{coloured, fetch_job, fetch_results, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A job that is queued for longer will not start soon: the command returns.
@@ -199,15 +200,22 @@ impl JobWatch {
     fn finish(&mut self) -> Result<ExitCode, Failure> {
         self.bar.finish_and_clear();
         let job = fetch_job(&self.client, &self.id)?;
+        let listed = fetch_results(&self.client, &self.id)?;
+        let missing = Missing::find(&listed, job.missing_results.as_ref(), &job.history);
         if self.options.json {
-            print(&format!("{}\n", serde_json::json!({ "job": job.summary })))?;
+            let end = serde_json::json!({ "job": job.summary, "missing_results": missing.count() });
+            print(&format!("{end}\n"))?;
         } else {
             print_status(&summary_text(&job.summary));
+            if missing.count() > 0 {
+                print_status(&format!("{}: `splay results {}` says why", missing.summary(), self.id));
+            }
         }
-        if self.killed {
-            return Ok(ExitCode::from(STATUS_INTERRUPTED));
-        }
-        Ok(exit_status(&job.summary).map_or(ExitCode::SUCCESS, ExitCode::from))
+        Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
+            _ if self.killed => STATUS_INTERRUPTED,
+            0 if missing.count() > 0 => STATUS_MISSING_RESULTS,
+            status => status,
+        }))
     }
 
     /// Returns while the job runs or is queued.
