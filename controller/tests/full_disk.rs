@@ -66,6 +66,11 @@ async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
     for byte in 0..3 {
         ids.push(process.client.submit(with_input(waiting_job(), byte, 1_000_000)).await);
     }
+    // The controller empties its write-ahead log once a second, which frees space.
+    let log = folder.path().join("controller.db-wal");
+    let is_empty = || log.metadata().is_ok_and(|log| log.len() == 0);
+    let empty_log = async || until("an empty write-ahead log", async || is_empty()).await;
+    empty_log().await;
     fill(folder.path());
     until("the ballast goes", async || !folder.path().join("ballast").exists()).await;
     for (round, id) in ids.iter().enumerate() {
@@ -75,8 +80,7 @@ async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
             process = spawn(folder.path(), 0, TIMES).await;
         }
         let client = &process.client;
-        let log = folder.path().join("controller.db-wal");
-        until("an empty write-ahead log", async || log.metadata().is_ok_and(|log| log.len() == 0)).await;
+        empty_log().await;
         fill(folder.path());
         let (status, text) = ask(client, Method::POST, &format!("/jobs/{id}/kill"), None).await;
         assert!(status == 503 && text.contains("takes effect when there is room"), "{status}: {text}");
