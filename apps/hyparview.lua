@@ -29,6 +29,7 @@
 --             fail=0       fraction of the nodes that fail together after these rounds. A node
 --                          notices such a failure only when it sends to the failed node
 --             senders=10   nodes that send the messages of `sample` in turn; 0: a random one each
+--             connected    each sender of `sample` is in the largest connected part of the survivors
 --             tcp=true     false: send datagrams, which is faster, but needs a network that neither
 --                          loses nor reorders them
 --             stay         keep all nodes running after the verdict
@@ -54,7 +55,7 @@ local total = job.total or #job.nodes
 local p = cli.parameters {
   active = 5, passive = 30, arwl = 6, prwl = 3, ka = 3, kp = 4, period = math.max(1, total / 300),
   timeout = 0.5, threshold = 3, messages = 10, crash = 0, stay = false, flood = false, sample = 0,
-  fail = 0, senders = 10, tcp = true,
+  fail = 0, senders = 10, connected = false, tcp = true,
 }
 rpc.settings.default_timeout = 2
 rpc.settings.detect_closed = true

@@ -44,6 +44,24 @@ function on.reset(from) protocol.broken(from) end
 
 function survivor() return not has_failed and me or nil end
 
+function neighbourhood() return not has_failed and { node = me, links = view.links() } or nil end
+
+-- The survivors in the largest connected part of their active views.
+local function largest_part()
+  local all, unvisited, largest = look "neighbourhood", {}, {}
+  for _, one in ipairs(all) do unvisited[one.node] = one.links end
+  for _, one in ipairs(all) do
+    local part, stack = {}, { one.node }
+    while stack[1] do
+      local node = table.remove(stack)
+      for _, other in ipairs(unvisited[node] or {}) do stack[#stack + 1] = other end
+      if unvisited[node] then part[#part + 1], unvisited[node] = node, nil end
+    end
+    if #part > #largest then largest = part end
+  end
+  return largest
+end
+
 -- Messages ------------------------------------------------------------------------------------
 
 function on.originate(_, id) protocol.deliver(id, "sample", 0, me) end
@@ -86,6 +104,7 @@ local function direct(messages_begin)
   local senders = math.min(p.senders, #survivors)
   for id = 1, p.messages do
     local sender = survivors[senders > 0 and id % senders + 1 or math.random(#survivors)]
+    if p.connected then sender = misc.random_pick_one(largest_part()) end
     protocol.send(sender, "originate", id)
     events.sleep(MESSAGE_SECONDS)
     record_message(id)
