@@ -6,6 +6,7 @@
 #![allow(clippy::print_stdout)] // the table of the runs, with --no-capture
 
 mod chord_and_kademlia;
+mod pastry_and_scribe;
 #[path = "../support/mod.rs"]
 mod support;
 mod table;
@@ -148,40 +149,6 @@ fn raft_campaigns_at_its_latest_deadline() {
     assert!((sum / 1000.0 - 0.25).abs() < 0.02, "1000 elections took {sum} s");
 }
 
-/// Runs a function body on each of 32 nodes of Pastry after their joins, and returns the printed words after `result`.
-fn pastry_results(options: &[&str], body: &str) -> Vec<String> {
-    let workspace = Workspace::with(&format!(
-        r#"local pastry = require "pastry"
-events.run(function()
-  pastry.start {{ neighbours = 7 }}
-  events.sleep(30)
-  {body}
-end)"#
-    ));
-    workspace.write("pastry.lua", &std::fs::read_to_string(apps().join("pastry.lua")).expect("readable"));
-    let words = [&["sim", "app.lua", "-n", "32", "--for", "50s"], options].concat();
-    let outcome = Outcome::of(workspace.splay(&words)).ended(0);
-    outcome.out.lines().filter_map(|line| Some(line.split_once(" result ")?.1.to_owned())).collect()
-}
-
-/// The topology puts instances into four regions in turn, so each has seven near nodes.
-#[test]
-fn the_neighbours_of_a_pastry_node_are_in_its_region() {
-    let body = r#"local near = 0
-  for _, node in ipairs(pastry.neighbours()) do
-    if tonumber(node.ip:match "%d+$") % 4 == job.position % 4 then near = near + 1 end
-  end
-  print("result " .. near)"#;
-    assert_eq!(pastry_results(&["--topology", "regions:regions=4"], body), ["7"; 32]);
-}
-
-#[test]
-fn seeds_change_the_identifiers_of_pastry() {
-    let ids = |seed| pastry_results(&["--seed", seed], r#"print("result " .. pastry.me.id)"#);
-    let (first, second) = (ids("1"), ids("2"));
-    assert!(first.len() == 32 && first.iter().all(|id| !second.contains(id)), "{first:?} {second:?}");
-}
-
 /// The second of two nodes asks the first in every round, so it has each rumor in round 1.
 #[test]
 fn rumor_counts_the_first_round_of_pull() {
@@ -189,9 +156,9 @@ fn rumor_counts_the_first_round_of_pull() {
 }
 
 /// The samples of a measure in a simulation of `hyparview`.
-fn samples_of_hyparview(instances: &str, arguments: &[&str], measure: &str) -> Vec<f64> {
+fn samples_of_hyparview(instances: &str, latency: &str, arguments: &[&str], measure: &str) -> Vec<f64> {
     let workspace = Workspace::new();
-    let mut command = workspace.splay(&["sim", "hyparview", "-n", instances, "--latency", "1ms", "--"]);
+    let mut command = workspace.splay(&["sim", "hyparview", "-n", instances, "--latency", latency, "--"]);
     command.args(arguments);
     Outcome::of(command).ended(0);
     let samples = workspace.read("runs/hyparview/latest/samples.csv");
@@ -203,15 +170,30 @@ fn samples_of_hyparview(instances: &str, arguments: &[&str], measure: &str) -> V
 /// In table 1 of the Plumtree paper, each node gets one copy, also while the optimization changes the tree.
 #[test]
 fn hyparview_optimizes_its_tree_without_extra_copies() {
-    let redundancy = samples_of_hyparview("100", &["sample=5", "senders=0"], "redundancy");
+    let redundancy = samples_of_hyparview("100", "1ms", &["sample=5", "senders=0"], "redundancy");
     assert!(redundancy.len() == 10 && redundancy[1..].iter().all(|&extra| extra < 1e-9), "{redundancy:?}");
+}
+
+/// Figure 2(c) of the Plumtree paper. With random delays, the first message builds a tree with detours.
+#[test]
+fn the_optimization_of_plumtree_shortens_the_longest_path() {
+    let saved_hops = |threshold| {
+        let hops = samples_of_hyparview(
+            "300",
+            "exponential(20ms)",
+            &["sample=5", "senders=1", threshold],
+            "last_hop",
+        );
+        hops[0] - hops[9]
+    };
+    assert!(saved_hops("threshold=3") >= 2.0 && saved_hops("threshold=1000") < 0.5);
 }
 
 /// In figure 3 of the paper, the first message after 80 % have failed reaches 1.6 %, and the third 98.1 %.
 #[test]
 fn hyparview_repairs_its_views_only_after_the_first_message() {
     let arguments = ["flood", "sample=15", "fail=0.8", "messages=3"];
-    let reached = samples_of_hyparview("500", &arguments, "reliability");
+    let reached = samples_of_hyparview("500", "1ms", &arguments, "reliability");
     assert!(reached[0] < 0.3 && reached[2] > 0.9, "{reached:?}");
 }
 
