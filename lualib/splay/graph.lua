@@ -53,14 +53,21 @@ function Graph:clustering() return core.clustering(self.packed) end
 
 --- Returns the mean number of links on the shortest path between two nodes, over all pairs with a
 --- path. Beyond 100,000 nodes, the paths begin at 1,024 evenly spaced nodes: the mean is then an
---- estimate, and the diameter a lower bound.
+--- estimate, and the diameter a lower bound. Beyond 10,000 nodes, other threads can run meanwhile.
 ---
 --- `graph.new({ { 2 }, { 3 }, {} }):path_length()  --> 4 / 3, 2`
 ---@return number mean not a number if no two nodes are connected
 ---@return integer longest the diameter
 function Graph:path_length()
-  local connected, sum, longest = core.paths(self.packed)
-  return sum / connected, longest
+  local connected, sum, longest = 0, 0, 0
+  for part = 0, math.huge do
+    local part_pairs, part_sum, part_longest, has_more = core.paths(self.packed, part)
+    connected, sum = connected + part_pairs, sum + part_sum
+    longest = math.max(longest, part_longest)
+    if not has_more then return sum / connected, longest end
+    -- All parts together can exceed the slice. Outside a thread, the call has no effect.
+    pcall(require("splay.events").yield)
+  end
 end
 
 --- Returns the sizes of the connected parts, the largest first.

@@ -60,6 +60,14 @@ describe("graph", function()
     expect(graph.new({ links }, list).indegrees).same { 0, 1, 1, 1, 1, 0 }
   end)
 
+  it("lets other threads run while it searches the paths of a large graph", function()
+    local n, star, has_run = 10001, { {} }, false
+    for leaf = 2, n do star[leaf] = { 1 } end
+    require("splay.events").thread(function() has_run = true end)
+    local mean, longest = graph.new(star):path_length()
+    expect({ mean, longest, has_run }).same { 2 * (n - 1) / n, 2, true }
+  end)
+
   it("names wrong links", function()
     local node = { ip = "10.0.0.1", port = 1 }
     local function refused(links, list) return expect(function() graph.new(links, list) end) end
