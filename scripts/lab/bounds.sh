@@ -24,6 +24,7 @@ max_user_submission_bytes = "10MB"
 max_user_log_bytes = "300kB"
 max_user_result_bytes = "2500kB"
 max_etcd_bytes = "100kB"
+max_queued_jobs = 2
 max_user_tokens = 3
 max_user_streams = 4
 max_user_audit_entries = 20
@@ -127,6 +128,12 @@ LUA
   mal job "$greedy" | grep -q 'the logs of mal have reached' || fail "the bound of logs is not told"
   refused 'is missing: the results of mal take' results "$greedy" -o got
   [ "$(find got -type f -printf '%s\n' | xargs)" = "1000000 1000000" ] || fail "result files are cut"
+
+  # Queued jobs.
+  queued=("$(mal submit hi.lua --at 2100-01-01 --detach)" "$(mal submit hi.lua --at 2100-01-01 --detach)")
+  refused 'mal has 2 queued jobs' submit hi.lua --at 2100-01-01 --detach
+  val_submits
+  for id in "${queued[@]}"; do mal kill "$id" >/dev/null 2>&1; done
 
   # Streams, tokens, logins and the audit log.
   val_submits
