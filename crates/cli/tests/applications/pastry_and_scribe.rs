@@ -14,6 +14,7 @@ events.run(function()
 end)"#
     ));
     workspace.write("pastry.lua", &std::fs::read_to_string(apps().join("pastry.lua")).expect("readable"));
+    workspace.write("crashes", "at 35s crash {25..32}");
     let words = [&["sim", "app.lua", "-n", "32", "--for", "50s"], options].concat();
     let outcome = Outcome::of(workspace.splay(&words)).ended(0);
     outcome.out.lines().filter_map(|line| Some(line.split_once(" result ")?.1.to_owned())).collect()
@@ -51,7 +52,7 @@ fn pastry_adds_no_dead_node_to_a_leaf_set() {
   end
   events.sleep(job.started + 49 - misc.time())
   print(("result %s %d"):format(tostring(live > 0), dead))"#;
-    assert_eq!(pastry_results(&["--faults", "at 35s crash {25..32}"], body), ["true 0"; 24]);
+    assert_eq!(pastry_results(&["--faults", "crashes"], body), ["true 0"; 24]);
 }
 
 /// A script replaces Pastry: node 1 is the root, and the route of node 2 leads through node 3, but after 3 s through node 4.
