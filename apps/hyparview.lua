@@ -29,7 +29,7 @@
 --             fail=0       fraction of the nodes that fail together after these rounds. A node
 --                          notices such a failure only when it sends to the failed node
 --             senders=10   nodes that send the messages of `sample` in turn; 0: a random one each
---             connected    each sender of `sample` is in the largest connected part of the survivors
+--             connected    `sample` takes senders from the largest connected part of the survivors
 --             tcp=true     false: send datagrams, which is faster, but needs a network that neither
 --                          loses nor reorders them
 --             stay         keep all nodes running after the verdict
