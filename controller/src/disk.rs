@@ -167,6 +167,7 @@ impl DataDisk {
 
     /// Returns the space for a write of this size.
     pub async fn room_for(&self, store: &Store, bytes: u64) -> Result<WriteRoom, StoreError> {
+        self.adjust_ballast();
         if bytes > SMALL_WRITE_BYTES {
             self.trim_write_ahead_log(store).await;
         }

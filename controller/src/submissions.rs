@@ -98,15 +98,27 @@ impl Submissions {
             .or_default()
             .clone();
         let mut estimate = user.lock().await;
-        self.make_room(&spec.owner, &new, &mut estimate).await?;
-        self.store_files(&spec, new.record_bytes, files).await?;
+        let mut losses = self.plan_losses(&spec.owner, &new, &mut estimate).await?;
+        let mut sent = files.into_iter().collect();
+        let mut stored = self.store_files(&spec, new.record_bytes, &mut sent).await;
+        // Ended jobs lose something only after the new one is accepted, unless the disk needs their room first.
+        if matches!(stored, Err(SubmissionError::NoRoom(_))) && !losses.is_empty() {
+            self.evict(std::mem::take(&mut losses), &new.job).await?;
+            stored = self.store_files(&spec, new.record_bytes, &mut sent).await;
+        }
+        stored?;
         match self.hub.apply(Event::Submit(Box::new(spec), churn)).await? {
             Err(rejected) if rejected != Rejected::Delayed => {
                 self.forget(&new.job).await?;
-                Err(rejected.into())
+                return Err(rejected.into());
             }
-            result => Ok(result?),
+            result => result?,
         }
+        if let Err(error) = self.evict(losses, &new.job).await {
+            // The user's next submission counts again.
+            tracing::warn!(job = new.job, "ended jobs have not made room: {error}");
+        }
+        Ok(())
     }
 
     /// The quota of a user who has `own` bytes and adds `more`.
@@ -118,14 +130,19 @@ impl Submissions {
         Ok(MAX_DEFAULT_QUOTA.min(own.saturating_add(space) / 2))
     }
 
-    /// Makes room in the quota of a user, at the cost of the user's ended jobs. They lose nothing if that does not help.
-    async fn make_room(&self, owner: &str, new: &KeptJob, estimate: &mut Option<Estimate>) -> Result<()> {
+    /// Returns what the user's ended jobs must lose, so that a new one fits into the quota.
+    async fn plan_losses(
+        &self,
+        owner: &str,
+        new: &KeptJob,
+        estimate: &mut Option<Estimate>,
+    ) -> Result<Vec<(String, Loss)>> {
         let at_most = new.record_bytes + new.files.iter().map(|file| file.bytes).sum::<u64>();
         if let Some(known) = estimate.as_mut().filter(|known| known.counted.elapsed() < ESTIMATE_LIFETIME)
             && known.bytes + at_most <= self.quota(known.bytes, at_most).await?
         {
             known.bytes += at_most;
-            return Ok(());
+            return Ok(Vec::new());
         }
         let jobs = self.store.kept_jobs(owner).await?;
         let holdings = Holdings::new(&jobs, new);
@@ -136,20 +153,34 @@ impl Submissions {
                 None if quota < MAX_DEFAULT_QUOTA => "half of the space on the controller's disk",
                 _ => "the controller's option max_user_submission_bytes",
             };
+            let advice = if more > quota {
+                "it is larger than the whole quota"
+            } else {
+                "jobs that end and `splay delete JOB` make room"
+            };
             let (own, quota, more) = (size_text(own), size_text(quota), size_text(more));
             return Err(SubmissionError::NoRoom(format!(
-                "the submissions of {owner} take {own} of {quota} ({limit}), and this one needs {more}; \
-                 jobs that end and `splay delete JOB` make room"
+                "the submissions of {owner} take {own} of {quota} ({limit}), and this one needs {more}; {advice}"
             )));
         };
+        *estimate = losses.is_empty().then(|| Estimate { counted: Instant::now(), bytes: left + more });
+        Ok(losses.into_iter().map(|(job, loss)| (job.to_owned(), loss)).collect())
+    }
+
+    /// Takes from ended jobs what the job `new` needs.
+    async fn evict(&self, losses: Vec<(String, Loss)>, new: &str) -> Result<()> {
         for (job, loss) in losses {
-            tracing::info!(job, ?loss, "makes room for a submission of {owner}");
-            match loss {
-                Loss::Record => self.forget(job).await?,
-                Loss::Inputs | Loss::Program => self.release_files(job, loss == Loss::Program).await?,
+            tracing::info!(job, ?loss, "makes room for the job {new}");
+            if loss == Loss::Record {
+                self.forget(&job).await?;
+                continue;
             }
+            self.release_files(&job, loss == Loss::Program).await?;
+            let files = if loss == Loss::Program { "Lua files" } else { "input files" };
+            let text = format!("its {files} were removed, to make room for the job {new}");
+            // On a full disk the note is stored later.
+            let _ = self.hub.apply(Event::Note { job, text }).await?;
         }
-        *estimate = Some(Estimate { counted: Instant::now(), bytes: left + more });
         Ok(())
     }
 
@@ -166,22 +197,22 @@ impl Submissions {
         &self,
         spec: &JobSpec,
         record_bytes: u64,
-        files: Vec<(String, Vec<u8>)>,
+        sent: &mut HashMap<String, Vec<u8>>,
     ) -> Result<()> {
-        let mut sent: HashMap<String, Vec<u8>> = files.into_iter().collect();
         let own = spec.files.iter().map(|file| (&file.sha256, &file.path));
         let needed: HashMap<&String, &String> =
             own.chain(spec.native.iter().map(|build| (&build.sha256, &build.name))).collect();
         let _files = self.files.lock().await;
-        let mut new = Vec::new();
+        let (mut new, mut bytes) = (Vec::new(), record_bytes);
         for (sha256, name) in needed {
             if !self.store.has_file(sha256).await? {
-                new.push(
-                    sent.remove_entry(sha256).ok_or_else(|| SubmissionError::FileDeleted(name.clone()))?,
-                );
+                let data = sent.get(sha256).ok_or_else(|| SubmissionError::FileDeleted(name.clone()))?;
+                bytes += data.len() as u64;
+                new.push(sha256);
             }
         }
-        self.check_disk(record_bytes + new.iter().map(|(_, data)| data.len() as u64).sum::<u64>()).await?;
+        self.check_disk(bytes).await?;
+        let new = new.into_iter().filter_map(|sha256| sent.remove_entry(sha256)).collect();
         Ok(self.store.add_submission(spec, record_bytes, new).await?)
     }
 

@@ -315,6 +315,7 @@ async fn a_user_has_a_limited_number_of_queued_jobs() {
         assert!(refused.text().contains(reason), "{}", refused.text());
     }
     client.submit(job(1, json!({}))).await;
+    ann.submit(job(1, json!({ "strict": true }))).await;
     ann.post(&format!("/jobs/{}/kill", queued[0]), json!({})).await;
     ann.submit(job(1, json!({}))).await;
     controller.stop().await;

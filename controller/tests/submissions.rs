@@ -49,11 +49,19 @@ async fn files_have_a_quota(settings: Config) {
     ann.submit(input(3)).await;
     assert!(!has_input(&ann, &first).await && has_input(&ann, &second).await);
     assert_eq!(status(&ann, Method::GET, format!("/jobs/{first}/code")).await, 200);
-    let again = ann.send(Method::POST, &format!("/jobs/{first}/resubmit"), None).await;
-    assert!(!again.status.is_success(), "{}", again.text());
+    let history = ann.get(&format!("/jobs/{first}")).await.to_string();
+    assert!(history.contains("its input files were removed, to make room for the job"), "{history}");
+    assert!(
+        refusal(&ann, with_input(waiting_job(), 6, 300_000)).await.contains("larger than the whole quota")
+    );
 
+    kill(&ann, &second).await;
+    kill(&ann, &same).await;
+    let again = ann.send(Method::POST, &format!("/jobs/{first}/resubmit"), None).await;
+    assert_eq!(again.status, 409, "{}", again.text());
+    let history = ann.get(&format!("/jobs/{second}")).await.to_string();
+    assert!(has_input(&ann, &second).await && !history.contains("were removed"), "{history}");
     for id in [&second, &same] {
-        kill(&ann, id).await;
         delete(&ann, id).await;
     }
     assert!(has_input(&bob, &shared).await);

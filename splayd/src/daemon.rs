@@ -1,6 +1,7 @@
 //! The running daemon: connects session, job host and signals on one thread.
 
 use std::io;
+use std::net::{IpAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -49,6 +50,12 @@ pub enum DaemonError {
 
 fn incarnation() -> String {
     hex::encode(rand::random::<[u8; 16]>())
+}
+
+/// True for an IP address of no interface: address translation, or a mistake.
+fn is_foreign(address: &str) -> bool {
+    let bound = address.parse().map(|ip: IpAddr| UdpSocket::bind((ip, 0)));
+    matches!(bound, Ok(Err(error)) if error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
 /// Describes this splayd to the controller.
@@ -140,6 +147,12 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
     let session_config = session_config(&config, &data, token)?;
     for missing in &session_config.info.degraded {
         tracing::warn!("confinement: {missing}");
+    }
+    if is_foreign(&config.address) {
+        tracing::warn!(
+            "this machine does not have the address {}: a router must forward the ports to it",
+            config.address
+        );
     }
     let spool = Spool::open(&data.path().join("spool"), config.spool_bytes)
         .map_err(|error| DaemonError::Io("spool", error))?;

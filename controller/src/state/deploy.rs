@@ -22,7 +22,10 @@ impl State {
         mut spec: JobSpec,
         churn: Option<ChurnSchedule>,
     ) -> Result<(), Rejected> {
-        self.check_queue_length(&spec.owner)?;
+        let may_wait = !spec.submission.strict || spec.submission.scheduled_at.is_some();
+        if may_wait {
+            self.check_queue_length(&spec.owner)?;
+        }
         let churn = match &spec.submission.churn {
             Some(text) if churn.is_none() => {
                 Some(expand_schedule(text, spec.seed).map_err(Rejected::Submission)?)

@@ -179,6 +179,13 @@ pub enum Event {
     RemoveLogs(String),
     /// The record of a job whose data were removed makes room for new submissions.
     ForgetJob(String),
+    /// Something has happened to a job outside of the state.
+    Note {
+        /// Identifier of the job.
+        job: String,
+        /// Entry for its history.
+        text: String,
+    },
     /// A result file of a job has taken the place of an earlier one with its name.
     ResultReplaced(String, ReplacedResult),
     /// A result file of a job had room, and cannot be written.
@@ -475,6 +482,10 @@ impl State {
             }
             Event::RemoveLogs(job) => self.remove_logs(now, &job),
             Event::ForgetJob(job) => self.forget_job(now, &job),
+            Event::Note { job, text } => {
+                self.add_event(now, &job, JobEventKind::Note { text });
+                Ok(())
+            }
             Event::ResultReplaced(job, replaced) => {
                 self.release_result(&job, replaced);
                 Ok(())
