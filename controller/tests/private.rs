@@ -52,7 +52,7 @@ async fn an_older_splayd_gets_no_private_job_and_opens_the_others() {
     let mut old = ScriptedSplayd::enrol(&controller, "old", 1).await;
     let private = controller.client.submit(job(2, json!({ "private": true }))).await;
     let why = &controller.job_is(&private, "refused").await["why"];
-    assert_eq!(why, "1 of 2 splayds match; 1 more needed: 1 are too old for a private job");
+    assert_eq!(why, "1 of 2 splayds match; 1 more needed: 1 is too old for a private job");
     controller.client.submit(job(2, json!({}))).await;
     let ((_, nodes), _) = tokio::join!(new.host(), old.host());
     assert_eq!(nodes.unproven, 1);
