@@ -137,6 +137,8 @@ def end_job(page: Page) -> None:
 
 def look_at_lists(page: Page) -> None:
     page.get_by_role("link", name="Jobs").click()
+    # The job's own page has rows with its name too, until the list replaces it.
+    expect(page.get_by_role("heading", name="Jobs")).to_be_visible()
     row = page.locator("tbody tr", has_text="shown")
     expect(row).to_contain_text("1 failed")
     page.get_by_role("link", name="Splayds").click()
