@@ -1,12 +1,12 @@
 //! The running daemon: connects session, job host and signals on one thread.
 
 use std::io;
-use std::net::{IpAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splay_protocol::join::JoinToken;
 use splay_protocol::session::{RefusedCode, SplaydInfo};
+use splay_runtime::perimeter::is_elsewhere;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
@@ -50,12 +50,6 @@ pub enum DaemonError {
 
 fn incarnation() -> String {
     hex::encode(rand::random::<[u8; 16]>())
-}
-
-/// True for an IP address of no interface: address translation, or a mistake.
-fn is_foreign(address: &str) -> bool {
-    let bound = address.parse().map(|ip: IpAddr| UdpSocket::bind((ip, 0)));
-    matches!(bound, Ok(Err(error)) if error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
 /// Describes this splayd to the controller.
@@ -148,7 +142,7 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
     for missing in &session_config.info.degraded {
         tracing::warn!("confinement: {missing}");
     }
-    if is_foreign(&config.address) {
+    if config.address.parse().is_ok_and(|address| is_elsewhere(&address)) {
         tracing::warn!(
             "this machine does not have the address {}: a router must forward the ports to it",
             config.address

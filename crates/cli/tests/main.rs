@@ -45,6 +45,7 @@ mod swarm;
 mod test;
 mod testbed;
 mod testbed_mishaps;
+mod testbed_network;
 mod testbed_terminal;
 mod tls;
 mod topology;

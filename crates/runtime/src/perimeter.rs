@@ -111,7 +111,8 @@ fn resolve(host: &str) -> Vec<IpAddr> {
     }
 }
 
-fn is_elsewhere(address: &IpAddr) -> bool {
+/// Whether an address belongs to no interface of this machine, as behind address translation.
+pub fn is_elsewhere(address: &IpAddr) -> bool {
     UdpSocket::bind((*address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }
 
