@@ -1,5 +1,7 @@
 """What `scripts/check-pages` does with the pages of simulated runs: these need no controller."""
 
+import itertools
+import json
 import os
 import re
 import subprocess
@@ -26,6 +28,23 @@ events.run(function()
   events.exit()
 end)
 """
+
+BROADCAST = """
+require "splay.base"
+local messages = require "splay.messages"
+view = { status = "normal" }
+function messages.on.prepare(from) if from ~= job.me then view.status = "changing" end end
+events.run(function()
+  events.sleep(1)
+  for i, node in ipairs(job.nodes) do
+    if i ~= job.position then messages.send(node, "prepare", ("x"):rep(900), "the end") end
+  end
+  events.sleep(1)
+  events.exit()
+end)
+"""
+
+BOXES_OF_TEXTS = "texts => texts.map(text => text.getBoundingClientRect().toJSON())"
 
 # Two nodes believe that they hold the lock after one of them was paused.
 LOCK = """
@@ -80,9 +99,9 @@ def look_at_ring(page: Page) -> None:
     splay("sim", "chord", "-n", "12", "--no-progress", "--page=chord.html")
     page.goto(Path("chord.html").absolute().as_uri())
     expect(page.locator(".overlay .node")).to_have_count(12)
-    expect(page.locator(".overlay .node.main")).to_have_count(0)
+    expect(page.locator(".overlay .node.has")).to_have_count(0)
     page.keyboard.press("End")
-    expect(page.locator(".overlay .node.main")).to_have_count(12)
+    expect(page.locator(".overlay .node.has")).to_have_count(12)
     expect(page.locator(".overlay .link.next")).to_have_count(12)
 
 
@@ -90,9 +109,9 @@ def look_at_markup(page: Page) -> None:
     Path("markup.lua").write_text(MARKUP)
     splay("sim", "markup.lua", "-n", "2", "--no-progress", "--page=markup.html")
     page.goto(Path("markup.html").absolute().as_uri())
-    expect(page.locator(".story li").nth(1)).to_contain_text("</script><img src=x onerror=alert(1)>")
+    expect(page.locator(".events li").nth(1)).to_contain_text("</script><img src=x onerror=alert(1)>")
     page.locator("#search").fill("markup")
-    expect(page.locator(".panel .what").first).to_contain_text("</script><b id=")
+    expect(page.locator("#panel .row code").first).to_contain_text("</script><b id=")
     expect(page.locator("img, #markup")).to_have_count(0)
 
 
@@ -102,9 +121,42 @@ def look_at_violation(page: Page) -> None:
     found = re.search(r"watch it: (\S+)", told)
     assert found, told
     page.goto(Path(found[1]).absolute().as_uri())
-    # It opens before the violation, with which the event summary ends.
-    expect(page.locator(".story li.violated")).to_contain_text("one holds the lock: 2 hold it")
-    expect(page.locator(".story li.violated.later")).to_have_count(1)
+    # It opens on the explanation that the terminal has.
+    expect(page.locator(".verdict")).to_contain_text("one holds the lock: 2 hold it")
+    printed = re.findall(r"^ +[\d.]+ s  (.*)$", told, re.MULTILINE)
+    shown = [": ".join(item.locator("code").all_text_contents()) for item in page.locator(".explanation li").all()]
+    assert shown == printed and len(shown) > 2, (shown, printed)
+    # Of the messages between two nodes, only those of the explanation stand out.
+    run = json.loads(page.locator("#data").text_content() or "")["runs"][0]
+    columns, explained = run["messages"], {index for line in run["explanation"]["lines"] for index in line["messages"]}
+    calls = {index for index, call in enumerate(columns["call"]) if call >= 0 and columns["from"][index] != columns["to"][index]}
+    for index, look in ((min(calls & explained), ":not(.dimmed)"), (min(calls - explained), ".dimmed")):
+        page.evaluate(f"location.hash = 't={(sum(columns['sent'][: index + 1]) + 100) / 1e6}'")
+        expect(page.locator(f'.overlay .message{look}[data-message="{index}"] circle')).to_have_count(1)
+    page.get_by_role("button", name="Show the whole run").click()
+    expect(page.locator(".events li.violation")).to_contain_text("one holds the lock: 2 hold it")
+    expect(page.locator(".overlay .message.dimmed")).to_have_count(0)
+
+
+def look_at_broadcast(page: Page) -> None:
+    """All five nodes send to all at one instant."""
+    Path("all.lua").write_text(BROADCAST)
+    Path("faults").write_text("at 1.5s crash {2, 4}")
+    splay("sim", "all.lua", "-n", "5", "--faults", "faults", "--no-progress", "--page=all.html")
+    for milliseconds in range(1, 20, 3):
+        page.goto(f"{Path('all.html').absolute().as_uri()}#t={1 + milliseconds / 1000}")
+        expect(page.locator("#clock")).to_have_text(f"{1 + milliseconds / 1000:.3f} s")
+        expect(page.locator(".overlay .message circle")).to_have_count(20)
+        boxes = page.locator(".overlay :is(.message text, .status)").evaluate_all(BOXES_OF_TEXTS)
+        assert len(boxes) >= 8, boxes
+        for a, b in itertools.combinations(boxes, 2):
+            assert a["left"] > b["right"] or b["left"] > a["right"] or a["top"] > b["bottom"] or b["top"] > a["bottom"], (a, b)
+    page.locator(".overlay .message text").first.click()
+    expect(page.locator("pre.content")).to_have_text(f'prepare("{"x" * 900}", "the end")')
+    page.keyboard.press("Escape")
+    page.keyboard.press("End")
+    expect(page.locator(".overlay .node.down .cross")).to_have_count(2)
+    expect(page.locator(".events li")).to_contain_text(["Nodes 1, 2, 3, 4, 5 become changing.", "Nodes 2, 4 crash."])
 
 
 def look_inside_run(page: Page) -> None:
@@ -116,22 +168,29 @@ def look_inside_run(page: Page) -> None:
         address = re.search(r"http://\S+", server.stderr.readline())
         assert address
         page.goto(address[0] + "#t=5.000000")
-        leader = page.locator(".overlay .node.main")
+        leader = page.locator(".overlay .node.has")
         expect(leader).to_have_count(1)
         number = leader.locator(".number").text_content() or ""
         leader.click()
         question = page.get_by_placeholder("a Lua expression")
         question.fill("job.position * 100")
         question.press("Enter")
-        expect(page.locator(".panel pre").first).to_have_text(f"{number}00")
+        expect(page.locator(".questions pre").first).to_have_text(f"{number}00")
+        # A local of the file; the question, its answer and "what if" are in sight together.
+        question.fill("role, commit_index > 0")
+        question.press("Enter")
+        answer = page.locator(".questions pre").first
+        expect(answer).to_have_text(re.compile(r'"leader"\s+true'))
+        for element in (question, answer, page.get_by_role("button", name="it crashes")):
+            expect(element).to_be_in_viewport(ratio=1)
         question.fill("job.position + 40")
         page.get_by_role("button", name="Watch").click()
-        expect(page.locator(".panel tr", has_text="job.position + 40")).to_contain_text(f"4{number}")
-        page.get_by_role("button", name=f"crash node {number} for 3s").click()
+        expect(page.locator("#panel tr", has_text="job.position + 40")).to_contain_text(f"4{number}")
+        page.get_by_role("button", name="it crashes").click()
         # The branch beside the recorded run: somebody else leads.
         expect(page.locator(".scene")).to_have_count(2)
         page.keyboard.press("End")
-        branch = page.locator(".scene").nth(1).locator(".node.main .number")
+        branch = page.locator(".scene").nth(1).locator(".node.has .number")
         expect(branch).not_to_have_text(number)
         page.goto(f"{address[0]}?branch=0#t=5.000000&node={number}")
         call = page.get_by_placeholder("a function to call")
@@ -148,8 +207,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         os.chdir(folder)
         browser = playwright.chromium.launch(executable_path=os.environ["BROWSER"])
-        for look in (look_at_ring, look_at_markup, look_at_violation, look_inside_run):
-            page = browser.new_page(viewport={"width": 1400, "height": 900})
+        for look in (look_at_ring, look_at_markup, look_at_violation, look_at_broadcast, look_inside_run):
+            page = browser.new_page(viewport={"width": 1366, "height": 768})
             page.set_default_timeout(1000 * TIMEOUT_SECONDS)
             errors: list[str] = []
             page.on("pageerror", lambda error, errors=errors: errors.append(str(error)))

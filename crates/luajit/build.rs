@@ -1,6 +1,7 @@
 //! Builds LuaJIT. The options stand here, and not in a configuration file of Cargo, because Cargo reads such files only
 //! inside the checkout: `cargo install` would build another LuaJIT without a word.
 
+use std::path::PathBuf;
 use std::{env, fs};
 
 /// Options of the C compiler.
@@ -16,13 +17,21 @@ const OPTIONS: [&str; 4] = [
     "-DLUAJIT_SECURITY_STRHASH=1",
 ];
 
+/// Lets the explanation of a violation follow a program without changing its run.
+const HOOK: &str = "instruction_hook.h";
+
 /// The version whose memory layout `splay-runtime` reads (`vm/layout.rs`).
 const VERSION: &str = "LuaJIT 2.1.1788856981";
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-env-changed=TARGET_CFLAGS");
-    let mut flags = format!("{} {}", env::var("TARGET_CFLAGS").unwrap_or_default(), OPTIONS.join(" "));
+    println!("cargo:rerun-if-changed={HOOK}");
+    let out = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo names a folder"));
+    fs::copy(HOOK, out.join(HOOK)).expect("the folder is writable");
+    // The compiler runs two folders below. A whole path could have spaces, at which `make` splits it.
+    let given = env::var("TARGET_CFLAGS").unwrap_or_default();
+    let mut flags = format!("{given} {} -include ../../{HOOK}", OPTIONS.join(" "));
     let mut variables = vec![
         // One file with all of LuaJIT takes a fifth less time to compile than its parts.
         ("LJCORE_O", "ljamalg.o"),

@@ -15,8 +15,8 @@ fn an_order_that_breaks_a_lock_is_found_and_repeated() {
     let workspace = Workspace::with(FENCE);
     let outcome = explore(&workspace, &["-n", "3", "--", "fenced=0"]).ended(1);
     assert!(outcome.err.contains("splay: violated: writes follow the tokens: 1 after 2\n"), "{outcome:?}");
-    assert!(outcome.err.contains(" 3 > 1  write(2)\n"), "{outcome:?}");
-    assert!(workspace.result("found.svg").contains("write"), "the last calls");
+    assert!(outcome.err.contains(" 3 > 1  write(2): newest = 2\n"), "{outcome:?}");
+    assert!(workspace.result("found.svg").contains("write"), "the same lines");
     assert!(workspace.result("found.schedule").contains("deliver 2 > 1 #"), "{outcome:?}");
     let (_, command) = outcome.err.split_once("to see it again: splay ").expect("a command");
     let words: Vec<&str> = command.trim().split(' ').collect();

@@ -43,8 +43,10 @@ fn a_violation_is_repeated_and_drawn() {
     let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "3", "--for", "20s"])).ended(1);
     assert!(outcome.err.contains("splay: violated: one holds the lock: 2 hold it\n"), "{outcome:?}");
     assert_eq!(outcome.out, workspace.result("found.faults"));
-    assert!(workspace.result("found.svg").contains("acquire"), "the last calls");
-    let (_, messages) = outcome.err.split_once("splay: messages before it:\n").expect("messages");
+    assert!(workspace.result("found.svg").contains("acquire -&gt; true"), "the same lines");
+    assert!(workspace.result("found.html").contains(r#""changes":["holding = true"]"#), "the same lines");
+    assert!(outcome.err.contains("` the run passes\nsplay: there, "), "{outcome:?}");
+    let (_, messages) = outcome.err.split_once("splay: it follows from:\n").expect("messages");
     let messages: Vec<&str> = messages.lines().take_while(|line| line.starts_with(' ')).collect();
     assert!(messages.iter().any(|line| line.contains(" > 1  acquire(")), "{outcome:?}");
     let command = outcome.err.lines().find_map(|line| line.strip_prefix("splay: to see it again: splay "));
@@ -52,6 +54,80 @@ fn a_violation_is_repeated_and_drawn() {
     let words: Vec<&str> = command.split(' ').collect();
     let again = Outcome::of(workspace.splay(&words)).ended(1);
     assert!(again.err.contains("one holds the lock: 2 hold it"), "{again:?}");
+}
+
+#[test]
+fn a_hunt_without_a_violation_says_what_it_covered() {
+    let workspace = Workspace::with(include_str!("../../../docs/guide/code/hunting/lock.lua"));
+    let words = ["hunt", "app.lua", "-n", "3", "--kinds", "duplicate", "--seeds", "4"];
+    let outcome = Outcome::of(workspace.splay(&words)).ended(0);
+    assert!(
+        outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; the last new state"),
+        "{outcome:?}"
+    );
+    let page = outcome.err.lines().find_map(|line| line.strip_prefix("splay: coverage: ")).expect("a path");
+    assert!(workspace.read(page).contains("acquire"));
+}
+
+/// The order of keys and the address depend on each allocation before them.
+const SENSITIVE: &str = r#"
+require "splay.base"
+local keys = {}
+local function deep(n) return n > 0 and deep(n - 1) + 1 or 0 end
+events.run(function()
+  for round = 1, 300 do
+    events.thread(function() keys["key" .. round % 40 .. deep(round % 9)] = ("x"):rep(2000 + round) end)
+    events.sleep(0.001)
+  end
+  require "splay.check".unreachable("the end", next(keys) .. " " .. tostring({}))
+end)"#;
+
+#[test]
+fn following_the_data_does_not_change_the_run() {
+    let workspace = Workspace::with(SENSITIVE);
+    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "1", "--json"])).ended(1);
+    let report: Value = serde_json::from_str(&outcome.out).unwrap();
+    let (message, picture) =
+        (report["violation"]["message"].as_str().unwrap(), workspace.result("found.svg"));
+    assert!(picture.contains(message), "{message}: {picture}");
+    assert!(picture.contains("keys.key"), "the data were followed: {picture}");
+}
+
+/// The check remembers the first leader, who has resigned before the second one comes.
+const FORGETFUL: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local term, leaders = 0, {}
+function messages.on.lead(_, new) term = new end
+function messages.on.chatter() end
+check.expose(function() return { term = term } end)
+check.global("one leader", function(nodes)
+  for _, node in ipairs(nodes) do
+    local led = node.state and node.state.term or 0
+    if led > 0 and (leaders[led] or node.position) ~= node.position then return false, "term " .. led end
+    if led > 0 then leaders[led] = node.position end
+  end
+  return true
+end)
+events.run(function()
+  for _, order in ipairs(job.position == 1 and { { 2, 7 }, { 2, 0 }, { 3, 8 }, { 3, 7 } } or {}) do
+    events.sleep(1)
+    messages.send(job.nodes[order[1]] or job.me, "lead", order[2])
+    messages.send(job.nodes[order[1]] or job.me, "chatter")
+  end
+  events.sleep(9)
+end)"#;
+
+#[test]
+fn states_that_a_check_remembers_are_explained() {
+    let outcome =
+        Outcome::of(Workspace::with(FORGETFUL).splay(&["hunt", "app.lua", "-n", "3", "--json"])).ended(1);
+    let report: Value = serde_json::from_str(&outcome.out).unwrap();
+    let lines = report["violation"]["explanation"]["lines"].as_array().unwrap();
+    let messages = lines.iter().filter(|line| line["kind"] == "message");
+    let texts: Vec<&str> =
+        messages.map(|line| line["text"].as_str().unwrap().split("  ").nth(1).unwrap()).collect();
+    assert_eq!(texts, ["lead(7)", "lead(7)"], "{report:#}");
 }
 
 /// Reads ask a majority for the newest value and do not write it back: a later read can find an older one.

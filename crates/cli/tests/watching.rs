@@ -70,3 +70,55 @@ fn recordings_and_pages_have_fates_causes_and_states() {
     Outcome::of(workspace.splay(&["replay", "run.rec", "--page=page.html"])).ended(0);
     assert!(workspace.read("page.html").contains(&format!("\"cause\":{}", json!([0, 0, 1, 3, 0]))));
 }
+
+/// Only a timer keeps the function that uses `ticks`, and no function uses `unused`.
+const LOCALS: &str = r#"require "splay.base"
+local commit_index, unused = 0, "constant"
+local ticks = 100 * job.position
+local function other() local commit_index = -1 return function() return commit_index end end
+inner = other()
+function commit() commit_index = commit_index + job.position end
+events.periodic(1, function() ticks = ticks + 1 commit() end)
+events.run(function() events.sleep(5) events.exit() end)
+print(unused)"#;
+
+#[test]
+fn questions_see_the_locals_of_the_file() {
+    let workspace = Workspace::with(LOCALS);
+    for instances in ["3", "70"] {
+        Outcome::of(workspace.splay(&["sim", "app.lua", "-q", "-n", instances, "--record", "run.rec"]))
+            .ended(0);
+        let mut command = workspace.splay(&["replay", "run.rec", "--until", "2.5s", "--instance", "3"]);
+        for code in [
+            "commit_index",
+            "ticks .. unused",
+            "commit_index = 40",
+            "commit() return commit_index",
+            "nothing",
+        ] {
+            command.args(["-e", code]);
+        }
+        assert_eq!(
+            Outcome::of(command).ended(0).out,
+            "6\n\"302constant\"\n43\nnil\n",
+            "{instances} instances"
+        );
+    }
+}
+
+#[test]
+fn wrong_words_are_named() {
+    let workspace = Workspace::with("view = { status = 'on', words = { looks = { on = 'blue' } } }");
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "--page"])).ended(0);
+    assert_eq!(
+        outcome.err.matches("view.words of instance 1: `looks`: unknown variant `blue`").count(),
+        1,
+        "{outcome:?}"
+    );
+    std::fs::create_dir(workspace.path().join("app")).unwrap();
+    workspace.write("app/words.json", "{\n\"messages\": { \"switch(*\": \"on\" } }");
+    for words in [&["sim", "app.lua", "--page"][..], &["hunt", "app.lua"]] {
+        let outcome = Outcome::of(workspace.splay(words)).ended(4);
+        assert!(outcome.err.contains("app/words.json:2: `messages`: invalid type: map"), "{outcome:?}");
+    }
+}

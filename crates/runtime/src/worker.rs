@@ -34,8 +34,8 @@ use lookahead::Lookahead;
 pub use orders::{ScenarioEngine, apply};
 use processor::UnchargedRuns;
 pub use spawn::{NewWorker, SpawnedWorker, spawn};
-pub use watcher::StateWatcher;
 use watcher::Watch;
+pub use watcher::{LookPlan, StateWatcher};
 
 /// Runs of instances between two polls of the driver, while instances are busy.
 const MAX_RUNS_PER_POLL: usize = 32;

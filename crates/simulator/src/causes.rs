@@ -23,11 +23,21 @@ pub type PacketNumber = u64;
 /// Things between two nodes, the oldest first, each with the hash of its payload. Never iterated.
 type Waiting<T> = FxHashMap<(u32, u32), VecDeque<(u64, T)>>;
 
+/// The number of a packet, and the reason why it was sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Origin {
+    pub number: PacketNumber,
+    /// The step that made its sender run; `None`: no program has sent it, as with a retransmission.
+    pub step: Option<Cause>,
+    /// The packet that this step has received; `None`: a timer, the start of its sender, or a retransmission.
+    pub packet: Option<PacketNumber>,
+}
+
 #[derive(Debug, Default)]
 pub struct Causes {
     packets: PacketNumber,
     /// Causes of sends whose packets have not left.
-    sends: Waiting<Option<PacketNumber>>,
+    sends: Waiting<(Cause, Option<PacketNumber>)>,
     /// Packets that were not received: arrival, number, and whether they belong to a stream.
     in_flight: Waiting<(Time, PacketNumber, bool)>,
     /// Steps that received a packet, in ascending order, with their nodes.
@@ -35,13 +45,15 @@ pub struct Causes {
 }
 
 impl Causes {
-    pub fn step(&mut self, step: &NodeStep<'_>) {
+    /// Returns the packet that the step receives, if it is known.
+    pub fn step(&mut self, step: &NodeStep<'_>) -> Option<PacketNumber> {
         match step.step {
             Step::Send(to, bytes) => {
                 let index = self.receipts.binary_search_by_key(&step.cause, |receipt| receipt.0).ok();
                 let receipt =
                     index.map(|index| self.receipts[index]).filter(|receipt| receipt.1 == step.node);
-                push(&mut self.sends, (step.node, to), bytes, receipt.map(|receipt| receipt.2));
+                push(&mut self.sends, (step.node, to), bytes, (step.cause, receipt.map(|receipt| receipt.2)));
+                None
             }
             Step::Receive(from, bytes) => {
                 let has_arrived = |&(at, ..): &(Time, _, _)| at / 1000 <= nanoseconds(step.at) / 1000;
@@ -51,19 +63,21 @@ impl Causes {
                 if self.receipts.len() > MAX_RECEIPTS {
                     self.receipts.pop_front();
                 }
+                received.map(|(_, packet, _)| packet)
             }
-            _ => {}
+            _ => None,
         }
     }
 
-    /// Numbers a packet, and returns its cause; `None`: a timer, the start of its sender, or a retransmission.
-    pub fn packet(&mut self, packet: &Packet<'_>) -> (PacketNumber, Option<PacketNumber>) {
+    /// Numbers a packet, and finds its cause.
+    pub fn packet(&mut self, packet: &Packet<'_>) -> Origin {
         self.packets += 1;
         let way = (packet.from, packet.to);
         if let Some(arrives) = packet.arrives {
             push(&mut self.in_flight, way, packet.bytes, (arrives, self.packets, packet.stream));
         }
-        (self.packets, take(&mut self.sends, way, packet.bytes, |_| true, |_| packet.stream).flatten())
+        let (step, cause) = take(&mut self.sends, way, packet.bytes, |_| true, |_| packet.stream).unzip();
+        Origin { number: self.packets, step, packet: cause.flatten() }
     }
 }
 

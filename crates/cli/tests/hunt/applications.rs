@@ -12,7 +12,7 @@ const IN_MEMORY: &[&str] = &["crash", "restart"];
 const ONE_ORIGINAL: &[&str] = &["crash:1", "restart:1"];
 
 const RAFT_BUGS: &[Bug] = &[
-    patched("half of the votes", "is_majority(votes)", "votes >= #config / 2"),
+    patched("half of the votes", "is_majority(votes)", "votes >= #config / 2").about(&["role = \"leader\""]),
     patched(
         "a repeated command",
         "is_new_command = entry.sequence > session.sequence",

@@ -12,46 +12,70 @@ const fn protocol(file: &'static str, words: &'static [&'static str], bugs: &'st
 }
 
 /// A program whose bug needs a fault at the right moment.
-const fn of_moment(file: &'static str) -> Subject {
-    const BUGS: &[Bug] = &[switched("true")];
-    protocol(file, &["-n", "3"], BUGS)
+macro_rules! of_moment {
+    ($name:literal: $($about:expr),*) => {
+        protocol(concat!("crates/cli/tests/hunt/moments/", $name, ".lua"), &["-n", "3"], &[switched("true", &[$($about),*])])
+    };
 }
+
+const CRASH: &str = "crash {|restart {";
+const PAUSE: &str = "pause {";
+
+/// An answer that does not come in time.
+const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";
 
 subjects! {
     twophase: protocol(
         "crates/cli/tests/hunt/twophase.lua",
         &["-n", "3", "--for", "30s", "--sandbox"],
-        &[switched("silence"), switched("impatient"), switched("once")],
+        &[
+            switched("silence", &[SILENCE, "prepare(", "= \"commit\"", "= \"abort\""]),
+            switched("impatient", &[SILENCE, "timer of", "= \"commit\"", "= \"abort\""]),
+            switched("once", &[SILENCE, "= \"prepared\""]),
+        ],
     ),
     register: protocol(
         "crates/cli/tests/hunt/register.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
-        &[switched("quorum"), switched("clock"), switched("forget")],
+        &[
+            switched("quorum", &["keep -> true: put(", "fetch -> "]),
+            switched("clock", &["keep(", "keep -> true: put("]),
+            switched("forget", &[CRASH, "keep(", "fetch -> {count = 0"]),
+        ],
     ),
     // With three nodes, two are a majority: data that one of them lacks is easily missed.
     small_register: protocol(
         "crates/cli/tests/hunt/register.lua",
         &["-n", "3", "--for", "20s", "--sandbox"],
-        &[switched("read")],
+        &[switched("read", &["keep(", "fetch -> ", ": get("])],
     ),
     election: protocol(
         "crates/cli/tests/hunt/election.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
-        &[switched("quorum"), switched("forget"), switched("late")],
+        &[
+            switched("quorum", &["cas(1, nil, 1)", "cas(1, nil, 2)"]),
+            switched("forget", &[CRASH, "starts again", "cas("]),
+            switched("late", &["ask_for_vote -> 1, true, sent at", "ask_for_vote -> 2, true"]),
+        ],
     ),
-    commit: of_moment("crates/cli/tests/hunt/moments/commit.lua"),
-    vote: of_moment("crates/cli/tests/hunt/moments/vote.lua"),
-    sequencer: of_moment("crates/cli/tests/hunt/moments/sequencer.lua"),
-    store: of_moment("crates/cli/tests/hunt/moments/store.lua"),
-    broker: of_moment("crates/cli/tests/hunt/moments/broker.lua"),
-    backup: of_moment("crates/cli/tests/hunt/moments/backup.lua"),
-    writer: of_moment("crates/cli/tests/hunt/moments/writer.lua"),
-    worker: of_moment("crates/cli/tests/hunt/moments/worker.lua"),
-    cache: of_moment("crates/cli/tests/hunt/moments/cache.lua"),
-    epoch: of_moment("crates/cli/tests/hunt/moments/epoch.lua"),
-    snapshot: of_moment("crates/cli/tests/hunt/moments/snapshot.lua"),
-    manifest: of_moment("crates/cli/tests/hunt/moments/manifest.lua"),
-    ticket: of_moment("crates/cli/tests/hunt/moments/ticket.lua"),
+    slots: Subject { limits: &["crash", "restart"], ..protocol(
+        "crates/cli/tests/hunt/slots.lua",
+        &["-n", "4", "--for", "5s"],
+        &[switched("true", &["propose(4, \"a4\")", "propose(4, \"other\")", "vote(4, \"a4\"", "vote(4, \"other\""])],
+    ) },
+    commit: of_moment!("commit": CRASH, "decide(", "outcome_of -> \"abort\""),
+    vote: of_moment!("vote": CRASH, "1 > 2  \"vote", "1 > 3  \"vote"),
+    sequencer: of_moment!("sequencer": CRASH, "learn(", "slots["),
+    store: of_moment!("store": CRASH, "put -> true", "get -> true, nil"),
+    broker: of_moment!("broker": CRASH, "publish(", "has -> \"no\""),
+    backup: of_moment!("backup": CRASH, "\"stored ", "\"length "),
+    writer: of_moment!("writer": PAUSE, "acquire -> 1", "write(2)", "write(1)"),
+    worker: of_moment!("worker": PAUSE, "take -> ", "finish(", "paid["),
+    cache: of_moment!("cache": PAUSE, "lease -> true", "write(", "read()"),
+    epoch: of_moment!("epoch": CRASH, "advance(", "epoch = nil"),
+    snapshot: of_moment!("snapshot": CRASH, "increment -> ", "count = 0"),
+    manifest: of_moment!("manifest": CRASH, "fetch -> ", "whole = false"),
+    ticket: of_moment!("ticket": CRASH, "draw -> ", "starts again: ticket"),
 }
 
 #[test]
@@ -63,7 +87,7 @@ fn each_protocol_is_hunted() {
 
 #[test]
 fn a_bug_is_found_whatever_the_number_of_cores() {
-    let (subject, bug) = (twophase::SUBJECT, &switched("silence"));
+    let (subject, bug) = (twophase::SUBJECT, &twophase::SUBJECT.bugs[0]);
     // Seeds that find the bugs after few runs.
     let (outcome, first) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "1"]);
     outcome.ended(1);
@@ -73,7 +97,7 @@ fn a_bug_is_found_whatever_the_number_of_cores() {
     assert_eq!(first["name"], "all or nothing");
     assert_eq!(first["confirmed"], true);
     assert!(events(&first["after"]) * 10 <= events(&first["before"]), "{first}");
-    for same in ["run", "message", "at_seconds", "faults", "before", "after"] {
+    for same in ["run", "message", "at_seconds", "faults", "messages", "before", "after"] {
         assert_eq!(first[same], second[same], "{same}");
     }
 }
@@ -86,12 +110,50 @@ fn nothing_is_found_where_nothing_is_wrong() {
     assert!(report["states"].as_u64().unwrap() > 100, "{report}");
 }
 
+/// Each bug is explained by a run with few fault events.
+fn hunt_bugs(subjects: &[Subject]) {
+    for (subject, bug) in
+        subjects.iter().flat_map(|subject| subject.bugs.iter().map(move |bug| (subject, bug)))
+    {
+        let (outcome, report) = subject.hunt(Some(bug), &[]);
+        outcome.ended(1);
+        bug.is_explained_by(&report["violation"]);
+        assert!(events(&report["violation"]["after"]) <= 2, "{}: {report:#}", bug.name);
+    }
+}
+
+#[test]
+fn bugs_of_two_phase_commit_are_explained() {
+    hunt_bugs(&[twophase::SUBJECT]);
+}
+
+#[test]
+fn bugs_of_registers_are_explained() {
+    hunt_bugs(&[register::SUBJECT, small_register::SUBJECT]);
+}
+
+#[test]
+fn bugs_of_elections_are_explained() {
+    hunt_bugs(&[election::SUBJECT]);
+}
+
+#[test]
+fn the_explanation_of_a_slot_has_no_other_slot() {
+    let (subject, bug) = (slots::SUBJECT, &slots::SUBJECT.bugs[0]);
+    let hit = &subject.hunt(Some(bug), &[]).1["violation"];
+    bug.is_explained_by(hit);
+    let mut lines = hit["messages"].as_array().unwrap().iter().map(|line| line.as_str().unwrap());
+    assert!(lines.all(|line| line.contains("(4, ") || line.contains("log[4]")), "{hit:#}");
+}
+
 /// Each bug is found within 200 runs, and as many runs find nothing in the correct program.
 fn hunt_moments(subjects: &[Subject]) {
     for subject in subjects {
         let (outcome, report) = subject.hunt(subject.bugs.first(), &["--seeds", "200"]);
         outcome.ended(1);
         assert_eq!(report["violation"]["confirmed"], true, "{}", subject.file);
+        subject.bugs[0].is_explained_by(&report["violation"]);
+        assert_eq!(events(&report["violation"]["after"]), 1, "{}: one fault is enough", subject.file);
         subject.hunt(None, &["--seeds", &report["violation"]["run"].to_string()]).0.ended(0);
     }
 }

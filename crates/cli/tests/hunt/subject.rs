@@ -14,6 +14,9 @@ pub const LONG_RUNS: u64 = 1000;
 /// Greatest number of runs for a bug or a counterexample.
 const MAX_RUNS: u64 = 1500;
 
+/// With the sentences about the nearest passing run.
+const MAX_EXPLANATION_LINES: usize = 15;
+
 /// Files of `apps/` that applications require.
 const MODULES: [&str; 3] = ["pastry.lua", "scribe.lua", "raft/experiment.lua"];
 
@@ -36,14 +39,62 @@ pub struct Bug {
     pub name: &'static str,
     /// Text to replace, and its replacement; `None`: the program has a parameter `bug`.
     patch: Option<(&'static str, &'static str)>,
+    /// Texts that its explanation must have: the messages and faults that the bug is about. `|` separates alternatives.
+    about: &'static [&'static str],
 }
 
-pub const fn switched(name: &'static str) -> Bug {
-    Bug { name, patch: None }
+pub const fn switched(name: &'static str, about: &'static [&'static str]) -> Bug {
+    Bug { name, patch: None, about }
 }
 
 pub const fn patched(name: &'static str, from: &'static str, to: &'static str) -> Bug {
-    Bug { name, patch: Some((from, to)) }
+    Bug { name, patch: Some((from, to)), about: &[] }
+}
+
+impl Bug {
+    pub const fn about(self, about: &'static [&'static str]) -> Bug {
+        Bug { about, ..self }
+    }
+
+    /// Checks the shrunk run and the explanation of a violation.
+    pub fn is_explained_by(&self, hit: &Value) {
+        let (before, after) = (&hit["before"], &hit["after"]);
+        let size = |run: &Value| {
+            [run["instances"].as_f64(), Some(events(run) as f64), run["virtual_seconds"].as_f64()]
+        };
+        assert!(
+            size(after).iter().zip(size(before)).all(|(after, before)| *after <= before),
+            "{}: {hit:#}",
+            self.name
+        );
+
+        let texts = |list: &Value| {
+            list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect::<Vec<_>>()
+        };
+        let (lines, difference) = (texts(&hit["messages"]), texts(&hit["explanation"]["difference"]));
+        assert!(
+            !lines.is_empty() && lines.len() + difference.len() <= MAX_EXPLANATION_LINES,
+            "{}: {hit:#}",
+            self.name
+        );
+        let has = |text: &str| lines.iter().any(|line| line.contains(text));
+        for wanted in self.about {
+            assert!(wanted.split('|').any(has), "{}: no `{wanted}` in\n{}", self.name, lines.join("\n"));
+        }
+        // Each fault has a line, or the message that it drops has one.
+        let kinds = hit["faults"]
+            .as_str()
+            .unwrap()
+            .lines()
+            .map(|rule| rule.split(' ').nth(if rule.starts_with("at") { 2 } else { 4 }));
+        for kind in kinds.flatten() {
+            assert!(
+                [kind, " is lost", "more faults"].into_iter().any(has),
+                "{}: no `{kind}` in {hit:#}",
+                self.name
+            );
+        }
+    }
 }
 
 /// A program of five instances, none of which may fail.
@@ -109,7 +160,7 @@ impl Subject {
     pub fn workspace(&self, bug: Option<&Bug>) -> Workspace {
         let read = |file: &str| std::fs::read_to_string(checkout().join(file)).expect(file);
         let mut source = read(self.file);
-        if let Some(Bug { name, patch: Some((from, to)) }) = bug {
+        if let Some(Bug { name, patch: Some((from, to)), .. }) = bug {
             let times = source.matches(from).count();
             assert_eq!(times, 1, "{}: `{name}` no longer applies: {from}", self.file);
             source = source.replace(from, to);
@@ -164,6 +215,7 @@ impl Subject {
         assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
         let hit = &report["violation"];
         assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);
+        bug.iter().for_each(|bug| bug.is_explained_by(hit));
         let (before, after) = (&hit["before"], &hit["after"]);
         let instances = format!("{} to {}", before["instances"], after["instances"]);
         let events = format!("{} to {}", events(before), events(after));

@@ -156,12 +156,13 @@ fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure>
     let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
     let (setup, header) = Setup::open(recording)?;
     let (options, program) = setup.run();
-    let head = PageHead { served: file.is_none(), ..PageHead::new(&options) };
+    let head = PageHead { served: file.is_none(), ..PageHead::new(&options)? };
     let run = repeat_run(&head, &program, Recorder::checking(setup.into_reader()))?;
     if let Some(difference) = run.difference {
         print_status(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
+    run.data.print_omissions();
     match file {
         Some(path) => write_page(&path, &options.name, &run.data)?,
         None => server::serve(options, program, run.data)?,

@@ -22,15 +22,14 @@ use crate::report::source_errors::ProgramSources;
 use crate::sim::compare::describe_difference;
 use crate::sim::folders::InstanceFolders;
 use crate::sim::options::{configuration, network, scenario};
-use crate::viewer::{PageHead, ViewerRecorder, watch};
+use crate::viewer::{PageData, PageHead, ViewerRecorder, watch};
 
 /// Simulation steps between two readings of the reports.
 const STEPS: u32 = 64;
 
 /// A run that has been repeated.
 pub struct RepeatedRun {
-    /// The data of its page, as JSON.
-    pub data: String,
+    pub data: PageData,
     /// Describes the first difference from the recording with which it was compared.
     pub difference: Option<String>,
 }
@@ -80,7 +79,7 @@ pub fn repeat_run(
     program: &Arc<Program>,
     mut recorder: Recorder,
 ) -> Result<RepeatedRun, Failure> {
-    let page = ViewerRecorder::default();
+    let page = ViewerRecorder::new(head);
     recorder.set_observer(page.observer());
     let mut run = StartedRun::new(head.options, program, recorder)?;
     watch(&mut run.simulation, Some(&page));

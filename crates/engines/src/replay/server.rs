@@ -35,7 +35,7 @@ use crate::report::options::Options;
 use crate::shipped::without_folder;
 use crate::sim::options;
 use crate::temporary::TemporaryFolder;
-use crate::viewer::{PageHead, document, exact_snapshots};
+use crate::viewer::{PageData, PageHead, document, look_plan};
 
 /// The server ends when no page has been open for this time: a page that is loaded again is away for a moment.
 const CLOSING_TIME: Duration = Duration::from_secs(4);
@@ -52,7 +52,7 @@ struct ServedRun {
     title: Option<String>,
     options: Options,
     faults: String,
-    data: String,
+    data: PageData,
 }
 
 struct Site {
@@ -67,14 +67,14 @@ struct Site {
 }
 
 /// Serves the page until it is closed, or until Ctrl-C.
-pub fn serve(options: Options, program: Arc<Program>, data: String) -> Result<(), Failure> {
+pub fn serve(options: Options, program: Arc<Program>, data: PageData) -> Result<(), Failure> {
+    let faults = PageHead::new(&options)?.faults;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     runtime.map_err(Failure::system("start the server"))?.block_on(async {
         let listener = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await;
         let listener = listener.map_err(Failure::system("listen on loopback"))?;
         let port = listener.local_addr().map_err(Failure::system("listen on loopback"))?.port();
         let secret = hex::encode(rand::random::<[u8; 16]>());
-        let faults = PageHead::new(&options).faults;
         let site = Arc::new(Site {
             program,
             runs: Mutex::new(vec![ServedRun { title: None, options, faults, data }]),
@@ -140,13 +140,9 @@ struct Shown {
 
 async fn page(State(site): State<Arc<Site>>, Query(shown): Query<Shown>) -> Html<String> {
     let runs = site.runs.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut all = vec![runs[0].data.clone()];
+    let mut all = vec![&runs[0].data];
     all.extend(
-        shown
-            .branch
-            .filter(|&branch| branch > 0)
-            .and_then(|branch| runs.get(branch))
-            .map(|run| run.data.clone()),
+        shown.branch.filter(|&branch| branch > 0).and_then(|branch| runs.get(branch)).map(|run| &run.data),
     );
     let branches: Vec<_> = runs.iter().filter_map(|run| run.title.as_deref()).collect();
     Html(document::served_page(&runs[0].options.name, &all, &branches))
@@ -306,8 +302,8 @@ async fn watch(
         let mut started = StartedRun::new(&options, program, Recorder::new())?;
         let (values, received) = channel();
         let watcher = Box::new(ExpressionWatcher { code: question.code, values });
-        let looks = exact_snapshots(&started.simulation);
-        started.simulation.worker().watch_states(watcher, Some(instance), looks);
+        let plan = look_plan(&started.simulation, true);
+        started.simulation.worker().watch_states(watcher, Some(instance), plan);
         started.run_to(options.time_limit.unwrap_or(Duration::MAX))?;
         started.simulation.stop();
         let mut values = received
@@ -345,7 +341,7 @@ async fn branch(State(site): State<Arc<Site>>, Json(change): Json<Change>) -> Re
         // The command names the file that the page offers to save.
         options.command_line = options::words(&Options { faults: Some(file.into()), ..options.clone() });
         let faults = run.faults.clone();
-        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..PageHead::new(&options) };
+        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..PageHead::new(&options)? };
         run.data = repeat_run(&head, program, Recorder::new())?.data;
         run.options = options;
         Ok(run)

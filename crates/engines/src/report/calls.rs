@@ -4,11 +4,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use splay_runtime::codec::benc::{Items, Reader, Value};
+use splay_simulator::observer::Packet;
 
 use super::message::OneWayMessage;
+use super::payload::{show_value, whole_payload};
 
 /// Calls whose answers are still recognised, at least.
 const KNOWN_CALLS: usize = 200_000;
+
+/// A result with a later position is shown at this one.
+const MAX_RESULTS: usize = 250;
 
 /// The meaning of a payload.
 pub enum Meaning<'a> {
@@ -29,6 +34,43 @@ pub struct Call {
     pub function: Arc<str>,
     /// Counts the calls of a run from 0. A retransmission has the number of the original.
     pub number: u32,
+}
+
+/// A payload for people.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Content {
+    /// The function that it calls or answers, its kind, or its first word.
+    pub function: String,
+    pub is_answer: bool,
+    /// Arguments, results, or the whole payload.
+    pub text: String,
+    /// Number of the call; `None`: it is no call.
+    pub call: Option<u32>,
+    /// It is a message with a kind, or a part of a remote call.
+    pub is_known: bool,
+}
+
+impl Content {
+    /// Whether a transport of remote calls sends it by itself.
+    pub fn is_upkeep(&self) -> bool {
+        self.is_known
+            && self.text.is_empty()
+            && self.call.is_none()
+            && matches!(&self.function[..], "free" | "ping")
+    }
+}
+
+impl std::fmt::Display for Content {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Content { is_known: false, text, .. } => f.write_str(text),
+            Content { is_answer: true, function, text, .. } if text.is_empty() => {
+                write!(f, "{function} returns")
+            }
+            Content { is_answer: true, function, text, .. } => write!(f, "{function} -> {text}"),
+            Content { function, text, .. } => write!(f, "{function}({text})"),
+        }
+    }
 }
 
 /// Caller, server, and the key or number of a call. Calls of `rpc` have none, so an answer counts for the last one.
@@ -79,6 +121,25 @@ impl Calls {
         Some(Meaning::Call(repeated.unwrap_or_else(|| self.add(key, function.into())), items))
     }
 
+    /// Describes any packet.
+    pub fn content(&mut self, packet: &Packet<'_>) -> Content {
+        let (name, is_answer, text, call) = match self.read(packet.from, packet.to, packet.bytes) {
+            Some(Meaning::Message(message)) => (message.kind, false, message.arguments(), None),
+            Some(Meaning::Free) => ("free", false, String::new(), None),
+            Some(Meaning::Ping) => ("ping", false, String::new(), None),
+            Some(Meaning::Call(call, arguments)) => ("?", false, listed(arguments), Some(call)),
+            Some(Meaning::Answer(call, results)) => {
+                ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
+            }
+            None => {
+                let (function, text) = (first_word(packet.bytes), whole_payload(packet.bytes));
+                return Content { function, is_answer: false, text, call: None, is_known: false };
+            }
+        };
+        let function = call.as_ref().map_or(name, |call| &call.function).to_owned();
+        Content { function, is_answer, text, call: call.map(|call| call.number), is_known: true }
+    }
+
     fn find(&self, key: &CallKey) -> Option<Call> {
         self.recent.get(key).or_else(|| self.older.get(key)).cloned()
     }
@@ -92,6 +153,33 @@ impl Calls {
         self.recent.insert(key, call.clone());
         call
     }
+}
+
+/// The remaining items, separated by commas.
+fn listed(mut items: Items<'_>) -> String {
+    let mut text = String::new();
+    while let Ok(Some(item)) = items.next_item() {
+        if !text.is_empty() {
+            text.push_str(", ");
+        }
+        show_value(item, &mut text);
+    }
+    text
+}
+
+/// Results that are a dictionary from position to value, separated by commas.
+fn with_holes(results: &[u8]) -> String {
+    // As a list, it has positions and values in turn.
+    let list = [b"l", &results[1..]].concat();
+    let mut values = Vec::new();
+    let Ok(mut items) = Items::new(&list) else { return String::new() };
+    while let (Ok(Some(position)), Ok(Some(value))) = (items.next_item(), items.next_item()) {
+        let position = (position.as_number().unwrap_or_default() as usize).clamp(1, MAX_RESULTS);
+        values.resize(values.len().max(position), "nil".to_owned());
+        values[position - 1].clear();
+        show_value(value, &mut values[position - 1]);
+    }
+    values.join(", ")
 }
 
 /// The first word of a message that is no call, such as `GET`.
@@ -122,5 +210,6 @@ mod tests {
             );
         }
         assert!(calls.read(3, 1, exchanges[2].1).is_none());
+        assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
     }
 }

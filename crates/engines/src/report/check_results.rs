@@ -39,6 +39,9 @@ pub struct Violation {
     /// The instances that it concerns; empty: all.
     #[serde(skip)]
     pub concerned: Vec<InstanceNumber>,
+    /// The ends of the operations that contradict each other, each with its instance and its text.
+    #[serde(skip)]
+    pub operations: Vec<(InstanceNumber, Duration, String)>,
 }
 
 /// An event of a history.
@@ -106,7 +109,8 @@ impl CheckResults {
         match check.clone() {
             CheckReport::Violated { name, message, global, .. } => {
                 let concerned = if global { Vec::new() } else { vec![instance] };
-                self.violations.push(Violation { at, instance: Some(instance), name, message, concerned });
+                let (instance, operations) = (Some(instance), Vec::new());
+                self.violations.push(Violation { at, instance, name, message, concerned, operations });
             }
             CheckReport::Declared { name } => drop(self.declared.insert(name)),
             CheckReport::Reached { name } => drop(self.reached.insert(name)),
@@ -141,6 +145,7 @@ impl CheckResults {
             name: name.clone(),
             message,
             concerned: Vec::new(),
+            operations: Vec::new(),
         };
         let missed = self.declared.difference(&self.reached);
         let missed = missed.map(|name| end(name, "no instance reached it".to_owned())).collect::<Vec<_>>();
@@ -174,7 +179,8 @@ impl CheckResults {
                     let involved = why.contradiction.iter().map(|operation| operation.client);
                     let concerned = involved.collect::<BTreeSet<_>>().into_iter().collect();
                     let message = describe_history(model, &history, &why, &times);
-                    self.violations.push(Violation { concerned, ..end(&name, message) });
+                    let operations = ends_of(&why, &times);
+                    self.violations.push(Violation { concerned, operations, ..end(&name, message) });
                 }
             }
         }
@@ -189,6 +195,18 @@ impl CheckResults {
     pub fn undecided(&self) -> &[Undecided] {
         &self.undecided
     }
+}
+
+/// The instances and times at which the operations of a violation have ended; an operation without an end counts with its
+/// beginning.
+fn ends_of(why: &splay_history::Violation, times: &[Duration]) -> Vec<(InstanceNumber, Duration, String)> {
+    let operations =
+        if why.contradiction.len() <= MAX_OPERATIONS { &why.contradiction } else { &why.unexplained };
+    let end = |operation: &Operation| {
+        let event = operation.answered.unwrap_or(operation.called);
+        Some((operation.client, *times.get(event as usize - 1)?, call_and_result(operation)))
+    };
+    operations.iter().take(MAX_OPERATIONS).filter_map(end).collect()
 }
 
 /// `times` has the time of each event of the history.
@@ -227,8 +245,8 @@ fn describe_history(
     explanation
 }
 
-/// Formats an operation: `[3] put(x, 1) -> ok, from 1.200 s to 1.250 s`.
-fn format_operation(operation: &Operation, times: &[Duration]) -> String {
+/// Formats an operation: `put(x, 1) -> ok`.
+fn call_and_result(operation: &Operation) -> String {
     let arguments = operation.arguments.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", ");
     let result = match &operation.outcome {
         Outcome::Ok(results) if results.is_empty() => "ok".to_owned(),
@@ -236,15 +254,16 @@ fn format_operation(operation: &Operation, times: &[Duration]) -> String {
         Outcome::Unknown => "unknown".to_owned(),
         Outcome::Failed => "failed".to_owned(),
     };
+    format!("{}({arguments}) -> {result}", operation.kind.name())
+}
+
+/// Formats an operation: `[3] put(x, 1) -> ok, from 1.200 s to 1.250 s`.
+fn format_operation(operation: &Operation, times: &[Duration]) -> String {
     // Events are numbered from 1.
     let time = |event: u64| times.get(event as usize - 1).map_or(0.0, Duration::as_secs_f64);
     let until = operation.answered.map_or(String::new(), |event| format!(" to {:.3} s", time(event)));
     let from = time(operation.called);
-    format!(
-        "[{}] {}({arguments}) -> {result}, from {from:.3} s{until}",
-        operation.client,
-        operation.kind.name()
-    )
+    format!("[{}] {}, from {from:.3} s{until}", operation.client, call_and_result(operation))
 }
 
 fn shown(value: &[u8]) -> String {

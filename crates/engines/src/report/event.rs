@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 use splay_model::churn::NodeAction;
+use splay_model::faults::Fault;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_model::view::View;
 use splay_runtime::host::{
@@ -107,6 +108,8 @@ pub enum EventKind {
         fault: String,
         /// True: the fault ended.
         over: bool,
+        #[serde(skip)]
+        parsed: Box<Fault>,
     },
     /// All instances are being stopped.
     Stopping { cause: StopCause },
@@ -212,13 +215,15 @@ impl fmt::Display for StopCause {
 
 impl From<ScenarioReport> for Event {
     fn from(ScenarioReport { at, change }: ScenarioReport) -> Self {
+        let fault =
+            |fault: Fault, over| EventKind::Fault { fault: fault.to_string(), over, parsed: Box::new(fault) };
         let what = match change {
             ScenarioChange::Churn { event, applied } => {
                 let late = at.saturating_sub(event.at);
                 EventKind::Churn { instance: event.node, action: event.action, due: event.at, late, applied }
             }
-            ScenarioChange::FaultBegan(fault) => EventKind::Fault { fault: fault.to_string(), over: false },
-            ScenarioChange::FaultEnded(fault) => EventKind::Fault { fault: fault.to_string(), over: true },
+            ScenarioChange::FaultBegan(began) => fault(began, false),
+            ScenarioChange::FaultEnded(ended) => fault(ended, true),
         };
         Event { at, what }
     }

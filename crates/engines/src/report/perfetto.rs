@@ -262,7 +262,7 @@ impl Perfetto {
                 self.instant(at, track(instance), "life", &ending.label())?;
                 self.life(at, *instance, false)
             }
-            EventKind::Fault { fault, over } => {
+            EventKind::Fault { fault, over, .. } => {
                 let over = if *over { "over: " } else { "" };
                 self.instant(at, RUN_TRACK, "fault", &format!("{over}{fault}"))
             }

@@ -387,7 +387,7 @@ impl Reporter for Terminal {
                     if *cause == StopCause::Interrupted { " (Ctrl-C again: do not wait)" } else { "" };
                 self.command_line(&format!("{cause}: stopping {}{again}", instances(self.instances)))?;
             }
-            EventKind::Fault { fault, over } if self.style.verbosity != Verbosity::Quiet => {
+            EventKind::Fault { fault, over, .. } if self.style.verbosity != Verbosity::Quiet => {
                 let over = if *over { "over: " } else { "" };
                 self.command_line(&format!("{:.3}s {over}{fault}", at.as_secs_f64()))?;
             }

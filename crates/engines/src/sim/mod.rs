@@ -8,7 +8,7 @@ pub mod folders;
 pub mod fork;
 pub(crate) mod listing;
 mod memory;
-pub mod notable;
+mod notable;
 pub mod options;
 pub mod prefix;
 pub(crate) mod recording;

@@ -28,7 +28,7 @@ use crate::report::options::{Options, shell_line};
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
-use crate::viewer::{ViewerRecorder, watch};
+use crate::viewer::{PageHead, ViewerRecorder, watch, write_page};
 
 /// Greatest number of entries of the recording that are printed after a violation.
 const PRINTED_ENTRIES: usize = 20;
@@ -55,6 +55,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let network = options::network(&options)?;
     let scenario = options::scenario(&options)?;
     scenario.warn();
+    let head = args.page.as_ref().map(|_| PageHead::new(&options)).transpose()?;
     let mut recorder = match &args.record {
         Some(path) => recording::create(path, &options, &program)?,
         None => Recorder::new(),
@@ -63,7 +64,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some(capture) = &capture {
         recorder.set_observer(Capture::observer(capture));
     }
-    let page = args.page.as_ref().map(|file| (ViewerRecorder::default(), file));
+    let page = head.as_ref().map(|head| (ViewerRecorder::new(head), head));
     if let Some((page, _)) = &page {
         recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
     }
@@ -135,9 +136,11 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some(capture) = capture {
         capture.borrow_mut().finish()?;
     }
-    if let Some((page, file)) = page {
-        let path = file.clone().unwrap_or_else(|| results.folder().join(PAGE_FILE));
-        page.write(&path, &options, (simulation.fingerprint().1, simulation.now()))?;
+    if let Some((page, head)) = page {
+        let path = args.page.clone().flatten().unwrap_or_else(|| results.folder().join(PAGE_FILE));
+        let data = page.data(head, (simulation.fingerprint().1, simulation.now()));
+        write_page(&path, &options.name, &data)?;
+        data.print_omissions();
         print_status(&format!("trace viewer: {}", path.display()));
     }
     if let (Err(source), Some(path)) = (simulation.finish(), &args.record) {

@@ -29,14 +29,26 @@ pub struct Connections {
     all: Vec<Connection>,
     #[serde(skip)]
     open: HashMap<(SocketAddr, SocketAddr), usize>,
+    #[serde(skip)]
+    count: usize,
 }
 
 impl Connections {
     pub fn open(&mut self, at: Time, (from, to): (u32, u32), ends: (SocketAddr, SocketAddr)) {
-        if from != 0 && to != 0 && self.all.len() < MAX_CONNECTIONS {
+        if from == 0 || to == 0 {
+            return;
+        }
+        self.count += 1;
+        if self.count <= MAX_CONNECTIONS {
             self.open.insert(ends, self.all.len());
             self.all.push(Connection { from, to, opened: microseconds(at), closed: None, bytes: [0; 2] });
         }
+    }
+
+    /// A phrase for the connections that the page leaves out.
+    pub fn omission(&self) -> Option<String> {
+        (self.count > MAX_CONNECTIONS)
+            .then(|| format!("the first {MAX_CONNECTIONS} of {} connections", self.count))
     }
 
     /// Adds bytes that one end sends to the other.

@@ -1,88 +1,102 @@
-//! Puts data, style and modules into one HTML file.
+//! Puts data, style and modules into one HTML file. The modules stay as they are: an import map leads from their names to
+//! their sources.
 
+use std::fmt::Write;
 use std::path::Path;
 
+use serde_json::{Map, json};
+
+use super::PageData;
 use crate::failure::Failure;
 
-/// The modules in the order of their use. They have no build step: their imports and exports are dropped, so names at
-/// their top level are unique.
-const MODULES: [&str; 10] = [
-    include_str!("assets/run.js"),
-    include_str!("assets/words.js"),
-    include_str!("assets/story.js"),
-    include_str!("assets/time.js"),
-    include_str!("assets/overlay.js"),
-    include_str!("assets/diagram.js"),
-    include_str!("assets/crowd.js"),
-    include_str!("assets/panel.js"),
-    include_str!("assets/served.js"),
-    include_str!("assets/main.js"),
-];
-
-const PAGE: &str = include_str!("assets/page.html");
-const STYLE: &str = include_str!("assets/style.css");
-
-/// Returns the page of some runs, each given as JSON. Texts of programs stay inside the JSON, in which no `<` remains.
-pub fn page(name: &str, runs: &[String]) -> String {
-    fill(name, runs, "[]", "")
+macro_rules! modules {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../viewer/src/", $name, ".js")))),*]
+    };
 }
+
+/// Names and sources. They import each other as `#name`.
+const MODULES: &[(&str, &str)] = modules!(
+    "app" "canvas" "census" "charts" "controls" "data" "diagram" "dom" "format" "grid" "labels" "layout" "legend"
+    "main" "overlay" "panel" "panel-message" "panel-node" "panel-run" "player" "questions" "run" "scene" "search"
+    "server" "sorted" "strip" "styles" "summary" "time-axis"
+);
+
+const PAGE: &str = include_str!("../../viewer/page.html");
+const STYLE: &str = include_str!("../../viewer/style.css");
 
 /// Returns the page of a server, which may ask it. `branches` are the titles of all other runs.
-pub fn served_page(name: &str, runs: &[String], branches: &[&str]) -> String {
-    let branches = serde_json::to_string(branches).expect("texts always have a JSON form");
-    fill(name, runs, &branches, "; connect-src 'self'")
+pub fn served_page(name: &str, runs: &[&PageData], branches: &[&str]) -> String {
+    fill(name, runs, branches, "; connect-src 'self'")
 }
 
-fn fill(name: &str, runs: &[String], branches: &str, policy: &str) -> String {
-    let inert = |json: &str| json.replace('<', "\\u003c");
+/// Writes the page of a run.
+pub fn write_page(path: &Path, name: &str, data: &PageData) -> Result<(), Failure> {
+    std::fs::write(path, fill(name, &[data], &[], ""))
+        .map_err(|source| Failure::Write { path: path.to_owned(), source })
+}
+
+/// Texts of programs stay inside the JSON, in which no `<` remains.
+fn fill(name: &str, runs: &[&PageData], branches: &[&str], policy: &str) -> String {
+    let runs: Vec<&str> = runs.iter().map(|run| &run.json[..]).collect();
+    let data = format!(r#"{{"branches":{},"runs":[{}]}}"#, json!(branches), runs.join(","));
     let title: String = name.chars().filter(|letter| !"<>&\"".contains(*letter)).collect();
-    // The data come last, because they may contain anything.
-    let frame = PAGE.replace("{{title}}", &title).replace("{{connect}}", policy).replace("/*style*/", STYLE);
-    let frame = frame.replace("/*script*/", &script());
-    let (head, rest) = frame.split_once("/*branches*/").expect("the page has a place for its branches");
-    let (middle, end) = rest.split_once("/*data*/").expect("the page has a place for its data");
-    [head, &inert(branches), middle, &inert(&format!("[{}]", runs.join(","))), end].concat()
+    let values = [
+        ("{{connect}}", policy),
+        ("{{title}}", &title),
+        ("/* style */", STYLE),
+        ("{{imports}}", &import_map()),
+        ("{{data}}", &data.replace('<', "\\u003c")),
+    ];
+    // One pass, because a value may contain the mark of another.
+    let (mut page, mut rest) = (String::new(), PAGE);
+    for (mark, value) in values {
+        let (before, after) = rest.split_once(mark).expect("the page has its marks in this order");
+        page.extend([before, value]);
+        rest = after;
+    }
+    page + rest
 }
 
-/// Joins the modules.
-fn script() -> String {
-    let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
-    lines.map(|line| line.strip_prefix("export ").unwrap_or(line)).flat_map(|line| [line, "\n"]).collect()
+fn import_map() -> String {
+    let import = |(name, source): &(&str, &str)| (format!("#{name}"), data_url(name, source).into());
+    json!({ "imports": Map::from_iter(MODULES.iter().map(import)) }).to_string()
 }
 
-/// Writes the page of a run, given its data.
-pub fn write_page(path: &Path, name: &str, data: &str) -> Result<(), Failure> {
-    let page = page(name, &[data.to_owned()]);
-    std::fs::write(path, page).map_err(|source| Failure::Write { path: path.to_owned(), source })
+/// The address has the source itself. Its last line names it in a browser's error messages.
+fn data_url(name: &str, source: &str) -> String {
+    let mut url = "data:text/javascript;charset=utf-8,".to_owned();
+    for byte in format!("{source}//# sourceURL={name}.js").bytes() {
+        if byte.is_ascii_control() || !byte.is_ascii() || b"%#?<".contains(&byte) {
+            write!(url, "%{byte:02X}").expect("a string takes all text");
+        } else {
+            url.push(byte.into());
+        }
+    }
+    url
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
     fn texts_of_programs_cannot_end_the_data() {
-        let page = page("a<b>", &[r#"{"line":"</script><img onerror=alert(1)>"}"#.to_owned()]);
+        let data =
+            PageData { json: r#"{"line":"</script><img onerror=alert(1)>"}"#.to_owned(), omissions: None };
+        let page = fill("a<b>/* style */", &[&data], &["</script>"], "");
         assert_eq!(page.matches("</script>").count(), 3);
         assert!(page.contains(r"\u003c/script>\u003cimg"));
-        assert!(page.contains("<title>ab"));
+        assert!(page.contains("<title>ab/* style */"));
     }
 
     #[test]
-    fn modules_are_joined() {
-        let script = script();
-        assert!(!script.contains("\nimport ") && !script.contains("\nexport "));
-        let mut names: Vec<&str> = script
-            .lines()
-            .filter_map(|line| {
-                ["class ", "function ", "const "].iter().find_map(|word| line.strip_prefix(word))
-            })
-            .filter_map(|rest| rest.split(|letter: char| !letter.is_alphanumeric()).next())
-            .filter(|name| !name.is_empty())
-            .collect();
-        names.sort_unstable();
-        let count = names.len();
-        names.dedup();
-        assert_eq!(names.len(), count, "two modules have a top-level name in common");
+    fn the_page_has_every_module() {
+        let files = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("viewer/src")).unwrap();
+        let files: BTreeSet<String> =
+            files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+        assert_eq!(files, MODULES.iter().map(|(name, _)| format!("{name}.js")).collect());
     }
 }

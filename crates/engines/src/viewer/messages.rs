@@ -1,21 +1,28 @@
-//! Messages of a run for its page: remote calls with their answers, and datagrams of any content.
+//! Single messages of a run for its page. Of a long run it keeps all messages of the beginning and of the end, and a sample
+//! of the others.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
 
 use serde::Serialize;
-use splay_runtime::codec::benc::Items;
 use splay_simulator::Time;
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::Packet;
 
-use crate::report::calls::{Calls, Meaning, first_word};
-use crate::report::payload::{payload, show_value};
+use super::traffic::Traffic;
+use crate::report::calls::{Calls, Content};
 
-/// Above this number, a page shows a span of the run. More would make it slow to open and to send.
-pub const MAX_MESSAGES: usize = 50_000;
+/// A page has all messages of a run up to this size. More would make it slow to open and to send.
+const WHOLE: Size = Size { messages: 50_000, bytes: 4_000_000 };
 
-/// Longer arguments and results are cut.
-const MAX_TEXT_CHARS: usize = 240;
+/// Otherwise it has a sample of at most this size ...
+const SAMPLE: Size = Size { messages: 20_000, bytes: 1_000_000 };
+
+/// ... and the first or last messages, up to this size.
+const WINDOW: Size = Size { messages: 10_000, bytes: 500_000 };
+
+/// Longer arguments and results are cut: they are data, which no one reads.
+const MAX_TEXT_CHARS: usize = 4_000;
 
 /// Nanoseconds of virtual time in the unit of the page.
 const MICROSECOND: Time = 1000;
@@ -25,9 +32,15 @@ pub fn microseconds(at: Time) -> u64 {
     at / MICROSECOND
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Size {
+    messages: usize,
+    bytes: usize,
+}
+
 /// A message between two instances.
-#[derive(Debug, Clone)]
-pub struct Message {
+#[derive(Debug)]
+struct Message {
     packet: PacketNumber,
     cause: Option<PacketNumber>,
     sent: u64,
@@ -35,196 +48,174 @@ pub struct Message {
     arrives: Option<u64>,
     from: u32,
     to: u32,
-    /// The function that it calls or answers.
-    function: Box<str>,
-    answer: bool,
-    /// Arguments, results, or the content of a message that is no call.
-    text: Box<str>,
-    /// Number of the call; `None`: it is no call.
-    call: Option<u32>,
+    content: Content,
 }
 
-/// The messages of a run in the order of sending: the first ones, and the last ones.
+impl Message {
+    /// Whether a sample of one in 2 ^ `level` has it. A call and its answer stay together.
+    fn is_sampled(&self, level: u32) -> bool {
+        let key = self.content.call.map_or(self.packet << 1, |call| u64::from(call) << 1 | 1);
+        splay_simulator::recording::hash(&key.to_le_bytes()).trailing_zeros() >= level
+    }
+}
+
+/// Messages in the order of sending, with the size of their texts.
+#[derive(Debug, Default)]
+struct MessageList {
+    messages: VecDeque<Arc<Message>>,
+    bytes: usize,
+}
+
+impl MessageList {
+    fn push(&mut self, message: &Arc<Message>) {
+        self.bytes += message.content.text.len();
+        self.messages.push_back(message.clone());
+    }
+
+    fn exceeds(&self, size: Size) -> bool {
+        self.messages.len() > size.messages || self.bytes > size.bytes
+    }
+
+    fn drop_first(&mut self) {
+        self.bytes -= self.messages.pop_front().map_or(0, |message| message.content.text.len());
+    }
+
+    fn keep_sample(&mut self, level: u32) {
+        self.messages.retain(|message| message.is_sampled(level));
+        self.bytes = self.messages.iter().map(|message| message.content.text.len()).sum();
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Messages {
-    first: Vec<Message>,
-    last: VecDeque<Message>,
-    dropped: bool,
+    sample: MessageList,
+    /// The sample has one in 2 ^ `level` messages.
+    level: u32,
+    first: MessageList,
+    last: MessageList,
+    /// Packets of an explanation, which the page has in any case.
+    pub wanted: BTreeSet<PacketNumber>,
+    kept: MessageList,
     calls: Calls,
     pub causes: Causes,
+    pub traffic: Traffic,
 }
 
-/// What a payload says.
-struct Content {
-    function: Box<str>,
-    answer: bool,
-    text: String,
-    call: Option<u32>,
-}
-
-/// Messages as columns, as the page reads them. `sent` has differences, `what` and `text` are indices into the lists
-/// of texts.
+/// See `MessageColumns` in `data.js`.
 #[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Columns {
-    sent: Vec<u64>,
+    pub sent: Vec<u64>,
     took: Vec<i64>,
     from: Vec<u32>,
     to: Vec<u32>,
-    what: Vec<u32>,
+    kind: Vec<u32>,
     text: Vec<u32>,
     call: Vec<i64>,
-    /// The cause of a message is N messages before it; 0: no message is; -1: one that the page lacks.
     cause: Vec<i64>,
-    whats: Vec<String>,
+    kinds: Vec<(String, bool)>,
     texts: Vec<String>,
+    pub one_in: u64,
+    pub whole: Option<(u64, u64)>,
+    /// The index of each packet.
+    #[serde(skip)]
+    pub indices: HashMap<PacketNumber, usize>,
 }
 
 impl Messages {
     /// Adds a packet. Parts of streams are messages only if they are remote calls or have a kind; [`super::connections`] has the
     /// others.
     pub fn add(&mut self, packet: &Packet<'_>) {
-        let (number, cause) = self.causes.packet(packet);
+        let origin = self.causes.packet(packet);
         if packet.from == 0 || packet.to == 0 {
             return;
         }
-        let content = match self.call_content(packet) {
-            Some(content) => content,
-            None if packet.stream => return,
-            None => Content {
-                function: first_word(packet.bytes).into(),
-                answer: false,
-                text: payload(packet.bytes),
-                call: None,
-            },
-        };
-        let message = Message {
-            packet: number,
-            cause,
-            sent: microseconds(packet.left),
-            arrives: packet.arrives.map(microseconds),
-            from: packet.from,
-            to: packet.to,
-            function: content.function,
-            answer: content.answer,
-            text: cut(content.text).into(),
-            call: content.call,
-        };
-        if self.first.len() < MAX_MESSAGES {
+        let is_wanted = self.wanted.contains(&origin.number);
+        let mut content = self.calls.content(packet);
+        let (sent, is_counted) = (microseconds(packet.left), content.is_known || !packet.stream);
+        if is_counted {
+            self.traffic.add(&content.function, sent, packet.arrives.is_none());
+        }
+        if let Some((at, _)) = content.text.char_indices().nth(MAX_TEXT_CHARS) {
+            content.text = format!("{}… ({} bytes)", &content.text[..at], packet.bytes.len());
+        }
+        let (arrives, from, to) = (packet.arrives.map(microseconds), packet.from, packet.to);
+        let message = Arc::new(Message {
+            packet: origin.number,
+            cause: origin.packet,
+            sent,
+            arrives,
+            from,
+            to,
+            content,
+        });
+        if is_wanted {
+            self.kept.push(&message);
+        }
+        if is_counted {
+            self.keep(&message);
+        }
+    }
+
+    fn keep(&mut self, message: &Arc<Message>) {
+        if !self.first.exceeds(WINDOW) {
             self.first.push(message);
-        } else {
-            if self.last.len() == MAX_MESSAGES {
-                self.last.pop_front();
-                self.dropped = true;
-            }
-            self.last.push_back(message);
+        }
+        self.last.push(message);
+        while self.last.exceeds(WINDOW) {
+            self.last.drop_first();
+        }
+        if message.is_sampled(self.level) {
+            self.sample.push(message);
+        }
+        // The retransmissions of one call are all in a sample, or none of them.
+        while self.sample.exceeds(if self.level == 0 { WHOLE } else { SAMPLE }) && self.level < u64::BITS - 1
+        {
+            self.level += 1;
+            self.sample.keep_sample(self.level);
         }
     }
 
-    /// Reads a message with a kind, a remote call or its answer; `None`: the payload is none of these.
-    fn call_content(&mut self, packet: &Packet<'_>) -> Option<Content> {
-        let (name, answer, text, call) = match self.calls.read(packet.from, packet.to, packet.bytes)? {
-            Meaning::Message(message) => (message.kind, false, message.arguments(), None),
-            Meaning::Free => ("free", false, String::new(), None),
-            Meaning::Ping => ("ping", false, String::new(), None),
-            Meaning::Call(call, arguments) => ("?", false, listed(arguments), Some(call)),
-            Meaning::Answer(call, results) => {
-                ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
-            }
-        };
-        let function = call.as_ref().map_or(name, |call| &call.function).into();
-        Some(Content { function, answer, text, call: call.map(|call| call.number) })
-    }
-
-    /// The span of time that the page shows, in microseconds; `None`: the whole run. `at_end`: its end is what matters.
-    pub fn span(&self, at_end: bool) -> Option<(u64, u64)> {
-        if self.last.is_empty() {
-            return None;
-        }
-        Some(if at_end {
-            (self.chosen(true).next().map_or(0, |message| message.sent), u64::MAX)
-        } else {
-            (0, self.first.last().map_or(0, |message| message.sent))
-        })
-    }
-
-    fn chosen(&self, at_end: bool) -> Box<dyn Iterator<Item = &Message> + '_> {
-        if self.last.is_empty() || !at_end {
-            Box::new(self.first.iter())
-        } else if self.dropped {
-            Box::new(self.last.iter())
-        } else {
-            Box::new(self.first.iter().skip(self.last.len()).chain(&self.last))
-        }
-    }
-
-    /// Returns the messages of the span as columns.
+    /// Returns the messages of the page as columns. `at_end`: the end of the run matters more than its beginning.
     pub fn columns(&self, at_end: bool) -> Columns {
-        let mut columns = Columns::default();
-        let (mut whats, mut texts) = (HashMap::new(), HashMap::new());
-        let mut last = 0;
-        let mut chosen: Vec<&Message> = self.chosen(at_end).collect();
+        let window = if at_end { &self.last.messages } else { &self.first.messages };
+        // Other messages of the window's outermost microsecond may be missing.
+        let whole = window.front().zip(window.back()).filter(|_| self.level > 0).map(|(first, last)| {
+            if at_end { (first.sent + 1, last.sent) } else { (0, last.sent.saturating_sub(1)) }
+        });
+        let chosen = self.sample.messages.iter().chain(window).chain(&self.kept.messages);
         // Queues of limited links send some of them later.
-        chosen.sort_by_key(|message| message.sent);
-        let places: HashMap<PacketNumber, i64> =
-            chosen.iter().map(|message| message.packet).zip(0..).collect();
-        for (message, place) in chosen.into_iter().zip(0..) {
-            columns.cause.push(
-                message.cause.map_or(0, |cause| places.get(&cause).map_or(-1, |earlier| place - earlier)),
-            );
-            let what = format!("{}{}", message.function, if message.answer { " →" } else { "" });
-            columns.sent.push(message.sent - last);
-            last = message.sent;
+        let chosen: BTreeMap<_, _> =
+            chosen.map(|message| ((message.sent, message.packet), message)).collect();
+        let indices = chosen.values().map(|message| message.packet).zip(0..).collect();
+        let mut columns = Columns { one_in: 1 << self.level, whole, indices, ..Columns::default() };
+        let (mut kinds, mut texts, mut last) = (HashMap::new(), HashMap::new(), 0);
+        for (message, index) in chosen.into_values().zip(0..) {
+            let Content { function, is_answer, text, call, .. } = &message.content;
+            let distance = |cause| columns.indices.get(&cause).map_or(-1, |&earlier| index - earlier as i64);
+            columns.cause.push(message.cause.map_or(0, distance));
+            columns.sent.push(message.sent - std::mem::replace(&mut last, message.sent));
             columns.took.push(message.arrives.map_or(-1, |arrives| (arrives - message.sent) as i64));
             columns.from.push(message.from);
             columns.to.push(message.to);
-            columns.what.push(number_of(what, &mut whats, &mut columns.whats));
-            columns.text.push(number_of(message.text.to_string(), &mut texts, &mut columns.texts));
-            columns.call.push(message.call.map_or(-1, i64::from));
+            columns.kind.push(number_of((function.clone(), *is_answer), &mut kinds, &mut columns.kinds));
+            columns.text.push(number_of(text.clone(), &mut texts, &mut columns.texts));
+            columns.call.push(call.map_or(-1, i64::from));
         }
         columns
     }
 }
 
-/// Returns the index of a text in a list, to which it is added if it is new.
-fn number_of(text: String, known: &mut HashMap<String, u32>, list: &mut Vec<String>) -> u32 {
-    *known.entry(text).or_insert_with_key(|text| {
-        list.push(text.clone());
+/// Returns the index of a value in a list, to which it is added if it is new.
+fn number_of<T: Clone + Eq + std::hash::Hash>(
+    value: T,
+    known: &mut HashMap<T, u32>,
+    list: &mut Vec<T>,
+) -> u32 {
+    *known.entry(value).or_insert_with_key(|value| {
+        list.push(value.clone());
         list.len() as u32 - 1
     })
-}
-
-/// The remaining items, separated by commas.
-fn listed(mut items: Items<'_>) -> String {
-    let mut text = String::new();
-    while let Ok(Some(item)) = items.next_item() {
-        if !text.is_empty() {
-            text.push_str(", ");
-        }
-        show_value(item, &mut text);
-    }
-    text
-}
-
-/// Results that are a dictionary from position to value, separated by commas.
-fn with_holes(results: &[u8]) -> String {
-    // As a list, it has positions and values in turn.
-    let list = [b"l", &results[1..]].concat();
-    let mut values = Vec::new();
-    let Ok(mut items) = Items::new(&list) else { return String::new() };
-    while let (Ok(Some(position)), Ok(Some(value))) = (items.next_item(), items.next_item()) {
-        let position = (position.as_number().unwrap_or_default() as usize).clamp(1, MAX_TEXT_CHARS);
-        values.resize(values.len().max(position), "nil".to_owned());
-        values[position - 1].clear();
-        show_value(value, &mut values[position - 1]);
-    }
-    values.join(", ")
-}
-
-fn cut(text: String) -> String {
-    match text.char_indices().nth(MAX_TEXT_CHARS) {
-        Some((at, _)) => format!("{} …", &text[..at]),
-        None => text,
-    }
 }
 
 #[cfg(test)]
@@ -255,23 +246,26 @@ mod tests {
         assert_eq!(columns.sent, [1000, 1000, 1000]);
         assert_eq!(columns.took, [20_000, 20_000, -1]);
         assert_eq!(columns.call, [0, 0, -1]);
-        let what: Vec<&str> = columns.what.iter().map(|&what| &columns.whats[what as usize][..]).collect();
-        assert_eq!(what, ["vote", "vote →", "hello"]);
-        let text: Vec<&str> = columns.text.iter().map(|&text| &columns.texts[text as usize][..]).collect();
-        assert_eq!(text, ["3", "true", "\"hello world\""]);
-        assert_eq!(messages.span(false), None);
-        assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
+        assert_eq!(columns.kinds, [("vote".into(), false), ("vote".into(), true), ("hello".into(), false)]);
+        assert_eq!(columns.texts, ["3", "true", "\"hello world\""]);
+        assert_eq!((columns.one_in, columns.whole, messages.traffic.total()), (1, None, 3));
     }
 
     #[test]
-    fn long_runs_keep_a_span() {
-        let mut messages = Messages::default();
-        for n in 0..MAX_MESSAGES as u64 * 2 + 10 {
-            messages.add(&packet(n * 1000, b"x"));
+    fn a_sample_covers_the_whole_run() {
+        const COUNT: u64 = 120_000;
+        let mut messages =
+            Messages { wanted: BTreeSet::from([60_001, 60_002, 60_003]), ..Messages::default() };
+        (0..COUNT).for_each(|n| messages.add(&packet(n * 1000, b"x")));
+        let (early, late) = (messages.columns(false), messages.columns(true));
+        assert_eq!(
+            (early.one_in, early.whole, late.whole),
+            (8, Some((0, 9_999)), Some((110_001, COUNT - 1)))
+        );
+        assert!(messages.wanted.iter().all(|packet| early.indices.contains_key(packet)));
+        for tenth in 1..10 {
+            let count = early.indices.keys().filter(|&packet| packet / (COUNT / 10) == tenth).count();
+            assert!((1_350..1_650).contains(&count), "{tenth}: {count}");
         }
-        assert_eq!(messages.span(false), Some((0, MAX_MESSAGES as u64 - 1)));
-        assert_eq!(messages.span(true), Some((MAX_MESSAGES as u64 + 10, u64::MAX)));
-        assert_eq!(messages.columns(true).sent.len(), MAX_MESSAGES);
-        assert_eq!(messages.columns(true).sent[0], MAX_MESSAGES as u64 + 10);
     }
 }

@@ -2,22 +2,26 @@
 //! and receives the events of the run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use splay_model::view::View;
 use splay_plot::{InstanceView, Overlay, ring_positions};
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::{nodes, position};
 
+use super::census::{Census, Counts};
 use super::connections::Connections;
+use super::events::{Events, FaultPeriod};
+use super::explanation::{Explanation, ExplanationLine};
 use super::messages::{Columns, Messages};
-use super::states::{State, States};
+use super::states::{self, State, States, difference, state_of};
+use super::traffic::Traffic;
 use super::watcher::Shown;
+use super::words::Words;
 use crate::failure::{Failure, print_status};
 use crate::report::event::{Ending, Event, EventKind};
 use crate::report::options::{Options, shell_line};
@@ -26,35 +30,42 @@ use crate::report::reporter::{Reporter, ReporterError};
 use crate::report::run_state::RunState;
 use crate::shipped::without_folder;
 
-/// Further lines of output are left out.
-const MAX_LINES: usize = 5_000;
+/// Of more nodes, a page shows every second, third or further one. Its counts have them all.
+const MAX_SHOWN_NODES: u32 = 1_000;
 
 /// Everything that a page needs of a run.
 #[derive(Default)]
 struct Collected {
+    /// The page shows nodes 1, 1 + `stride`, and so on.
+    stride: u32,
+    shown: BTreeMap<u32, ShownNode>,
+    census: Census,
     messages: Messages,
     connections: Connections,
-    /// By position.
-    states: BTreeMap<u32, States>,
-    /// By position: starts and ends in microseconds.
-    alive: BTreeMap<u32, Vec<(u64, Option<u64>)>>,
+    events: Events,
     /// By position: identifiers on a ring.
     places: BTreeMap<u32, View>,
     /// Kinds of links between instances, which are fields of the states.
     links: BTreeSet<String>,
-    events: Vec<Event>,
-    lines: usize,
-    words: Option<Json>,
-    /// The run is being stopped: later ends are not part of the event summary.
+    words: Option<Words>,
+    /// The view of the instance that is ending.
+    last_view: Option<(u32, State)>,
+    /// The run is being stopped: later ends are no crashes.
     is_stopping: bool,
-    violated: Option<u64>,
+}
+
+#[derive(Default)]
+struct ShownNode {
+    states: States,
+    /// Starts and ends in microseconds.
+    lives: Vec<(u64, Option<u64>)>,
 }
 
 /// Collects the data of a run's page.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct ViewerRecorder(Arc<Mutex<Collected>>);
 
-/// What the page says about a run besides its data.
+/// Everything about a run that does not come from the run itself.
 #[derive(Debug, Clone)]
 pub struct PageHead<'a> {
     pub options: &'a Options,
@@ -65,72 +76,73 @@ pub struct PageHead<'a> {
     /// The page can ask `splay replay` about the run.
     pub served: bool,
     /// Words of the file beside the program. Those of its `view` come first.
-    pub words: Option<Json>,
+    pub words: Option<Words>,
+    pub explanation: Option<&'a Explanation>,
 }
 
 impl PageHead<'_> {
-    pub fn new(options: &Options) -> PageHead<'_> {
+    /// Fails if the words beside the program are wrong.
+    pub fn new(options: &Options) -> Result<PageHead<'_>, Failure> {
         let faults = options.faults.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
-        PageHead {
-            options,
-            title: None,
-            faults: faults.unwrap_or_default(),
-            served: false,
-            words: words_beside(&options.app),
-        }
+        let (faults, words) = (faults.unwrap_or_default(), Words::beside(&options.app)?);
+        Ok(PageHead { options, title: None, faults, served: false, words, explanation: None })
     }
-}
-
-/// Reads the words of a page from the file beside a program: `raft/words.json` beside `raft.lua`.
-fn words_beside(program: &Path) -> Option<Json> {
-    let path = program.with_extension("").join("words.json");
-    let text = std::fs::read(&path).ok()?;
-    let words = serde_json::from_slice(&text);
-    // The page is right without them.
-    words
-        .inspect_err(|error| {
-            print_status(&format!("{}: {error}: the trace viewer ignores it", path.display()))
-        })
-        .ok()
 }
 
 /// Receives the events of the run for its page.
 pub struct ViewerEvents(ViewerRecorder);
 
-/// The data of a page: see docs/reference/page.md.
+/// The data of a run for its page.
+#[derive(Debug, Clone)]
+pub struct PageData {
+    pub json: String,
+    /// Says which details the page leaves out; `None`: it has all.
+    pub omissions: Option<String>,
+}
+
+impl PageData {
+    /// Tells the user which details the page leaves out.
+    pub fn print_omissions(&self) {
+        self.omissions.iter().for_each(|text| print_status(&format!("note: in the trace viewer, {text}")));
+    }
+}
+
+/// See `RunData` in `data.js`.
 #[derive(Serialize)]
-struct PageData<'a> {
-    format: u32,
+struct RunData<'a> {
     name: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
     title: Option<&'a str>,
     served: bool,
     command: String,
-    seed: u64,
-    /// Hash of the recording.
     hash: String,
-    /// The fault script.
-    faults: &'a str,
-    nodes: u32,
-    /// End of the run in microseconds, as all times.
+    script: &'a str,
+    size: u32,
     end: u64,
-    /// The part of the run that the page shows; `None`: all.
-    span: Option<(u64, u64)>,
-    /// Time of the first violation.
-    violated: Option<u64>,
-    alive: Vec<Vec<(u64, Option<u64>)>>,
-    /// Positions on the ring from 0 to 1; `None`: the overlay is no ring.
-    ring: Option<Vec<Option<f64>>>,
-    /// Fields of the states that name other instances.
+    nodes: Vec<Json>,
     links: &'a BTreeSet<String>,
-    words: Option<&'a Json>,
-    events: Vec<&'a Event>,
-    messages: Columns,
+    words: &'a Words,
+    census: &'a Counts,
+    traffic: &'a Traffic,
+    messages: &'a Columns,
     connections: &'a Connections,
-    states: Vec<Vec<(u64, BTreeMap<String, Json>)>>,
+    faults: Vec<FaultPeriod>,
+    #[serde(flatten)]
+    events: &'a Events,
+    explanation: Option<Json>,
+    omissions: Option<&'a str>,
 }
 
 impl ViewerRecorder {
+    pub fn new(head: &PageHead<'_>) -> ViewerRecorder {
+        let stride = head.options.instances.div_ceil(MAX_SHOWN_NODES).max(1);
+        let mut collected = Collected { stride, ..Collected::default() };
+        let shown = (1..=head.options.instances).step_by(stride as usize);
+        collected.shown = shown.map(|node| (node, ShownNode::default())).collect();
+        let lines = head.explanation.iter().flat_map(|explanation| &explanation.lines);
+        collected.messages.wanted = lines.flat_map(|line| line.packets.clone()).collect();
+        ViewerRecorder(Arc::new(Mutex::new(collected)))
+    }
+
     fn lock(&self) -> MutexGuard<'_, Collected> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -149,57 +161,86 @@ impl ViewerRecorder {
     /// Adds what an instance shows from a time on, and the change of its state.
     pub(super) fn add_state(&self, at: Duration, number: u32, shown: Shown, change: State) {
         let mut page = self.lock();
-        page.words = page.words.take().or(shown.words);
+        match shown.words.filter(|_| page.words.is_none()).map(Words::from_table) {
+            Some(Ok(words)) => page.words = Some(words),
+            Some(Err(error)) => {
+                print_status(&format!(
+                    "view.words of instance {number}: {error}; the trace viewer has its own words"
+                ));
+                page.words = Some(Words::default());
+            }
+            None => {}
+        }
         page.places.extend(shown.place.map(|place| (number, place)));
         page.links.extend(shown.links);
-        page.states.entry(number).or_default().add(at.as_micros() as u64, change);
+        page.census.add_change(at, number, &change);
+        if let Some(node) = page.shown.get_mut(&number) {
+            node.states.add(at.as_micros() as u64, change);
+        }
     }
 
-    /// Returns the data of a run with this hash that ended at this time, as JSON.
-    pub fn data(&self, head: &PageHead<'_>, (hash, end): (u128, Duration)) -> String {
-        let (collected, options) = (self.lock(), head.options);
+    /// See [`splay_runtime::worker::StateWatcher::end_look`].
+    pub(super) fn end_look(&self, at: Duration, is_complete: bool) {
+        self.lock().census.end_look(at, is_complete);
+    }
+
+    /// Returns the data of a run with this hash that ended at this time.
+    pub fn data(&self, head: &PageHead<'_>, (hash, end): (u128, Duration)) -> PageData {
+        let (mut page, options) = (self.lock(), head.options);
+        let is_link = |field: &str| field == "parent" || page.links.contains(field);
+        let census = page.census.counts(options.instances, end, is_link);
         let end = end.as_micros() as u64;
-        let span =
-            collected.messages.span(collected.violated.is_some()).map(|(from, to)| (from, to.min(end)));
-        let shown = span.unwrap_or((0, u64::MAX));
-        let positions = 1..=options.instances;
-        let of = |states: &States| states.between(shown);
-        let data = PageData {
-            format: 1,
+        let merged =
+            states::merge(page.shown.values_mut().map(|node| &mut node.states).collect(), &census.field, end);
+        let messages = page.messages.columns(page.events.is_violated() || head.explanation.is_some());
+        let omissions = page.omissions(options.instances, &messages, merged);
+        let ring = page.ring(options);
+        let node = |(&number, node): (&u32, &ShownNode)| {
+            let ring = ring.as_ref().and_then(|ring| ring[number as usize - 1]);
+            json!({ "number": number, "lives": node.lives, "ring": ring, "changes": node.states })
+        };
+        let plain = Words::default();
+        let data = RunData {
             name: &options.name,
             title: head.title,
             served: head.served,
             command: shell_line(&options.command_line),
-            seed: options.seed,
             hash: format!("{hash:032x}"),
-            faults: &head.faults,
-            nodes: options.instances,
+            script: &head.faults,
+            size: options.instances,
             end,
-            span,
-            violated: collected.violated,
-            alive: positions.clone().map(|n| collected.alive.get(&n).cloned().unwrap_or_default()).collect(),
-            ring: collected.ring(options),
-            links: &collected.links,
-            words: collected.words.as_ref().or(head.words.as_ref()),
-            events: collected.events.iter().collect(),
-            messages: collected.messages.columns(collected.violated.is_some()),
-            connections: &collected.connections,
-            states: positions.map(|n| collected.states.get(&n).map(of).unwrap_or_default()).collect(),
+            nodes: page.shown.iter().map(node).collect(),
+            links: &page.links,
+            words: page.words.as_ref().or(head.words.as_ref()).unwrap_or(&plain),
+            census: &census,
+            traffic: &page.messages.traffic,
+            messages: &messages,
+            connections: &page.connections,
+            faults: page.events.faults(options.instances, |node| page.shown.contains_key(&node)),
+            events: &page.events,
+            explanation: head.explanation.map(|explanation| explanation_data(explanation, &messages)),
+            omissions: omissions.as_deref(),
         };
-        without_folder(serde_json::to_string(&data).expect("plain data always has a JSON form"))
+        let json = without_folder(serde_json::to_string(&data).expect("plain data always has a JSON form"));
+        PageData { json, omissions }
     }
+}
 
-    /// Writes the page of a run with this hash that ended at this time.
-    pub fn write(&self, path: &Path, options: &Options, run: (u128, Duration)) -> Result<(), Failure> {
-        super::write_page(path, &options.name, &self.data(&PageHead::new(options), run))
-    }
+/// See `Explanation` in `data.js`.
+fn explanation_data(explanation: &Explanation, columns: &Columns) -> Json {
+    let line = |ExplanationLine { at, kind, nodes, text, changes, packets }: &ExplanationLine| {
+        let messages: Vec<_> = packets.iter().filter_map(|packet| columns.indices.get(packet)).collect();
+        let at = at.as_micros() as u64;
+        json!({ "at": at, "kind": kind, "nodes": nodes, "text": text, "changes": changes, "messages": messages })
+    };
+    json!({ "lines": explanation.lines.iter().map(line).collect::<Vec<_>>(), "difference": explanation.difference })
 }
 
 impl Collected {
     fn observe(&mut self, observation: Observation<'_>) {
         match observation {
             Observation::Packet(packet) => self.messages.add(&packet),
-            Observation::Step(step) => self.messages.causes.step(step),
+            Observation::Step(step) => _ = self.messages.causes.step(step),
             Observation::Closed { at, from, to, .. } => self.connections.close(at, (from, to)),
             Observation::Entry { at, kind: EntryKind::Connection, parts: [b"c", ends, ..], .. } => {
                 let (from, rest) = address(ends);
@@ -229,35 +270,64 @@ impl Collected {
         let nodes = (1..).zip(nodes).map(instance).collect();
         ring_positions(&Overlay { app: options.name.clone(), instances: options.instances, nodes })
     }
+
+    fn set_live(&mut self, at: Duration, number: u32, is_live: bool) {
+        self.census.set_live(at, number, is_live);
+        let Some(ShownNode { lives, .. }) = self.shown.get_mut(&number) else { return };
+        match (is_live, lives.last_mut()) {
+            (true, _) => lives.push((at.as_micros() as u64, None)),
+            (false, Some((_, end))) => *end = Some(at.as_micros() as u64),
+            (false, None) => {}
+        }
+    }
+
+    /// A node that has finished keeps its last state on the page. The watcher may have missed that state.
+    fn keep_last_view(&mut self, at: Duration, number: u32) {
+        let Some((_, view)) = self.last_view.take().filter(|(of, _)| *of == number) else { return };
+        self.census.add_change(at, number, &view);
+        if let Some(ShownNode { states, .. }) = self.shown.get_mut(&number) {
+            let mut change = difference(&states.last(), &view);
+            change.retain(|_, value| !value.is_null());
+            states.add(at.as_micros() as u64, change);
+        }
+    }
+
+    /// `merged`: changes of states within this number of microseconds have become one.
+    fn omissions(&self, nodes: u32, messages: &Columns, merged: Option<u64>) -> Option<String> {
+        let seconds = |microseconds: u64| format!("{:.3} s", microseconds as f64 / 1e6);
+        let sample = messages.whole.map(|(from, to)| {
+            let (shown, total, one_in) =
+                (messages.sent.len(), self.messages.traffic.total(), messages.one_in);
+            let window = format!("all from {} to {}", seconds(from), seconds(to));
+            format!("{shown} of {total} messages ({window}, and a sample of 1 in {one_in})")
+        });
+        let stride =
+            (self.stride > 1).then(|| format!("the states of 1 in {} of the {nodes} nodes", self.stride));
+        let gap = self.census.first_gap().filter(|_| self.census.has_states());
+        let gap = gap.map(|from| format!("states at intervals after {}", seconds(from.as_micros() as u64)));
+        let merged = merged.map(|interval| format!("one change of a node's fields in {}", seconds(interval)));
+        let details = [sample, stride, gap, merged, self.connections.omission()].into_iter().flatten();
+        let details: Vec<String> = details.chain(self.events.omissions()).collect();
+        (!details.is_empty())
+            .then(|| format!("counts cover all nodes and the whole run; details have {}", details.join("; ")))
+    }
 }
 
 impl Reporter for ViewerEvents {
     fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
         let mut page = self.0.lock();
-        let at = event.at.as_micros() as u64;
+        page.events.add(event);
         match &event.what {
-            EventKind::Started { instance } => page.alive.entry(*instance).or_default().push((at, None)),
-            // A node that has finished keeps its last state on the page.
-            EventKind::Ended { ending: Ending::Finished | Ending::Exit { status: 0 }, .. } => {}
-            EventKind::Ended { instance, .. } if !page.is_stopping => {
-                if let Some((_, end)) = page.alive.get_mut(instance).and_then(|lives| lives.last_mut()) {
-                    *end = Some(at);
-                }
-            }
+            EventKind::Started { instance } => page.set_live(event.at, *instance, true),
             EventKind::Stopping { .. } => page.is_stopping = true,
-            EventKind::Output { .. } => {
-                page.lines += 1;
-                if page.lines <= MAX_LINES {
-                    page.events.push(event.clone());
-                }
+            _ if page.is_stopping => {}
+            EventKind::Viewed { instance, view } => {
+                page.last_view = Some((*instance, state_of(Some(view), None)))
             }
-            EventKind::Violated { .. } => {
-                page.violated.get_or_insert(at);
-                page.events.push(event.clone());
+            EventKind::Ended { instance, ending: Ending::Finished | Ending::Exit { status: 0 }, .. } => {
+                page.keep_last_view(event.at, *instance);
             }
-            EventKind::ThreadDied { .. } | EventKind::Fault { .. } | EventKind::Churn { .. } => {
-                page.events.push(event.clone());
-            }
+            EventKind::Ended { instance, .. } => page.set_live(event.at, *instance, false),
             _ => {}
         }
         Ok(())

@@ -4,16 +4,28 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use serde::Serialize;
 use serde_json::Value as Json;
 use splay_model::view::{Peer, StateValue, View};
 use splay_runtime::codec::benc::{Items, Reader, Value};
 use splay_simulator::simulation::position;
 
+/// The states of all nodes of a page should fit into this size.
+const MAX_BYTES: usize = 2_500_000;
+
+/// Punctuation and a short number.
+const FIELD_BYTES: usize = 10;
+
+/// Otherwise the run is divided into parts, with one change of a node in each: first into many, and then into fewer.
+const MAX_PARTS: u64 = 4_096;
+const MIN_PARTS: u64 = 4;
+
 /// Named values. A list is a text with its values, separated by spaces.
 pub type State = BTreeMap<String, Json>;
 
 /// The states of one instance: a time, and the fields that changed. `null`: the field has gone.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
+#[serde(transparent)]
 pub struct States {
     changes: Vec<(u64, State)>,
 }
@@ -37,18 +49,51 @@ impl States {
         }
     }
 
-    /// Returns the changes of a span of time, the first of which is the whole state at its beginning.
-    pub fn between(&self, (from, to): (u64, u64)) -> Vec<(u64, State)> {
-        let begin = self.changes.partition_point(|(at, _)| *at <= from);
-        let mut state = State::new();
-        for (_, change) in &self.changes[..begin] {
-            state.extend(change.iter().map(|(name, value)| (name.clone(), value.clone())));
-        }
+    /// The whole state after the last change.
+    pub fn last(&self) -> State {
+        let mut state: State = self.changes.iter().flat_map(|(_, change)| change.clone()).collect();
         state.retain(|_, value| !value.is_null());
-        let first = (begin > 0).then_some((from, state));
-        let later = self.changes[begin..].iter().take_while(|(at, _)| *at <= to).cloned();
-        first.into_iter().chain(later).collect()
+        state
     }
+
+    /// About the size of its JSON.
+    fn bytes(&self) -> usize {
+        let fields = self.changes.iter().flat_map(|(_, change)| change);
+        let field =
+            |(name, value): (&String, &Json)| name.len() + value.as_str().map_or(0, str::len) + FIELD_BYTES;
+        self.changes.len() * FIELD_BYTES + fields.map(field).sum::<usize>()
+    }
+
+    /// Joins each change with the next one in its interval, so that each remaining state is one that the node had at that
+    /// time. Changes of the field `keep` stay.
+    fn merge(&mut self, interval: u64, keep: Option<&str>) {
+        self.changes.dedup_by(|(at, later), (before, earlier)| {
+            let joins =
+                *at / interval == *before / interval && keep.is_none_or(|keep| !earlier.contains_key(keep));
+            if joins {
+                *before = *at;
+                earlier.append(later);
+            }
+            joins
+        });
+    }
+}
+
+/// Makes the states of a page small enough. Returns the interval within which changes have become one; `None`: all have stayed.
+pub fn merge(mut all: Vec<&mut States>, status: &str, end: u64) -> Option<u64> {
+    let mut merged = None;
+    // The status stays exact, unless its changes alone are too many.
+    for keep in [Some(status), None] {
+        for parts in (MIN_PARTS.ilog2()..=MAX_PARTS.ilog2()).rev().map(|power| 1 << power) {
+            if all.iter().map(|states| states.bytes()).sum::<usize>() <= MAX_BYTES {
+                return merged;
+            }
+            let interval = end / parts + 1;
+            all.iter_mut().for_each(|states| states.merge(interval, keep));
+            merged = merged.max(Some(interval));
+        }
+    }
+    merged
 }
 
 /// Collects the state of an instance from its `view` and from what it exposes to global checks.
@@ -182,10 +227,13 @@ mod tests {
             states.add(at, difference(&before, &state));
             before = state;
         }
-        let all = serde_json::to_string(&states.between((0, u64::MAX))).unwrap();
+        let all = serde_json::to_string(&states).unwrap();
         assert_eq!(all, r#"[[0,{"role":"f","term":1}],[9,{"role":"l","term":2}],[12,{"term":null}]]"#);
-        let later = serde_json::to_string(&states.between((10, u64::MAX))).unwrap();
-        assert_eq!(later, r#"[[10,{"role":"l","term":2}],[12,{"term":null}]]"#);
+        states.merge(20, Some("role"));
+        assert_eq!(serde_json::to_string(&states).unwrap(), all);
+        states.merge(10, None);
+        let merged = serde_json::to_string(&states).unwrap();
+        assert_eq!(merged, r#"[[9,{"role":"l","term":2}],[12,{"term":null}]]"#);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use splay_model::view::View;
 use splay_runtime::vm::Instance;
-use splay_runtime::worker::StateWatcher;
+use splay_runtime::worker::{LookPlan, StateWatcher};
 use splay_simulator::Simulation;
 use splay_simulator::network::SharedRecorder;
 
@@ -24,6 +24,15 @@ const CHEAP_INSTANCES: u32 = 100;
 
 /// A recording without a page has fewer, by this factor.
 const RECORDING_DIVISOR: u32 = 6;
+
+/// Later snapshots are apart by this number of times the elapsed time, divided by the number of exact ones.
+const SPACING: u32 = 5;
+
+/// The counts of a page are apart by at most the elapsed time, divided by this number.
+const MIN_PAGE_DIVISOR: u32 = 20;
+
+/// The instances begin within this time, a few in each microsecond. A page has their first states from 0 on.
+const STARTUP: Duration = Duration::from_millis(50);
 
 /// Everything that an instance shows at one time.
 #[derive(Default, Serialize, Deserialize)]
@@ -44,14 +53,19 @@ struct Watcher {
     has_words: bool,
 }
 
-/// Number of snapshots of a simulation that miss no state.
-pub fn exact_snapshots(simulation: &Simulation) -> u32 {
-    EXACT_SNAPSHOTS * CHEAP_INSTANCES / simulation.instances().max(CHEAP_INSTANCES)
+/// The snapshots of a simulation, with a page or without one.
+pub fn look_plan(simulation: &Simulation, has_page: bool) -> LookPlan {
+    let exact = EXACT_SNAPSHOTS * CHEAP_INSTANCES / simulation.instances().max(CHEAP_INSTANCES);
+    if has_page {
+        LookPlan { exact, divisor: (exact / SPACING).max(MIN_PAGE_DIVISOR) }
+    } else {
+        LookPlan { exact: exact / RECORDING_DIVISOR, divisor: exact / RECORDING_DIVISOR / SPACING }
+    }
 }
 
 /// Follows the states and the causes of messages. Called before the instances start.
 pub fn watch(simulation: &mut Simulation, page: Option<&ViewerRecorder>) {
-    let looks = exact_snapshots(simulation) / if page.is_some() { 1 } else { RECORDING_DIVISOR };
+    let plan = look_plan(simulation, page.is_some());
     let watcher = Watcher {
         page: page.cloned(),
         recorder: simulation.recorder(),
@@ -59,7 +73,7 @@ pub fn watch(simulation: &mut Simulation, page: Option<&ViewerRecorder>) {
         has_words: false,
     };
     simulation.follow_steps();
-    simulation.worker().watch_states(Box::new(watcher), None, looks);
+    simulation.worker().watch_states(Box::new(watcher), None, plan);
 }
 
 impl StateWatcher for Watcher {
@@ -81,6 +95,7 @@ impl StateWatcher for Watcher {
     fn receive(&mut self, at: Duration, number: u32, state: &[u8]) {
         let mut shown: Shown = serde_json::from_slice(state).unwrap_or_default();
         self.has_words |= shown.words.is_some();
+        let is_initial = at < STARTUP && !self.last.contains_key(&number);
         let last = self.last.entry(number).or_default();
         let change = difference(last, &shown.state);
         *last = std::mem::take(&mut shown.state);
@@ -89,8 +104,12 @@ impl StateWatcher for Watcher {
             self.recorder.borrow_mut().note_state(at.as_nanos() as u64, number, &text);
         }
         if let Some(page) = &self.page {
-            page.add_state(at, number, shown, change);
+            page.add_state(if is_initial { Duration::ZERO } else { at }, number, shown, change);
         }
+    }
+
+    fn end_look(&mut self, at: Duration, is_complete: bool) {
+        self.page.iter().for_each(|page| page.end_look(at, is_complete));
     }
 
     fn fail(&mut self, error: io::Error) {

@@ -135,6 +135,14 @@ impl LinkSet<NodeSet> {
     }
 }
 
+impl Fault {
+    /// The nodes in which the fault is. For one between nodes, its smallest side; none if that is all nodes.
+    pub fn affected(&self, population: u32) -> Vec<u32> {
+        let smallest = self.targets().into_iter().map(|nodes| nodes.members(population)).min_by_key(Vec::len);
+        smallest.filter(|nodes| self.is_of_nodes() || nodes.len() < population as usize).unwrap_or_default()
+    }
+}
+
 impl<S> Fault<S> {
     /// The fault's name in scripts.
     pub fn name(&self) -> &'static str {
@@ -190,6 +198,11 @@ impl<S> Fault<S> {
     /// Whether the fault ends programs without a warning.
     pub fn kills(&self) -> bool {
         matches!(self, Fault::Crash { mode, .. } | Fault::Restart { mode, .. } if *mode != CrashMode::Gracefully)
+    }
+
+    /// Whether the fault is in nodes, and not between them.
+    pub fn is_of_nodes(&self) -> bool {
+        !matches!(self, Fault::Partition(_)) && self.targets().len() == 1
     }
 
     /// The sets of nodes that the fault names, in the order of the script.

@@ -1,6 +1,6 @@
 //! `splay.check_core`: reports the results of `splay.check` to the host, and lets the host run global checks.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use splay_history::{Model, Phase, Value};
@@ -43,6 +43,8 @@ struct Installed {
     evaluate: Cell<i32>,
     expose: Cell<i32>,
     judge: Cell<i32>,
+    /// Names and messages of the global checks that were violated.
+    violated: RefCell<Vec<(String, String)>>,
 }
 
 /// Evaluates the program's checks; runs after each pass of the scheduler.
@@ -86,6 +88,13 @@ impl Instance {
             1
         };
         call_installed(cx, reference, push, |_| ());
+    }
+
+    /// The message with which a global check was violated.
+    pub(crate) fn global_violation(&self, name: &str) -> Option<String> {
+        let installed = self.context().existing_extension::<Installed>()?;
+        let violated = installed.violated.borrow();
+        violated.iter().find(|(other, _)| other == name).map(|(_, message)| message.clone())
     }
 }
 
@@ -180,9 +189,12 @@ native! {
     /// true; nil: none. `global`: it is a property of all instances together.
     fn violated(cx, stack) {
         let within = stack.number(3).map(|seconds| Duration::from_secs_f64(seconds.clamp(0.0, 1e9)));
-        let global = stack.truth(4);
-        let check = CheckReport::Violated { name: text(stack, 1)?, message: text(stack, 2)?, within, global };
-        report(cx, check);
+        let (name, message, global) = (text(stack, 1)?, text(stack, 2)?, stack.truth(4));
+        cx.trace_violation(&name);
+        if global {
+            cx.extension::<Installed>().violated.borrow_mut().push((name.clone(), message.clone()));
+        }
+        report(cx, CheckReport::Violated { name, message, within, global });
         Ok(Return::Values(0))
     }
 
@@ -254,6 +266,7 @@ native! {
         let (name, arguments) = (text(stack, 4)?, values(stack, 5)?);
         model.accepts(&name, &arguments).map_err(|error| error.to_string())?;
         let phase = Phase::Invoke { name, arguments };
+        cx.trace_operation();
         report(cx, CheckReport::Operation { history, model, number, phase });
         Ok(Return::Values(0))
     }
@@ -270,6 +283,7 @@ native! {
             b"fail" => Phase::Fail,
             _ => Phase::Info,
         };
+        cx.trace_operation();
         report(cx, CheckReport::Operation { history, model, number, phase });
         Ok(Return::Values(0))
     }

@@ -226,14 +226,15 @@ fn push_frame(stack: Stack, code: &str) -> Result<(), String> {
     if stack.protected_call(2, 1, 0) { Ok(()) } else { Err(stack.text(-1).unwrap_or_default()) }
 }
 
-/// Pushes the code as an expression, or else as a chunk.
+/// Pushes the code as an expression, or else as a chunk. It sees the locals of the program's file.
 fn push_chunk(stack: Stack, code: &str) -> Result<(), String> {
     let (expression, only) = as_expression(code);
-    match load_source(stack, CHUNK, expression.as_bytes()) {
-        Err(message) if only => Err(message),
-        Err(_) => load_source(stack, CHUNK, code.as_bytes()),
-        Ok(()) => Ok(()),
-    }
+    let source = match load_source(stack, CHUNK, expression.as_bytes()) {
+        Err(message) if only => return Err(message),
+        Err(_) => load_source(stack, CHUNK, code.as_bytes()).map(|()| code)?,
+        Ok(()) => &expression,
+    };
+    Ctx::current().show_file_locals(stack, CHUNK, source)
 }
 
 /// Returns the code as a chunk that returns its value, and whether it can only be an expression (`= 1 + 1`).

@@ -6,6 +6,8 @@
 
 mod collector;
 mod functions;
+mod instructions;
+mod names;
 mod userdata;
 
 use std::slice;
@@ -14,6 +16,8 @@ use super::stack::{LuaType, State};
 pub(super) use collector::{CollectorState, Object, Phase};
 pub(super) use functions::GlobalUse;
 pub(crate) use functions::{Function, Upvalue};
+pub(super) use instructions::{Access, Frame};
+pub(super) use names::FileUpvalue;
 pub(crate) use userdata::LuaFile;
 use userdata::Userdata;
 pub(super) use userdata::for_each_userdata;

@@ -52,6 +52,9 @@ impl Ctx {
             return self.end(EndReason::Error(message));
         }
         self.main_chunk.set(MainChunk::Started);
+        if self.follows_steps.get() {
+            self.begin_data_flow();
+        }
         self.restore_cause(super::steps::Effect::Thread(MAIN_THREAD));
         self.resume(MAIN_THREAD, self.setup.arguments.len() as i32);
     }

@@ -1,10 +1,15 @@
 //! Global checks (`check.global`) and observers (`splay.observer`), which see all instances at the same instant.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use super::Worker;
 use crate::core::rpc::observe::Observation;
+use crate::fork::compute_in_copy;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
+
+/// Longest time of a check on states that the run never had, on which it may loop.
+const TRIAL_SECONDS: u32 = 5;
 
 /// What an instance exposes; `None`: nothing.
 type ExposedState = Option<Vec<u8>>;
@@ -56,6 +61,25 @@ impl Worker {
         self.check_exposed_states()
     }
 
+    /// Returns the message with which other states would violate a global check of an instance. The check runs in a copy
+    /// of the process, because it may remember what it has seen.
+    pub fn try_global_check(
+        &self,
+        judge: InstanceNumber,
+        name: &str,
+        states: &[(InstanceNumber, ExposedState)],
+    ) -> io::Result<Option<String>> {
+        let Some((_, instance)) = self.slot_of(judge) else { return Ok(None) };
+        let verdict = || {
+            instance.prepare_look();
+            instance.run_global_check(states);
+            instance.global_violation(name).map_or(Vec::new(), |message| format!("!{message}").into_bytes())
+        };
+        // SAFETY: an instance and its simulated world belong to this thread.
+        let verdict = unsafe { compute_in_copy(TRIAL_SECONDS, verdict) }?;
+        Ok(verdict.strip_prefix(b"!").map(|message| String::from_utf8_lossy(message).into_owned()))
+    }
+
     /// Makes the calls of observers, which see all instances at the same instant.
     pub(super) fn answer_observers(&mut self) {
         if self.totals.observations.borrow().is_empty() {
@@ -93,7 +117,11 @@ impl Worker {
                 Some(instance) => {
                     let state = instance.exposed_state();
                     let before = self.exposed.states.insert(slot.number, state);
-                    changed |= before.as_ref() != self.exposed.states.get(&slot.number);
+                    let state = &self.exposed.states[&slot.number];
+                    if before.as_ref() != Some(state) {
+                        instance.context().trace_exposure(state.as_deref());
+                        changed = true;
+                    }
                 }
                 // The number may belong to a new instance already.
                 None if !self.by_number.contains_key(&slot.number) => {

@@ -85,7 +85,7 @@ impl Worker {
         self.slot_of(number).and_then(|(_, instance)| instance.interrupter())
     }
 
-    fn slot_of(&self, number: InstanceNumber) -> Option<(u32, &Instance)> {
+    pub(super) fn slot_of(&self, number: InstanceNumber) -> Option<(u32, &Instance)> {
         let slot = *self.by_number.get(&number)?;
         Some((slot, self.slots[slot as usize].instance.as_ref()?))
     }

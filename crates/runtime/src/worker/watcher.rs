@@ -14,8 +14,8 @@ use crate::vm::Instance;
 /// A look that takes longer ends the watch.
 const LOOK_SECONDS: u32 = 30;
 
-/// After this many looks without any state, the program is taken to show none, and looks are rare.
-const MAX_EMPTY_LOOKS: u32 = 20;
+/// After some looks without any state, the program is taken to show none, and looks are rare.
+const EMPTY_PLAN: LookPlan = LookPlan { exact: 20, divisor: 4 };
 
 /// Reads the states of instances, and receives them.
 pub trait StateWatcher {
@@ -25,8 +25,27 @@ pub trait StateWatcher {
     /// Receives the state that an instance has had since a time.
     fn receive(&mut self, at: Duration, number: InstanceNumber, state: &[u8]);
 
+    /// Learns that the states so far are those of all instances until just before `at`. `is_complete`: none was missed since
+    /// the look before. Otherwise they are known only for this instant.
+    fn end_look(&mut self, _at: Duration, _is_complete: bool) {}
+
     /// Receives the reason why no more states follow.
     fn fail(&mut self, error: io::Error);
+}
+
+/// Limits the number of looks.
+#[derive(Debug, Clone, Copy)]
+pub struct LookPlan {
+    /// The first looks miss no state, up to this number.
+    pub exact: u32,
+    /// Later ones are apart by the time so far, divided by this number. They miss shorter states.
+    pub divisor: u32,
+}
+
+impl LookPlan {
+    fn within(self, most: LookPlan) -> LookPlan {
+        LookPlan { exact: self.exact.min(most.exact), divisor: self.divisor.min(most.divisor) }
+    }
 }
 
 pub(super) struct Watch {
@@ -35,27 +54,29 @@ pub(super) struct Watch {
     only: Option<InstanceNumber>,
     /// Slots that have run since the last look, and the time of their last run.
     unread: BTreeMap<u32, Duration>,
-    exact_looks: u32,
+    plan: LookPlan,
     looks: u32,
+    /// An instance has run or ended before its state was read.
+    has_missed: bool,
     has_states: bool,
     next_look: Duration,
 }
 
 impl Worker {
-    /// Passes `watcher` the states of all instances, or of `only` one. The first `exact_looks` looks miss no state. Later ones
-    /// are apart by 5 / `exact_looks` of the time so far, and miss shorter states. The driver's time must be virtual.
+    /// Passes `watcher` the states of all instances, or of `only` one. The driver's time must be virtual.
     pub fn watch_states(
         &mut self,
         watcher: Box<dyn StateWatcher>,
         only: Option<InstanceNumber>,
-        exact_looks: u32,
+        plan: LookPlan,
     ) {
         self.watch = Some(Box::new(Watch {
             watcher,
             only,
             unread: BTreeMap::new(),
-            exact_looks,
+            plan,
             looks: 0,
+            has_missed: false,
             has_states: false,
             next_look: Duration::ZERO,
         }));
@@ -75,7 +96,8 @@ impl Worker {
             self.read_states();
         }
         if let Some(watch) = &mut self.watch {
-            watch.unread.insert(slot, self.since);
+            let before = watch.unread.insert(slot, self.since);
+            watch.has_missed |= before.is_some_and(|ran| ran < self.since);
         }
     }
 
@@ -112,10 +134,11 @@ impl Worker {
             watch.watcher.receive(at, number, state);
         }
         watch.looks += 1;
-        let exact_looks =
-            if watch.has_states { watch.exact_looks } else { watch.exact_looks.min(MAX_EMPTY_LOOKS) };
-        if watch.looks >= exact_looks {
-            watch.next_look = self.since + Duration::from_micros(1) + self.since * 5 / exact_looks.max(5);
+        watch.watcher.end_look(self.since, !std::mem::take(&mut watch.has_missed));
+        let LookPlan { exact, divisor } =
+            if watch.has_states { watch.plan } else { watch.plan.within(EMPTY_PLAN) };
+        if watch.looks >= exact {
+            watch.next_look = self.since + Duration::from_micros(1) + self.since / divisor.max(1);
         }
         self.watch = Some(watch);
     }

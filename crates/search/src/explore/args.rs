@@ -29,7 +29,7 @@ instance: `splay hunt` does that.
 Results in runs/<app>/<time>-<id>/:
   explore.json       what was covered, and the violation
   found.schedule     the decisions that lead to it, for `splay sim --schedule`
-  found.svg          the last messages before it, as a space-time diagram
+  found.svg          the messages from which it follows, as a space-time diagram
 
 Exit status:
   0    no violation in what was covered

@@ -24,16 +24,15 @@ use splay_engines::report::results::Results;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::fork::leave;
 use splay_engines::sim::options;
+use splay_engines::viewer::explanation::Explanation;
 use splay_model::quantity::duration_text;
-use splay_model::script::Script;
 use splay_runtime::program::Program;
 use splay_simulator::SimulationConfig;
 use splay_simulator::simulation::choices::Move;
 
-use crate::hunt::messages::{FoundViolation, RunOutcome};
-use crate::hunt::monitor::observe;
-use crate::hunt::report::last_messages;
-use crate::hunt::{STATUS_UNCHECKED, diagram};
+use crate::explain::{self, Explained, explain};
+use crate::hunt::STATUS_UNCHECKED;
+use crate::hunt::messages::FoundViolation;
 use args::ExploreArgs;
 use search::{Exploration, fork};
 use shared::Shared;
@@ -56,11 +55,11 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     let options = Options::simulated(&args.simulation(None))?;
     let program = Arc::new(Program::load(&options.app)?);
     let files = InstanceFolders::temporary("explore", true)?;
-    let config = configuration(&options, program, &files)?;
+    let config = configuration(&options, program.clone(), &files)?;
     let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
     let exploration = Exploration {
         shared,
-        config: config.clone(),
+        config,
         limit: args.time_limit,
         judgement: args.judgement(),
         processes: args.jobs.unwrap_or(cores() as u16),
@@ -78,7 +77,7 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
         )));
     }
     let violation = match shared.found() {
-        Some(path) => Some(Violation::repeat(args, &options, &results, config, &path)?),
+        Some(path) => Some(Violation::repeat(args, &program, &results, &path)?),
         None => None,
     };
     report(args, shared, &results, end, violation.as_ref())?;
@@ -160,7 +159,7 @@ fn writes_files(folder: &Path) -> bool {
 struct Violation {
     found: FoundViolation,
     decisions: usize,
-    messages: Vec<String>,
+    explanation: Explanation,
     picture: PathBuf,
     command_line: Vec<String>,
 }
@@ -168,29 +167,25 @@ struct Violation {
 impl Violation {
     fn repeat(
         args: &ExploreArgs,
-        options: &Options,
+        program: &Arc<Program>,
         results: &Results,
-        config: SimulationConfig,
         path: &[Move],
     ) -> Result<Violation, Failure> {
         let lines: String = path.iter().map(|one| format!("{one}\n")).collect();
         results.write(SCHEDULE, lines.as_bytes())?;
         let again = Options::simulated(&args.simulation(Some(results.folder().join(SCHEDULE))))?;
-        let config = SimulationConfig { schedule: Some(path.to_vec()), ..config };
-        let outcome = observe(config, args.time_limit, args.judgement(), true, |_| ())?;
-        let RunOutcome { found: Some(found), detail, .. } = outcome else {
+        let Some(Explained { found, explanation, picture }) = explain(&again, program, args.judgement())?
+        else {
             return Err(Failure::System {
                 action: "explore",
                 source: io::Error::other("a violation could not be reproduced"),
             });
         };
-        let detail = detail.unwrap_or_default();
-        let picture = diagram::draw(&options.name, options.instances, &Script::default(), &found, &detail);
         results.write(PICTURE, picture.as_bytes())?;
         Ok(Violation {
             found,
             decisions: path.len(),
-            messages: last_messages(&detail.packets),
+            explanation,
             picture: results.folder().join(PICTURE),
             command_line: again.command_line,
         })
@@ -215,7 +210,8 @@ fn report(
             "instance": instance,
             "at_seconds": rounded_seconds(*at),
             "decisions": violation.decisions,
-            "messages": violation.messages,
+            "messages": violation.explanation.texts(),
+            "explanation": violation.explanation,
             "command_line": violation.command_line,
         })
     });
@@ -241,7 +237,7 @@ fn report(
     if states > 0 && violation.is_none() {
         print_status(&format!("{states} states; states with equal exposed values were explored once"));
     }
-    let Some(Violation { found, decisions, messages, picture, command_line }) = violation else {
+    let Some(Violation { found, decisions, explanation, picture, command_line }) = violation else {
         let reason = match end {
             End::Done => "",
             End::BudgetSpent => " (--budget was spent)",
@@ -259,9 +255,7 @@ fn report(
         return Ok(());
     };
     print_status(&format!("violated: {}: {}", found.name, found.message));
-    if !messages.is_empty() {
-        print_status(&format!("messages before it:\n{}", messages.join("\n")));
-    }
+    explain::print(explanation);
     print_status(&format!("picture: {}", picture.display()));
     print_status(&format!("after {decisions} decisions; to see it again: {}", shell_line(command_line)));
     Ok(())

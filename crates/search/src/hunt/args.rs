@@ -45,8 +45,8 @@ cores.
 
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
-  found.html         the trace viewer of that run
-  found.svg          the last messages before the violation, as a space-time diagram
+  found.html         the trace viewer of that run, which opens on its explanation
+  found.svg          the messages from which the violation follows, as a space-time diagram
   hunt.json          statistics of the search, and the violation
   coverage.html      what the runs reached, and in which run first
 

@@ -1,21 +1,13 @@
-//! Observes a run: the states that it reaches and, on request, its packets.
+//! Observes a run: the states that it reaches and, on request, its lost packets.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_engines::report::payload::{call, payload};
-use splay_engines::sim::notable::{Message, notable};
 use splay_simulator::coverage::{Coverage, called_function};
 use splay_simulator::observer::{Observation, Packet};
-use splay_simulator::recording::{EntryKind, hash};
+use splay_simulator::recording::EntryKind;
 
-use super::messages::{LostPacket, RunDetail, SentPacket};
-
-/// Packets for the diagram.
-const MAX_PACKETS: usize = 32;
-
-/// Last packets from which they are chosen.
-const MAX_RECENT_PACKETS: usize = 4096;
+use super::messages::{LostPacket, RunDetail};
 
 const MAX_LOST_PACKETS: usize = 5000;
 
@@ -50,16 +42,6 @@ pub struct RunObserver {
     /// Lines and ends.
     labels: BTreeSet<String>,
     detail: Option<RunDetail>,
-    recent: VecDeque<RecentPacket>,
-}
-
-#[derive(Debug)]
-struct RecentPacket {
-    left: Duration,
-    arrives: Option<Duration>,
-    from: u32,
-    to: u32,
-    bytes: Vec<u8>,
 }
 
 impl RunObserver {
@@ -116,42 +98,10 @@ impl RunObserver {
             let left = Duration::from_nanos(packet.left);
             detail.lost.push(LostPacket { left, from: packet.from, to: packet.to });
         }
-        if packet.from != packet.to {
-            self.recent.push_back(RecentPacket {
-                left: Duration::from_nanos(packet.left),
-                arrives: packet.arrives.map(Duration::from_nanos),
-                from: packet.from,
-                to: packet.to,
-                bytes: packet.bytes.to_vec(),
-            });
-            if self.recent.len() > MAX_RECENT_PACKETS {
-                self.recent.pop_front();
-            }
-        }
     }
 
-    /// The states, and the packets if they were requested. `concerned` lists the instances of the violation.
-    pub fn finish(&mut self, concerned: &[u32]) -> (Vec<u64>, Option<RunDetail>) {
-        let mut detail = self.detail.take();
-        if let Some(detail) = &mut detail {
-            let message = |packet: &RecentPacket| Message {
-                from: packet.from,
-                to: packet.to,
-                call: call(&packet.bytes),
-                payload: hash(&packet.bytes),
-            };
-            let messages: Vec<Message> = self.recent.iter().map(message).collect();
-            let chosen = notable(&messages, concerned, MAX_PACKETS).into_iter();
-            detail.packets =
-                chosen.map(|index| sent_packet(&self.recent[index], messages[index].call.clone())).collect();
-        }
-        (self.coverage.take_states(), detail)
+    /// The states, and the lost packets if they were requested.
+    pub fn finish(&mut self) -> (Vec<u64>, Option<RunDetail>) {
+        (self.coverage.take_states(), self.detail.take())
     }
-}
-
-fn sent_packet(packet: &RecentPacket, call: Option<String>) -> SentPacket {
-    let name = called_function(&packet.bytes)
-        .map_or(String::new(), |name| String::from_utf8_lossy(name).into_owned());
-    let &RecentPacket { left, arrives, from, to, ref bytes } = packet;
-    SentPacket { left, arrives, from, to, name, call, text: payload(bytes) }
 }

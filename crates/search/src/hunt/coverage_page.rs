@@ -7,8 +7,22 @@ use splay_plot::svg::escape;
 
 use super::search::SearchStats;
 
+pub const FILE: &str = "coverage.html";
+
 const STYLE: &str = "<style>body{font:15px system-ui,sans-serif;max-width:60em;margin:2em auto;padding:0 1em}\
     td,th{text-align:left;padding:.15em 1em .15em 0;vertical-align:top}td:first-child{font-family:monospace}</style>";
+
+/// Says in one sentence what the runs had in them.
+pub fn summary(stats: &SearchStats) -> String {
+    let (fewest, most) = (stats.sizes.first().unwrap_or(&0), stats.sizes.last().unwrap_or(&0));
+    let sizes = if fewest == most { most.to_string() } else { format!("{fewest} to {most}") };
+    let faults: Vec<String> = stats.faults.iter().map(|(kind, runs)| format!("{kind} {runs}")).collect();
+    let faults =
+        if faults.is_empty() { "no faults".to_owned() } else { format!("runs with {}", faults.join(", ")) };
+    let last = stats.growth.last().map_or(0, |(run, _)| *run);
+    let growth = if last > 0 { format!("; the last new state after {last} runs") } else { String::new() };
+    format!("{sizes} instances; {faults}{growth}")
+}
 
 /// The page of a finished search.
 pub fn page(name: &str, stats: &SearchStats) -> String {

@@ -1,5 +1,6 @@
 //! Requests for a runner and its answers, each one line of JSON.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -23,7 +24,7 @@ pub struct RunRequest {
     pub faults: String,
     /// See [`super::TestCase::latency`].
     pub latency: Option<String>,
-    /// Whether the answer includes packets and faults.
+    /// Whether the answer includes lost packets and faults.
     pub detailed: bool,
     pub targeted: Vec<TargetedFault>,
     /// Decides which targeted faults are allowed.
@@ -31,7 +32,7 @@ pub struct RunRequest {
 }
 
 /// A violated check.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FoundViolation {
     pub at: Duration,
     /// The instance that found it; `None`: all instances together, at the end.
@@ -42,8 +43,10 @@ pub struct FoundViolation {
     pub message: String,
     /// Time that the program had to reach the state; `None`: the check had to hold at once.
     pub within: Option<Duration>,
-    /// The instances that it concerns; empty: all.
-    pub concerned: Vec<u32>,
+    /// It is one of `check.global`.
+    pub is_global: bool,
+    /// For a history: the ends of the operations that contradict each other, each with its instance and its text.
+    pub operations: Vec<(u32, Duration, String)>,
 }
 
 /// Effects of faults in a run. A fault counts by what it changed, not by the duration of its rule.
@@ -66,6 +69,8 @@ pub struct RunOutcome {
     /// The first violation.
     pub found: Option<FoundViolation>,
     pub events: FaultEvents,
+    /// Names of the faults that began.
+    pub fault_kinds: BTreeSet<String>,
     /// Virtual time at the end.
     pub now: Duration,
     pub recording: String,
@@ -98,27 +103,9 @@ pub struct RunOutcome {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunDetail {
-    /// The last packets that may explain the violation.
-    pub packets: Vec<SentPacket>,
     pub lost: Vec<LostPacket>,
     /// Faults in the language of scripts, with the nodes that were drawn.
     pub faults: Vec<FaultPeriod>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct SentPacket {
-    pub left: Duration,
-    /// Time of arrival; `None`: it was lost.
-    pub arrives: Option<Duration>,
-    pub from: u32,
-    /// 0: no node.
-    pub to: u32,
-    /// Name of the called function; empty: not a call.
-    pub name: String,
-    /// The call with its arguments.
-    pub call: Option<String>,
-    /// Decoded payload.
-    pub text: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,4 +122,9 @@ pub struct FaultPeriod {
     /// `None`: the fault was momentary, or lasted until the end of the run.
     pub to: Option<Duration>,
     pub fault: String,
+    /// See [`splay_model::faults::Fault::affected`].
+    pub nodes: Vec<u32>,
+    pub is_of_nodes: bool,
+    /// Its nodes are down meanwhile.
+    pub is_crash: bool,
 }

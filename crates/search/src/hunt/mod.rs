@@ -7,7 +7,6 @@ mod assumptions;
 mod corpus;
 mod coverage;
 mod coverage_page;
-pub(crate) mod diagram;
 mod generate;
 mod injection;
 mod kind;
@@ -15,7 +14,7 @@ mod limits;
 pub(crate) mod messages;
 pub(crate) mod monitor;
 mod pool;
-pub(crate) mod report;
+mod report;
 mod runner;
 mod search;
 mod shrink;
@@ -34,6 +33,7 @@ use splay_engines::report::options::Options;
 use splay_engines::report::progress;
 use splay_engines::report::results::Results;
 use splay_engines::sim;
+use splay_engines::viewer::Words;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
@@ -100,6 +100,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     // Errors of the application and the network are reported once, before any runner starts.
     let program = Program::load(&options.app)?;
     sim::options::network(&options)?;
+    Words::beside(&options.app)?;
     let results = Results::begin(&args.world.results.runs, &options.name)?;
     let interrupt = Interrupt::listen(|| {})?;
     let user_faults = own.is_some();
@@ -151,11 +152,11 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
     };
     let failing = search.run(&mut pool, &mut stats, &control);
-    results.write("coverage.html", coverage_page::page(&options.name, &stats).as_bytes())?;
+    results.write(coverage_page::FILE, coverage_page::page(&options.name, &stats).as_bytes())?;
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
-    let mut report = HuntReport::new(args, &options, &results, stats, pool.judge_after);
+    let mut report = HuntReport::new(args, &results, stats, pool.judge_after);
     if let Some(failing) = failing? {
         let may_reduce_instances = options.churn.is_none();
         let mut shrinker = Shrinker {
@@ -163,13 +164,18 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             control: &control,
             found: failing.found.clone(),
             events: u32::MAX,
+            most_events: u32::MAX,
+            longest: Duration::MAX,
             generator: &generator,
             user_faults,
             may_reduce_instances,
             runs: 0,
         };
         let before = shrinker.run_detailed(&failing.case)?;
-        shrinker.events = before.as_ref().map_or(u32::MAX, |outcome| outcome.events.all());
+        if let Some(before) = &before {
+            (shrinker.events, shrinker.most_events) = (before.events.all(), before.events.all());
+            shrinker.longest = before.now;
+        }
         let smallest = shrinker.shrink(failing.case.clone(), &failing.targeted)?;
         let after = shrinker.run_detailed(&smallest)?;
         let runs = shrinker.runs;

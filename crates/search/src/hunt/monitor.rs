@@ -1,5 +1,5 @@
 //! Makes one simulated run and collects what a search wants to know of it: the first violation, the states that it
-//! reached, faults and, on request, the last messages.
+//! reached, faults and, on request, the lost messages.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,7 +11,7 @@ use splay_engines::report::check_results::{CheckResults, VerdictState};
 use splay_history::Phase;
 use splay_model::faults::Fault;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
-use splay_runtime::host::{CheckReport, EndReason, Report};
+use splay_runtime::host::{CheckReport, EndReason, Report, VERDICT};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -36,7 +36,7 @@ pub struct Judgement {
     pub verdict_after: Option<Duration>,
 }
 
-/// Makes a run up to virtual time `limit`. `detailed`: the outcome has the messages and faults. `prepare` gets the
+/// Makes a run up to virtual time `limit`. `detailed`: the outcome has the lost messages and the faults. `prepare` gets the
 /// simulation before its first step.
 pub fn observe(
     config: SimulationConfig,
@@ -90,6 +90,7 @@ struct RunMonitor {
     /// See [`FaultEvents`].
     strikes: u32,
     faults: Vec<FaultPeriod>,
+    fault_kinds: BTreeSet<String>,
 }
 
 /// Number of nodes or sets of connections that a fault affects. Its effect on messages is counted when they
@@ -129,14 +130,14 @@ impl RunMonitor {
     }
 
     fn into_outcome(self, simulation: &Simulation, coverage: &mut RunObserver) -> RunOutcome {
-        let concerned = self.found.as_ref().map_or(&[][..], |found| &found.concerned);
-        let (states, mut detail) = coverage.finish(concerned);
+        let (states, mut detail) = coverage.finish();
         if let Some(detail) = &mut detail {
             detail.faults = self.faults;
         }
         RunOutcome {
             found: self.found,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
+            fault_kinds: self.fault_kinds,
             now: simulation.now(),
             recording: format!("{:032x}", simulation.fingerprint().1),
             states,
@@ -178,7 +179,15 @@ impl RunMonitor {
         match change {
             ScenarioChange::FaultBegan(fault) => {
                 self.strikes += affected_nodes(&fault, population);
-                self.faults.push(FaultPeriod { from: at, to: None, fault: fault.to_string() });
+                self.fault_kinds.insert(fault.name().to_owned());
+                self.faults.push(FaultPeriod {
+                    from: at,
+                    to: None,
+                    fault: fault.to_string(),
+                    nodes: fault.affected(population),
+                    is_of_nodes: fault.is_of_nodes(),
+                    is_crash: matches!(fault, Fault::Crash { .. }),
+                });
             }
             ScenarioChange::FaultEnded(fault) => {
                 let fault = fault.to_string();
@@ -217,8 +226,7 @@ impl RunMonitor {
                 instance: Some(instance),
                 name,
                 message,
-                within: None,
-                concerned: vec![instance],
+                ..FoundViolation::default()
             });
         }
     }
@@ -231,8 +239,9 @@ impl RunMonitor {
                 self.check_results.apply(at, instance, &check);
             }
             CheckReport::Violated { name, message, within, global } => {
-                let concerned = if global { Vec::new() } else { vec![instance] };
-                let found = FoundViolation { at, instance: Some(instance), name, message, within, concerned };
+                let (instance, is_global, operations) =
+                    (Some(instance), global && name != VERDICT, Vec::new());
+                let found = FoundViolation { at, instance, name, message, within, is_global, operations };
                 self.found.get_or_insert(found);
             }
             // A declared state counts as reached if any run reaches it.
@@ -261,8 +270,8 @@ impl RunMonitor {
             instance: violation.instance,
             name: violation.name.clone(),
             message: violation.message.clone(),
-            within: None,
-            concerned: violation.concerned.clone(),
+            operations: violation.operations.clone(),
+            ..FoundViolation::default()
         });
     }
 }

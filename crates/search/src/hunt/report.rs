@@ -1,5 +1,5 @@
 //! Reports the result of a hunt and stores it: the script of faults, the command that repeats the violation,
-//! the diagram.
+//! its explanation.
 
 use std::io::{self, Write};
 use std::process::ExitStatus;
@@ -17,25 +17,24 @@ use splay_engines::report::options::{Options, shell_line};
 use splay_engines::report::results::Results;
 use splay_engines::sim::command;
 use splay_engines::temporary::TemporaryFolder;
+use splay_engines::viewer::explanation::Explanation;
 use splay_engines::viewer::{PageHead, write_page};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 
 use super::args::HuntArgs;
-use super::messages::{FaultEvents, FoundViolation, RunOutcome, SentPacket};
+use super::messages::{FaultEvents, FoundViolation, RunOutcome};
+use super::monitor::Judgement;
 use super::search::{FailingRun, SearchStats};
-use super::{TestCase, diagram, note};
+use super::{TestCase, coverage_page, note};
+use crate::explain::{self, explain};
 
 const SCRIPT: &str = "found.faults";
 const PICTURE: &str = "found.svg";
 const PAGE: &str = "found.html";
 
-/// Greatest number of printed messages.
-const MAX_MESSAGES: usize = 12;
-
 pub struct HuntReport<'a> {
     args: &'a HuntArgs,
-    options: &'a Options,
     results: &'a Results,
     pub stats: SearchStats,
     /// See `splay sim --judge-after`.
@@ -67,8 +66,10 @@ struct ViolationReport {
     before: RunSize,
     after: RunSize,
     runs_to_shrink: u32,
-    /// The last messages that may explain it.
+    /// The lines of the explanation, as the terminal shows them.
     messages: Vec<String>,
+    /// `None`: the run did not repeat the violation, or the user has interrupted the hunt.
+    explanation: Option<Explanation>,
     faults: String,
     command_line: Vec<String>,
     /// Whether `command_line` repeated the violation.
@@ -76,8 +77,6 @@ struct ViolationReport {
     /// The user has interrupted the hunt before that command ended.
     #[serde(skip)]
     unconfirmed: bool,
-    #[serde(skip)]
-    drawn: bool,
 }
 
 impl RunSize {
@@ -97,12 +96,11 @@ impl<'a> HuntReport<'a> {
     /// A report without a violation.
     pub fn new(
         args: &'a HuntArgs,
-        options: &'a Options,
         results: &'a Results,
         stats: SearchStats,
         judge_after: Option<Duration>,
     ) -> HuntReport<'a> {
-        HuntReport { args, options, results, stats, judge_after, violation: None }
+        HuntReport { args, results, stats, judge_after, violation: None }
     }
 
     /// Whether one run violated a check, or no run reached a declared state.
@@ -130,7 +128,7 @@ impl<'a> HuntReport<'a> {
         ))
     }
 
-    /// Adds a violation: writes the script, repeats the run as the user will, and draws it.
+    /// Adds a violation: writes the script, repeats the run as the user will, and explains it.
     pub fn add_violation(
         &mut self,
         failing: FailingRun,
@@ -159,19 +157,23 @@ impl<'a> HuntReport<'a> {
         }
         let again = Options::simulated(&sim)?;
         let program = Arc::new(Program::load(&again.app)?);
-        let page = repeat_run(&PageHead::new(&again), &program, Recorder::new())?;
-        write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
-        let detail = after.as_ref().and_then(|outcome| outcome.detail.as_ref());
-        if let Some(detail) = detail {
-            let name = &self.options.name;
-            let picture = diagram::draw(name, small.instances, &small.script, &found, detail);
-            self.results.write(PICTURE, picture.as_bytes())?;
+        let judgement = Judgement {
+            failures: self.args.failures,
+            check_time: again.check_time,
+            verdict_after: self.judge_after,
+        };
+        let explained = if interrupt.is_requested() { None } else { explain(&again, &program, judgement)? };
+        if let Some(explained) = &explained {
+            self.results.write(PICTURE, explained.picture.as_bytes())?;
         }
+        let explanation = explained.map(|explained| explained.explanation);
+        let head = PageHead { explanation: explanation.as_ref(), ..PageHead::new(&again)? };
+        let page = repeat_run(&head, &program, Recorder::new())?;
+        write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()
                 && repeats_violation(&again, &found, self.args.failures, interrupt)?,
             unconfirmed: interrupt.is_requested(),
-            drawn: detail.is_some(),
             name: found.name,
             message: found.message,
             instance: found.instance,
@@ -180,7 +182,8 @@ impl<'a> HuntReport<'a> {
             before: RunSize::of(&failing.case, before.as_ref()),
             after: RunSize::of(&small, after.as_ref()),
             runs_to_shrink: runs,
-            messages: detail.map_or(Vec::new(), |detail| last_messages(&detail.packets)),
+            messages: explanation.as_ref().map_or(Vec::new(), Explanation::texts),
+            explanation,
             faults,
             command_line: again.command_line,
         });
@@ -225,7 +228,12 @@ impl<'a> HuntReport<'a> {
         }
         let Some(violation) = &self.violation else {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
-            return print_status(&format!("{done}{none}"));
+            print_status(&format!("{done}{none}"));
+            print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
+            return print_status(&format!(
+                "coverage: {}",
+                self.results.folder().join(coverage_page::FILE).display()
+            ));
         };
         let ViolationReport { name, message, before, after, .. } = violation;
         print_status(&done);
@@ -234,9 +242,7 @@ impl<'a> HuntReport<'a> {
         if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
             print_status(&format!("last targeted fault of run {}: {moment}", violation.run));
         }
-        if !violation.messages.is_empty() {
-            print_status(&format!("messages before it:\n{}", violation.messages.join("\n")));
-        }
+        violation.explanation.iter().for_each(explain::print);
         print_status(&format!(
             "shrank run {} in {} attempts: {} to {} instances, {} to {} fault events, {} s to {} s",
             violation.run,
@@ -249,7 +255,7 @@ impl<'a> HuntReport<'a> {
             after.virtual_seconds,
         ));
         print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
-        if violation.drawn {
+        if violation.explanation.is_some() {
             print_status(&format!("picture: {}", self.results.folder().join(PICTURE).display()));
         }
         if !violation.confirmed && !violation.unconfirmed {
@@ -262,17 +268,6 @@ impl<'a> HuntReport<'a> {
             print_status(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
         }
     }
-}
-
-/// Formats the last messages: `     1.234567 s  2 > 1  work(7)`.
-pub fn last_messages(packets: &[SentPacket]) -> Vec<String> {
-    let last = &packets[packets.len().saturating_sub(MAX_MESSAGES)..];
-    let line = |packet: &SentPacket| {
-        let SentPacket { left, from, to, arrives, call, text, .. } = packet;
-        let fate = if arrives.is_none() { " (lost)" } else { "" };
-        format!("{:13.6} s  {from} > {to}  {}{fate}", left.as_secs_f64(), call.as_ref().unwrap_or(text))
-    };
-    last.iter().map(line).collect()
 }
 
 /// Executes the command that the user will execute; returns whether it violates the same check.

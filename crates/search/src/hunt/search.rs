@@ -76,6 +76,10 @@ pub struct SearchStats {
     pub seen: BTreeMap<String, u64>,
     /// Number of runs, and of states that they had reached, each time that it grew.
     pub growth: Vec<(u64, usize)>,
+    /// Numbers of instances that runs had.
+    pub sizes: BTreeSet<u32>,
+    /// For each kind of fault, the number of runs in which it began.
+    pub faults: BTreeMap<String, u64>,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
 }
@@ -229,6 +233,7 @@ impl Search<'_> {
             if let Some(FinishedRun { id, case, outcome }) = pool.next_outcome()?
                 && let Some(number) = in_progress.remove(&id)
             {
+                stats.sizes.insert(case.instances);
                 stats.add(number + 1, &outcome);
                 if let Some(found) =
                     outcome.found.as_ref().filter(|found| self.counts_as_violation(found, &case.script))
@@ -269,6 +274,7 @@ impl SearchStats {
             self.growth.push((self.runs, self.states.len()));
         }
         self.add_seen(run, &outcome.seen);
+        outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
         self.checks |= outcome.checks;
         self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
         if let Some(history) = outcome.undecided.first() {
@@ -322,7 +328,7 @@ mod tests {
             name: "joined".to_owned(),
             message: String::new(),
             within: within.map(Duration::from_secs),
-            concerned: vec![1],
+            ..FoundViolation::default()
         };
         assert!(counts_as_violation(&found(15, None), &script, false));
         assert!(counts_as_violation(&found(9, Some(9)), &script, false));

@@ -66,6 +66,9 @@ pub struct Shrinker<'a> {
     pub found: FoundViolation,
     /// Fault events of the smallest run so far.
     pub events: u32,
+    /// Fault events and virtual time of the first failing run. No run with more of either counts as smaller.
+    pub most_events: u32,
+    pub longest: Duration,
     pub generator: &'a FaultGenerator,
     /// Whether the user gave the faults; see [`counts_as_violation`].
     pub user_faults: bool,
@@ -142,7 +145,8 @@ impl Shrinker<'_> {
             if let Some(FinishedRun { id, case, outcome }) = self.pool.next_outcome()?
                 && let Some(number) = in_progress.remove(&id)
                 && number < best
-                && outcome.events.all() <= most
+                && outcome.events.all() <= most.min(self.most_events)
+                && outcome.now <= self.longest
                 && let Some(same) = outcome.found.filter(|found| self.is_same(found, &case.script))
             {
                 best = number;
@@ -208,7 +212,7 @@ impl Shrinker<'_> {
         Ok(case)
     }
 
-    /// Executes a run and records its packets and faults. `None`: the user interrupted the hunt.
+    /// Executes a run and records its lost packets and its faults. `None`: the user interrupted the hunt.
     pub fn run_detailed(&mut self, case: &TestCase) -> Result<Option<RunOutcome>, Failure> {
         let mut run_id = None;
         while !self.control.is_interrupted() {
@@ -425,11 +429,6 @@ impl Shrinker<'_> {
         }
         Ok(case)
     }
-}
-
-/// Whether a rule drops the messages of a single instant.
-pub fn drops_single_message(rule: &FaultRule) -> bool {
-    matches!((&rule.fault, rule.when), (Fault::Drop(_), RuleTime::During(from, to)) if to - from <= 2 * DROP_MARGIN)
 }
 
 /// A rule that drops this message.

@@ -3,7 +3,7 @@
 
 use super::results::Results;
 use super::{EntryHead, EntryKind, read_number};
-use crate::causes::{Causes, PacketNumber};
+use crate::causes::{Causes, Origin, PacketNumber};
 use crate::observer::Observation;
 use crate::time::Time;
 
@@ -38,9 +38,9 @@ impl PacketNote {
 impl Notes {
     pub fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Step(step) => self.causes.step(step),
+            Observation::Step(step) => _ = self.causes.step(step),
             Observation::Packet(packet) => {
-                let (number, cause) = self.causes.packet(packet);
+                let Origin { number, packet: cause, .. } = self.causes.packet(packet);
                 let mut note = EntryHead::default();
                 note.number(packet.to.into());
                 note.number(packet.arrives.map_or(0, |at| (at - packet.left).saturating_add(1)));

@@ -1,6 +1,6 @@
 //! The state of LuaJIT's garbage collector, and the header of the objects that it manages.
 
-use super::{FUNCTION, Slot, TABLE, TAG_SHIFT, Thread};
+use super::{FIXED, FUNCTION, Slot, TABLE, TAG_SHIFT, Thread};
 use crate::vm::stack::State;
 
 /// `GCState`.
@@ -44,6 +44,18 @@ impl CollectorState {
     pub unsafe fn of(state: State) -> *mut CollectorState {
         // SAFETY: as promised by the caller. It follows the allocator and the allocator's data.
         unsafe { (*state.cast::<Thread>()).global.cast::<usize>().add(2).cast_mut().cast() }
+    }
+
+    /// All objects but strings, and but the garbage that the present sweep frees.
+    ///
+    /// # Safety
+    /// Nothing allocates in the state while they are visited.
+    pub unsafe fn live_objects(&self) -> impl Iterator<Item = Slot> {
+        let dead = (self.white ^ WHITE) & WHITE;
+        // SAFETY: as promised by the caller.
+        let objects =
+            std::iter::successors(unsafe { self.newest.as_ref() }, |object| unsafe { object.next.as_ref() });
+        objects.filter(move |object| object.marks & dead == 0 || object.marks & FIXED != 0).map(Object::slot)
     }
 }
 

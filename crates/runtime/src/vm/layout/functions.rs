@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use super::{FIXED, STRING, Slot, TAG_SHIFT};
+use super::{FIXED, STRING, Slot, TAG_SHIFT, Table};
 
 /// `GCfunc` of a function in Lua; the upvalues follow.
 #[repr(C)]
@@ -12,7 +12,7 @@ pub(crate) struct Function {
     /// 0: a function in Lua.
     pub(super) native: u8,
     upvalue_count: u8,
-    environment: u64,
+    environment: *const Table,
     gray: u64,
     /// First instruction, which follows the [`Prototype`].
     code: *const [u8; 4],
@@ -31,29 +31,34 @@ pub(crate) struct Upvalue {
 
 /// `GCproto`: what functions with the same code have in common.
 #[repr(C)]
-struct Prototype {
+pub(super) struct Prototype {
     next: u64,
-    flags: [u8; 4],
+    flags: [u8; 3],
+    frame_size: u8,
     instructions: u32,
     unused: u32,
     gray: u64,
     /// Constants that the collector manages end here; numbers begin.
     constants: *const u64,
-    upvalues: u64,
+    upvalue_sources: *const u16,
     counts: [u32; 3],
-    more_flags: u32,
-    chunk_name: u64,
-    lines: [u32; 2],
-    debugging: [u64; 3],
+    pub upvalue_count: u8,
+    more_flags: [u8; 3],
+    pub chunk_name: u64,
+    /// The first line, and the number of lines.
+    pub lines: [u32; 2],
+    line_numbers: u64,
+    pub upvalue_names: *const u8,
+    pub local_names: *const u8,
 }
 
 /// Instructions of LuaJIT 2.1 (`lj_bc.h`): a new function, a global read and written.
-const FNEW: u8 = 51;
-const GGET: u8 = 54;
-const GSET: u8 = 55;
+pub(super) const FNEW: u8 = 51;
+pub(super) const GGET: u8 = 54;
+pub(super) const GSET: u8 = 55;
 
 /// Reads a field with a constant name.
-const TGETS: u8 = 57;
+pub(super) const TGETS: u8 = 57;
 
 /// The use that an instruction makes of a global.
 #[derive(Debug, Clone, Copy)]
@@ -84,6 +89,21 @@ impl Function {
         self.code.addr()
     }
 
+    /// LuaJIT's number of a native function; `None`: a function in Lua.
+    pub(in crate::vm) fn native_number(&self) -> Option<u8> {
+        (self.native != 0).then_some(self.native)
+    }
+
+    pub(in crate::vm) fn globals_table(&self) -> Slot {
+        Slot::of_table(self.environment)
+    }
+
+    pub(super) fn prototype(&self) -> &Prototype {
+        assert_eq!(self.native, 0, "only functions in Lua have one");
+        // SAFETY: the code follows its prototype, which the function keeps alive.
+        unsafe { &*self.code.cast::<Prototype>().sub(1) }
+    }
+
     /// Names of the globals that a function in Lua reads, with those of the functions that it makes. `None`: it
     /// writes some.
     ///
@@ -106,34 +126,66 @@ impl Function {
     /// # Safety
     /// The function is alive.
     pub(in crate::vm) unsafe fn visit_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
-        // SAFETY: as promised by the caller.
-        unsafe { (*self.code.cast::<Prototype>().sub(1)).visit_globals(visit) }
+        self.prototype().visit_globals(visit);
     }
 }
 
 impl Prototype {
+    pub fn frame_size(&self) -> usize {
+        self.frame_size.into()
+    }
+
+    fn code(&self) -> &[[u8; 4]] {
+        // SAFETY: the instructions follow the header.
+        unsafe { slice::from_raw_parts((&raw const *self).add(1).cast(), self.instructions as usize) }
+    }
+
+    /// Address of the object that an operand names.
+    fn object(&self, operand: usize) -> u64 {
+        // SAFETY: operands count these constants backwards.
+        unsafe { *self.constants.sub(operand + 1) }
+    }
+
+    /// The string that an operand names.
+    pub fn string(&self, operand: usize) -> Slot {
+        Slot(self.object(operand) | (STRING << TAG_SHIFT).cast_unsigned())
+    }
+
+    /// The number that an operand names.
+    pub fn number(&self, operand: usize) -> Slot {
+        // SAFETY: operands count numbers forwards.
+        Slot(unsafe { *self.constants.add(operand) })
+    }
+
+    /// For each upvalue, its place in the enclosing function.
+    pub fn upvalue_sources(&self) -> &[u16] {
+        // SAFETY: there is one for each upvalue.
+        unsafe { slice::from_raw_parts(self.upvalue_sources, self.upvalue_count.into()) }
+    }
+
+    /// The functions that it makes.
+    pub fn children(&self) -> impl Iterator<Item = &Prototype> {
+        let made = self.code().iter().filter(|instruction| instruction[0] == FNEW);
+        made.map(|&[.., low, high]| {
+            let address = self.object(u16::from_le_bytes([low, high]).into());
+            // SAFETY: the operand names a prototype, which this one keeps alive.
+            unsafe { &*std::ptr::with_exposed_provenance(address as usize) }
+        })
+    }
+
     /// See [`Function::visit_globals`].
-    unsafe fn visit_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
-        // SAFETY: the instructions follow the header. Operands count constants backwards.
-        unsafe {
-            let code = slice::from_raw_parts(
-                (&raw const *self).add(1).cast::<[u8; 4]>(),
-                self.instructions as usize,
-            );
-            let constant = |number: u16| *self.constants.sub(usize::from(number) + 1);
-            let string = |number| Slot(constant(number) | (STRING << TAG_SHIFT).cast_unsigned());
-            for (at, &[operation, register, low, high]) in code.iter().enumerate() {
-                let number = u16::from_le_bytes([low, high]);
-                match (operation, code.get(at + 1)) {
-                    (GGET, Some(&[TGETS, result, field, table])) if [result, table] == [register; 2] => {
-                        visit(string(number), GlobalUse::Field(string(field.into())));
-                    }
-                    (GGET, _) => visit(string(number), GlobalUse::Read),
-                    (GSET, _) => visit(string(number), GlobalUse::Write),
-                    (FNEW, _) => (*std::ptr::with_exposed_provenance::<Prototype>(constant(number) as usize))
-                        .visit_globals(visit),
-                    _ => {}
+    fn visit_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
+        let (code, mut children) = (self.code(), self.children());
+        for (at, &[operation, register, low, high]) in code.iter().enumerate() {
+            let name = || self.string(u16::from_le_bytes([low, high]).into());
+            match (operation, code.get(at + 1)) {
+                (GGET, Some(&[TGETS, result, field, table])) if [result, table] == [register; 2] => {
+                    visit(name(), GlobalUse::Field(self.string(field.into())));
                 }
+                (GGET, _) => visit(name(), GlobalUse::Read),
+                (GSET, _) => visit(name(), GlobalUse::Write),
+                (FNEW, _) => children.next().into_iter().for_each(|child| child.visit_globals(visit)),
+                _ => {}
             }
         }
     }

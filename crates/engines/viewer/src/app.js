@@ -1,0 +1,187 @@
+// The state of the page: its runs, its clock and the selection. The views draw it, and call its actions.
+
+/** @import { PageData } from "#data" */
+/** @import { Message } from "#run" */
+/** @import { Hit } from "#search" */
+import { SECOND } from "#format";
+import { Player } from "#player";
+import { MAX_LABELLED_NODES, MAX_NAMED_NODES, Run, divergence } from "#run";
+import { search } from "#search";
+import { summarize } from "#summary";
+import { TimeAxis } from "#time-axis";
+
+/** @typedef {{run: Run, node?: number, message?: Message}} Selection */
+
+/** Typical messages that keep their width before and after an event. */
+const AROUND_EVENT = { before: 1.5, after: 5.5 };
+
+/** A run with more of its time around events has no quiet time worth folding. */
+const MAX_UNFOLDED_FRACTION = 0.4;
+
+/** The first width of the diagram's window, in typical messages. */
+const WINDOW_UNITS = { labelled: 34, named: 60, counted: 90 };
+
+export class App {
+  /** @param {PageData} data */
+  constructor(data) {
+    this.runs = data.runs.map((run) => new Run(run));
+    this.run = this.runs[0];
+    this.branches = data.branches;
+    this.summaries = new Map(this.runs.map((run) => [run, summarize(run)]));
+    /** From here on the second run differs from the first; null: there is one run. */
+    this.divergence = this.runs.length > 1 ? divergence(this.runs[0], this.runs[1]) : null;
+    /** @type {Selection} */
+    this.selection = { run: this.run };
+    /** @type {{words: string, hits: Hit[]} | null} */
+    this.search = null;
+    this.isFutureHidden = false;
+    this.isFolded = true;
+    this.isExplaining = Boolean(this.run.data.explanation?.lines.length);
+    /** @type {Set<Message> | null} The messages that stand out; null: all are alike. */
+    this.focus = null;
+    /** @type {(() => void)[]} */
+    this.listeners = [];
+    const stops = this.run.size <= MAX_LABELLED_NODES ? [...this.summaries.values()].flat() : [];
+    this.player = new Player(
+      this.makeAxis(),
+      this.windowUnits(),
+      stops.sort((a, b) => a.at - b.at),
+    );
+    /** The times at which anything happens. */
+    this.instants = this.findInstants();
+  }
+
+  get time() {
+    return this.player.time;
+  }
+
+  /** @param {Run} run */
+  summaryOf(run) {
+    return this.summaries.get(run) ?? [];
+  }
+
+  /** The lines of the explanation, while the page shows it. */
+  get explanationLines() {
+    return (this.isExplaining && this.run.data.explanation?.lines) || [];
+  }
+
+  findInstants() {
+    const { messages, data } = this.run;
+    const ofMessages = messages
+      .filter((message) => !message.isQuiet)
+      .flatMap(({ sent, arrives }) => [sent, arrives]);
+    const others = [...this.summaryOf(this.run), ...data.lines].map((event) => event.at);
+    return [...new Set([...ofMessages, ...others])].sort((a, b) => a - b);
+  }
+
+  /** Time keeps its width around the lines of an explanation, or else around the events of the summary. */
+  makeAxis(isFolded = this.isFolded) {
+    const { latency, messages, size, data } = this.run;
+    const end = Math.max(...this.runs.map((run) => run.end));
+    const even = new TimeAxis(end, latency, null);
+    if (!isFolded) return even;
+    /** @type {(before: number, after: number) => (at: number) => [number, number]} */
+    const around = (before, after) => (at) => [at - before * latency, at + after * latency];
+    if (this.isExplaining) {
+      const lines = this.explanationLines;
+      const sent = lines.flatMap((line) => line.messages.map((index) => messages[index].sent));
+      const times = [...sent, ...[...lines, ...data.violations].map((event) => event.at)];
+      return new TimeAxis(end, latency, times.map(around(1, 1)));
+    }
+    const times = [...this.summaries.values()].flat().map((event) => event.at);
+    const folded = new TimeAxis(end, latency, times.map(around(AROUND_EVENT.before, AROUND_EVENT.after)));
+    return size > MAX_NAMED_NODES || folded.unfoldedFraction > MAX_UNFOLDED_FRACTION ? even : folded;
+  }
+
+  windowUnits() {
+    if (this.isExplaining && this.isFolded) return Infinity;
+    const { size } = this.run;
+    if (size <= MAX_LABELLED_NODES) return WINDOW_UNITS.labelled;
+    return size <= MAX_NAMED_NODES ? WINDOW_UNITS.named : WINDOW_UNITS.counted;
+  }
+
+  /**
+   * Makes a change, and has the views draw it.
+   * @param {() => void} change
+   */
+  update(change = () => {}) {
+    change();
+    const { run, message } = this.selection;
+    const explained = this.explanationLines.flatMap((line) =>
+      line.messages.map((index) => this.run.messages[index]),
+    );
+    if (message && !explained.includes(message)) this.focus = run.chainOf(message);
+    else this.focus = this.isExplaining ? new Set(explained) : null;
+    this.listeners.forEach((listener) => listener());
+  }
+
+  /**
+   * @param {number} time
+   * @param {boolean} keepsWindow
+   */
+  seek(time, keepsWindow = false) {
+    this.update(() => this.player.seek(time, keepsWindow));
+  }
+
+  /**
+   * A message is shown in flight.
+   * @param {Selection} selection
+   * @param {number} [time]
+   */
+  select(selection, time) {
+    const { message } = selection;
+    const isElsewhere =
+      message && !this.player.isPlaying && (this.time < message.sent || this.time > message.arrives);
+    this.update(() => {
+      this.selection = selection;
+      if (time !== undefined) this.player.seek(time);
+      else if (isElsewhere) this.player.seek((message.sent + message.arrives) / 2);
+    });
+  }
+
+  /** @param {{isFolded?: boolean, isExplaining?: boolean}} mode */
+  setMode(mode) {
+    this.update(() => {
+      Object.assign(this, mode);
+      this.player.setAxis(this.makeAxis(), this.windowUnits());
+    });
+  }
+
+  /** @param {string} words Empty: the search ends. */
+  find(words) {
+    this.update(() => {
+      this.search = words === "" ? null : { words, hits: search(this.run, words) };
+      this.selection = { run: this.run };
+    });
+  }
+
+  /** @param {Hit} hit */
+  showHit({ at, node, message }) {
+    this.select({ run: this.run, node, message }, at);
+  }
+
+  /** The time and the selection, for the URL. */
+  get fragment() {
+    const { run, node, message } = this.selection;
+    const parts = [`t=${(this.time / SECOND).toFixed(6)}`];
+    if (node) parts.push(`node=${node}`);
+    if (message) parts.push(`message=${message.index}`);
+    if (run !== this.run) parts.push("branch=1");
+    return `#${parts.join("&")}`;
+  }
+
+  /**
+   * Without a time, a run with a violation opens at it.
+   * @param {string} fragment
+   */
+  open(fragment) {
+    const wanted = new URLSearchParams(fragment.slice(1));
+    const run = (wanted.has("branch") && this.runs[1]) || this.run;
+    const node = Number(wanted.get("node"));
+    const message = wanted.has("message") ? run.messages[Number(wanted.get("message"))] : undefined;
+    const first = this.run.data.violations[0]?.at ?? this.explanationLines.at(-1)?.at ?? 0;
+    const time = wanted.has("t") ? Math.round(Number(wanted.get("t")) * SECOND) || 0 : first;
+    const isNode = Number.isInteger(node) && node >= 1 && node <= run.size;
+    this.select({ run, message, node: isNode && !message ? node : undefined }, time);
+  }
+}

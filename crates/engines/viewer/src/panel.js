@@ -1,0 +1,67 @@
+// The panel at the right. It shows the selection; without one the search, the explanation or the event summary.
+
+/** @import { App } from "#app" */
+import { fill, html } from "#dom";
+import { messagePanel } from "#panel-message";
+import { nodePanel } from "#panel-node";
+import { explanationPanel, searchPanel, summaryPanel } from "#panel-run";
+
+/** While the run plays, the panel of a node changes at this interval, so that its links can be clicked. */
+const PLAYING_MILLISECONDS = 250;
+
+export class Panel {
+  /** @param {App} app */
+  constructor(app) {
+    this.app = app;
+    this.element = html("div", { class: "details" });
+    /** @type {unknown[]} The values from which the content follows. */
+    this.subject = [];
+    this.drawnAt = 0;
+    /** @type {Element | undefined} */
+    this.current = undefined;
+  }
+
+  draw() {
+    const { app, element } = this;
+    const { run, node, message } = app.selection;
+    const subject = [run, node, message, app.search, app.isExplaining, app.isFutureHidden];
+    const isNew = subject.some((value, index) => value !== this.subject[index]);
+    const isDue = !app.player.isPlaying || performance.now() - this.drawnAt > PLAYING_MILLISECONDS;
+    if (isNew || (node && isDue)) {
+      const scrolled = isNew ? 0 : element.scrollTop;
+      fill(element, this.content());
+      element.scrollTop = scrolled;
+      [this.subject, this.drawnAt] = [subject, performance.now()];
+    }
+    element.classList.toggle("future-hidden", app.isFutureHidden);
+    this.markTime();
+  }
+
+  content() {
+    const { app } = this;
+    const { run, node, message } = app.selection;
+    const origin = app.search ? `“${app.search.words}”` : app.isExplaining ? "Explanation" : "Event summary";
+    const back = html(
+      "button",
+      { class: "link", onclick: () => app.select({ run: app.run }) },
+      `‹ ${origin}`,
+    );
+    if (message) return [back, ...messagePanel(app, run, message)];
+    if (node) return [back, ...nodePanel(app, run, node)];
+    if (app.search) return searchPanel(app, app.search);
+    return app.isExplaining ? explanationPanel(app) : summaryPanel(app);
+  }
+
+  /** Marks the events that are still to come, and keeps the last one in sight. */
+  markTime() {
+    const items = [...this.element.querySelectorAll("li")].filter((item) => item.dataset.at !== undefined);
+    const past = items.filter((item) => Number(item.dataset.at) <= this.app.time);
+    const current = past.sort((a, b) => Number(a.dataset.at) - Number(b.dataset.at)).at(-1);
+    for (const item of items) {
+      item.classList.toggle("later", Number(item.dataset.at) > this.app.time);
+      item.classList.toggle("now", item === current);
+    }
+    if (current !== this.current && !this.app.isExplaining) current?.scrollIntoView({ block: "nearest" });
+    this.current = current;
+  }
+}

@@ -1,0 +1,54 @@
+// One run at the present time: the last event of its summary, its picture, and for many nodes their counts.
+
+/** @import { App } from "#app" */
+/** @import { Run } from "#run" */
+import { fill, html } from "#dom";
+import { count, percent, seconds } from "#format";
+import { Grid } from "#grid";
+import { Overlay } from "#overlay";
+import { MAX_DRAWN_NODES, MAX_NAMED_NODES } from "#run";
+import { latest } from "#sorted";
+
+export class Scene {
+  /**
+   * @param {App} app
+   * @param {Run} run
+   */
+  constructor(app, run) {
+    this.app = app;
+    this.run = run;
+    this.picture = run.size > MAX_DRAWN_NODES ? new Grid(app, run) : new Overlay(app, run);
+    this.caption = html("p", { class: "last-event" });
+    this.counts = run.size > MAX_NAMED_NODES ? html("table", { class: "counts" }) : null;
+    const title = app.runs.length > 1 && html("h2", {}, run.data.title ?? "As it was");
+    this.element = html("div", { class: "scene" }, title, this.caption, this.counts, this.picture.element);
+  }
+
+  draw() {
+    const { app, run } = this;
+    const event = latest(app.summaryOf(run), app.time);
+    const texts = app.summaryOf(run).flatMap(({ at, text }) => (at === event?.at ? [text] : []));
+    // A sentence stays while its counts change, so it has its time.
+    fill(this.caption, event && html("span", { class: "dim" }, `${seconds(event.at, 2)} `), texts.join(" "));
+    this.caption.title = texts.join(" ");
+    if (this.counts) this.drawCounts(this.counts);
+    this.picture.draw();
+  }
+
+  /** @param {HTMLTableElement} table */
+  drawCounts(table) {
+    const { census, size } = this.run;
+    const { at, counts } = census.at(this.app.time);
+    table.dataset.at = String(Math.floor(at));
+    const rows = census.rows.map(({ name, style }, row) =>
+      html(
+        "tr",
+        {},
+        html("th", {}, html("i", { class: `status ${style}` }), name),
+        html("td", {}, count(counts[row])),
+        html("td", { class: "dim" }, percent(counts[row], size)),
+      ),
+    );
+    fill(table, html("caption", {}, `All ${count(size)} nodes at ${seconds(at)}`), rows);
+  }
+}

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import test from "node:test";
+import { messageWords } from "#styles";
+import { all, runOf } from "./support.js";
+
+const CHANGES = [
+  ...all(5, "follower"),
+  [10, 1, "candidate"],
+  [40, 1, "leader"],
+  [50, 1, "follower"],
+  [99, 2, "follower"],
+];
+const stylesOf = (words) => {
+  const { census } = runOf(5, CHANGES, { words });
+  return ["leader", "candidate", "follower"].map((status) => census.styleOf(status));
+};
+
+test("the rarest status has the strongest colour, whichever comes first", () => {
+  assert.deepEqual(stylesOf({}), ["has", "wants", "rest"]);
+});
+
+test("a status without a given style gets a free one", () => {
+  assert.deepEqual(stylesOf({ looks: { candidate: "has" } }), ["wants", "has", "rest"]);
+});
+
+test("only a star is special in a pattern", () => {
+  const words = messageWords([["vote -> [1]*", "yes", "wants"]]);
+  assert.equal(words("vote → [1], 2").label, "yes");
+  assert.equal(words("vote → 1"), undefined);
+});
+
+test("between snapshots, counts have the time of the last one", () => {
+  const { census } = runOf(5, CHANGES);
+  assert.deepEqual(census.at(45), { at: 45, counts: [1, 0, 4] });
+  census.exactUntil = 20;
+  assert.deepEqual(census.at(45), { at: 40, counts: [1, 0, 4] });
+});

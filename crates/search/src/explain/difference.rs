@@ -1,0 +1,92 @@
+//! Compares a failing run with the nearest one that passes: the same run without one of its faults.
+
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_engines::viewer::explanation::ExplanationLine;
+use splay_plot::svg::shortened;
+
+use super::lines::message_text;
+use super::trace::{Message, Rerun, Trace};
+
+/// Runs that are tried, each without another rule. A run without a late fault has most in common with the failing one.
+const MAX_RUNS: usize = 8;
+
+/// A message of the passing run stands for one of the failing run if it is sent within this time of it.
+const NEAR: Duration = Duration::from_millis(500);
+
+/// Longer rules are cut.
+const MAX_RULE_CHARS: usize = 100;
+
+/// Returns sentences about the passing run; none if the run fails without each single fault.
+pub fn from_passing_run(
+    rerun: &Rerun<'_>,
+    failing: &Trace,
+    lines: &[ExplanationLine],
+) -> Result<Vec<String>, Failure> {
+    let script = rerun.script()?;
+    let begin = |index: &usize| script.faults[*index].times().next().map(|(from, _)| from);
+    let mut rules: Vec<usize> = (0..script.faults.len()).collect();
+    rules.sort_by_key(begin);
+    for index in rules.into_iter().rev().take(MAX_RUNS) {
+        let mut fewer = script.clone();
+        let rule = shortened(&fewer.faults.remove(index).to_string(), MAX_RULE_CHARS);
+        let (config, _files) = rerun.configure(Some(fewer))?;
+        let passing = rerun.follow(config)?;
+        if passing.found.is_none() {
+            let messages = lines.iter().flat_map(|line| &line.packets).map(|&packet| failing.message(packet));
+            let difference = first_difference(messages, failing, &passing);
+            return Ok([format!("without `{rule}` the run passes")].into_iter().chain(difference).collect());
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// Describes the first message that has another content or fate in the passing run; else the first that has another time.
+fn first_difference<'a>(
+    messages: impl Iterator<Item = &'a Message>,
+    failing: &Trace,
+    passing: &Trace,
+) -> Option<String> {
+    let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
+    let mut later = None;
+    for message in messages {
+        let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message));
+        let Some(other) = counterpart(message, failing, passing) else {
+            return Some(format!("there, {way}  {text} is not sent at {}", seconds(message.sent)));
+        };
+        match (other.arrives, message.arrives) {
+            _ if other.content.text != message.content.text => {
+                return Some(format!("there, {way}  {} is sent instead of {text}", message_text(other)));
+            }
+            (Some(at), None) => return Some(format!("there, {way}  {text} arrives at {}", seconds(at))),
+            (Some(at), Some(here)) if at != here => {
+                later.get_or_insert(format!(
+                    "there, {way}  {text} arrives at {} instead of {}",
+                    seconds(at),
+                    seconds(here)
+                ));
+            }
+            _ => {}
+        }
+    }
+    later
+}
+
+/// The message of the passing run that stands for one of the failing run: one of its kind at about its time. A message that
+/// each run sends once stands for itself at any time.
+fn counterpart<'a>(message: &Message, failing: &Trace, passing: &'a Trace) -> Option<&'a Message> {
+    let is_of_kind = |other: &&Message| {
+        let (own, content) = (&message.content, &other.content);
+        (other.from, other.to, &content.function, content.is_answer)
+            == (message.from, message.to, &own.function, own.is_answer)
+    };
+    let is_equal = |other: &&Message| is_of_kind(other) && other.content.text == message.content.text;
+    let distance = |other: &&Message| other.sent.abs_diff(message.sent);
+    let is_single = |run: &Trace| run.messages.iter().filter(is_equal).count() == 1;
+    if is_single(failing) && is_single(passing) {
+        return passing.messages.iter().find(is_equal);
+    }
+    let near = passing.messages.iter().filter(|other| is_of_kind(other) && distance(other) <= NEAR);
+    near.min_by_key(|other| (!is_equal(other), distance(other)))
+}

@@ -1,0 +1,54 @@
+//! Explains a violation. `trace.rs` repeats the run and follows its data. `states.rs` finds the changes that a global check
+//! objects to, `slice.rs` the messages and timers behind them, and `lines.rs` their words. `difference.rs` compares them with
+//! the nearest run that passes, and `diagram.rs` draws them.
+
+mod diagram;
+mod difference;
+mod exposed;
+mod lines;
+mod slice;
+mod states;
+mod trace;
+
+use std::sync::Arc;
+
+use splay_engines::failure::{Failure, print_status};
+use splay_engines::report::options::Options;
+use splay_engines::viewer::explanation::Explanation;
+use splay_runtime::program::Program;
+
+use crate::hunt::messages::FoundViolation;
+use crate::hunt::monitor::Judgement;
+use trace::Rerun;
+
+/// A violation in words, and as SVG.
+pub struct Explained {
+    pub found: FoundViolation,
+    pub explanation: Explanation,
+    pub picture: String,
+}
+
+/// Explains the first violation of a simulation; `None`: it has none.
+pub fn explain(
+    options: &Options,
+    program: &Arc<Program>,
+    judgement: Judgement,
+) -> Result<Option<Explained>, Failure> {
+    let rerun = Rerun { options, program, judgement };
+    let trace = rerun.trace()?;
+    let Some(found) = &trace.found else { return Ok(None) };
+    let changes = if found.is_global { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
+    let lines = slice::select(&trace, found, changes);
+    let difference = difference::from_passing_run(&rerun, &trace, &lines)?;
+    let explanation = Explanation { lines, difference };
+    let picture = diagram::draw(&options.name, found, &explanation, &trace);
+    Ok(Some(Explained { found: found.clone(), explanation, picture }))
+}
+
+/// Prints the lines of an explanation.
+pub fn print(explanation: &Explanation) {
+    if !explanation.lines.is_empty() {
+        print_status(&format!("it follows from:\n{}", explanation.texts().join("\n")));
+    }
+    explanation.difference.iter().for_each(|sentence| print_status(sentence));
+}

@@ -1,0 +1,278 @@
+//! Repeats a run in this process, and collects its messages, its steps and the flow of its data.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_engines::report::calls::{Calls, Content};
+use splay_engines::report::options::Options;
+use splay_engines::sim::folders::InstanceFolders;
+use splay_engines::sim::options;
+use splay_model::script::Script;
+use splay_runtime::driver::{Cause, Step};
+use splay_runtime::program::Program;
+use splay_runtime::vm::data_flow::{self, Activation, DataFlow, Point, Read, Trigger};
+use splay_simulator::causes::{Causes, PacketNumber};
+use splay_simulator::observer::{Observation, Packet};
+use splay_simulator::recording::hash;
+use splay_simulator::steps::NodeStep;
+use splay_simulator::{EPOCH, SimulationConfig};
+
+use crate::hunt::messages::{FaultPeriod, FoundViolation};
+use crate::hunt::monitor::{Judgement, observe};
+
+/// Index of an activation in [`Trace::flow`].
+pub type EventId = usize;
+
+/// A run that can be repeated.
+pub struct Rerun<'a> {
+    pub options: &'a Options,
+    pub program: &'a Arc<Program>,
+    pub judgement: Judgement,
+}
+
+#[derive(Debug)]
+pub struct Message {
+    pub packet: PacketNumber,
+    pub from: u32,
+    pub to: u32,
+    pub sent: Duration,
+    /// `None`: it is lost.
+    pub arrives: Option<Duration>,
+    /// A fault has lost, delayed, duplicated or changed it.
+    pub is_faulted: bool,
+    pub content: Content,
+    /// The step that sent it; for a retransmission, that of the first attempt.
+    pub origin: Option<Cause>,
+    /// The instructions of all programs before it was first sent.
+    instruction: u32,
+    /// For an answer, the step that received its call.
+    pub call_receipt: Option<Cause>,
+}
+
+/// A timer or the receipt of a message.
+#[derive(Debug, Clone, Copy)]
+struct TracedStep {
+    node: u32,
+    at: Duration,
+    is_timer: bool,
+    message: Option<PacketNumber>,
+}
+
+/// Everything that happened in a run. Times count from its start.
+#[derive(Debug, Default)]
+pub struct Trace {
+    pub found: Option<FoundViolation>,
+    pub faults: Vec<FaultPeriod>,
+    /// All packets; the first has the number 1.
+    pub messages: Vec<Message>,
+    /// Each step has an activation here, even if it ran no code of the program.
+    pub flow: DataFlow,
+    steps: HashMap<Cause, TracedStep>,
+    events: HashMap<(u32, Cause), EventId>,
+}
+
+/// Observes the network for a trace.
+#[derive(Default)]
+struct Tracing {
+    trace: Trace,
+    causes: Causes,
+    calls: Calls,
+    /// By sender, receiver and hash of the payload: the last such packet.
+    payloads: HashMap<(u32, u32, u128), PacketNumber>,
+    /// By number of a call: its first packet, and the first step that received it.
+    call_steps: HashMap<u32, (PacketNumber, Option<Cause>)>,
+}
+
+/// Steps have times of this precision.
+pub fn whole_microseconds(time: Duration) -> Duration {
+    Duration::from_micros(time.as_micros() as u64)
+}
+
+/// The end of an event, which depends on all its reads.
+pub fn end_of(event: EventId) -> Point {
+    Point { activation: event as u32, instruction: u32::MAX }
+}
+
+impl Rerun<'_> {
+    /// The faults of the run.
+    pub fn script(&self) -> Result<Script, Failure> {
+        Ok(options::scenario(self.options)?.faults().cloned().unwrap_or_default())
+    }
+
+    /// Configures the run, or one with other faults. The folders must outlive it.
+    pub fn configure(&self, faults: Option<Script>) -> Result<(SimulationConfig, InstanceFolders), Failure> {
+        let mut scenario = options::scenario(self.options)?;
+        if let Some(script) = faults {
+            scenario = scenario.with_faults(PathBuf::from("found.faults"), script);
+        }
+        let (files, network) =
+            (InstanceFolders::temporary("explain", true)?, options::network(self.options)?);
+        Ok((options::configuration(self.options, &scenario, self.program.clone(), network, &files)?, files))
+    }
+
+    /// Executes the run with the flow of its data.
+    pub fn trace(&self) -> Result<Trace, Failure> {
+        let (config, _files) = self.configure(None)?;
+        let (trace, flow) = data_flow::trace(config.jit, || self.follow(config));
+        Ok(trace?.with_flow(flow))
+    }
+
+    /// Executes a run without the flow of its data.
+    pub fn follow(&self, config: SimulationConfig) -> Result<Trace, Failure> {
+        let tracing = Rc::new(RefCell::new(Tracing::default()));
+        let observer = tracing.clone();
+        let limit = self.options.time_limit.unwrap_or(Duration::MAX);
+        let outcome = observe(config, limit, self.judgement, true, |simulation| {
+            simulation.follow_steps();
+            simulation.recorder().borrow_mut().set_observer(Box::new(move |observation| match observation {
+                Observation::Packet(packet) => observer.borrow_mut().add_packet(&packet),
+                Observation::Step(step) => observer.borrow_mut().add_step(step),
+                _ => {}
+            }));
+        })?;
+        let faults = outcome.detail.map_or(Vec::new(), |detail| detail.faults);
+        Ok(Trace { found: outcome.found, faults, ..tracing.take().trace })
+    }
+}
+
+impl Tracing {
+    fn add_packet(&mut self, packet: &Packet<'_>) {
+        let (found, content) = (self.causes.packet(packet), self.calls.content(packet));
+        let earlier = self.payloads.insert((packet.from, packet.to, hash(packet.bytes)), found.number);
+        let earlier = earlier.filter(|_| found.step.is_none());
+        let (first, call_receipt) = match content.call {
+            Some(call) if content.is_answer => {
+                (earlier, self.call_steps.get(&call).and_then(|steps| steps.1))
+            }
+            Some(call) => (Some(self.call_steps.entry(call).or_insert((found.number, None)).0), None),
+            None => (earlier, None),
+        };
+        let first = first.filter(|first| *first != found.number).map(|first| self.trace.message(first));
+        let (origin, instruction) =
+            first.map_or((found.step, data_flow::instructions()), |first| (first.origin, first.instruction));
+        self.trace.messages.push(Message {
+            packet: found.number,
+            from: packet.from,
+            to: packet.to,
+            sent: Duration::from_nanos(packet.left),
+            arrives: packet.arrives.map(Duration::from_nanos),
+            is_faulted: packet.faulted,
+            content,
+            origin,
+            instruction,
+            call_receipt,
+        });
+    }
+
+    fn add_step(&mut self, step: &NodeStep<'_>) {
+        let received = self.causes.step(step);
+        let message = match step.step {
+            Step::Timer => None,
+            // A duplicate has no packet of its own.
+            Step::Receive(from, bytes) => {
+                received.or_else(|| self.payloads.get(&(from, step.node, hash(bytes))).copied())
+            }
+            _ => return,
+        };
+        let content =
+            message.map(|packet| &self.trace.message(packet).content).filter(|content| !content.is_answer);
+        if let Some((_, receipt)) = content.and_then(|content| self.call_steps.get_mut(&content.call?)) {
+            receipt.get_or_insert(step.cause);
+        }
+        let is_timer = step.step == Step::Timer;
+        self.trace.steps.insert(step.cause, TracedStep { node: step.node, at: step.at, is_timer, message });
+    }
+}
+
+impl Trace {
+    fn with_flow(mut self, mut flow: DataFlow) -> Trace {
+        let since_start = |at: &mut Duration| *at = whole_microseconds(at.saturating_sub(EPOCH));
+        self.faults.iter_mut().for_each(|fault| fault.from = whole_microseconds(fault.from));
+        flow.exposures.iter_mut().for_each(|exposure| since_start(&mut exposure.at));
+        for (id, activation) in flow.activations.iter_mut().enumerate() {
+            since_start(&mut activation.at);
+            if let Trigger::Step(cause) = activation.trigger {
+                self.events.insert((activation.instance, cause), id);
+            }
+        }
+        let mut steps: Vec<_> = self.steps.iter().collect();
+        steps.sort_by_key(|(cause, _)| **cause);
+        for (&cause, &TracedStep { node, at, .. }) in steps {
+            self.events.entry((node, cause)).or_insert_with(|| {
+                let trigger = Trigger::Step(cause);
+                flow.activations.push(Activation { instance: node, at, trigger, reads: Vec::new() });
+                flow.activations.len() - 1
+            });
+        }
+        Trace { flow, ..self }
+    }
+
+    pub fn message(&self, packet: PacketNumber) -> &Message {
+        &self.messages[packet as usize - 1]
+    }
+
+    pub fn event(&self, id: EventId) -> &Activation {
+        &self.flow.activations[id]
+    }
+
+    fn step(&self, id: EventId) -> Option<&TracedStep> {
+        let Activation { instance, trigger: Trigger::Step(cause), .. } = self.event(id) else { return None };
+        self.steps.get(cause).filter(|step| step.node == *instance)
+    }
+
+    /// The message whose receipt the event is.
+    pub fn received(&self, id: EventId) -> Option<&Message> {
+        Some(self.message(self.step(id)?.message?))
+    }
+
+    /// The point that wrote the value of a read.
+    pub fn writer(&self, read: &Read) -> Point {
+        self.flow.writes[read.write as usize].point
+    }
+
+    /// The name of the variable or field of a read; empty: it has none.
+    pub fn variable(&self, read: &Read) -> &str {
+        self.flow.writes[read.write as usize].variable.as_deref().unwrap_or_default()
+    }
+
+    /// The point at which a program has found a violation.
+    pub fn check_of(&self, found: &FoundViolation) -> Option<Point> {
+        self.flow.violations.iter().find(|(name, _)| *name == found.name).map(|(_, point)| *point)
+    }
+
+    pub fn is_timer(&self, id: EventId) -> bool {
+        self.step(id).is_some_and(|step| step.is_timer)
+    }
+
+    /// The points of its sender from which a message follows.
+    pub fn senders(&self, message: &Message) -> impl Iterator<Item = Point> {
+        let steps = [message.origin, message.call_receipt].into_iter().flatten();
+        let events = steps.filter_map(|cause| self.events.get(&(message.from, cause)));
+        events.map(|&event| Point { activation: event as u32, instruction: message.instruction })
+    }
+
+    /// The last timers, receipts and starts of a node up to a time, the latest first. They share one microsecond.
+    pub fn last_events(&self, node: u32, until: Duration) -> Vec<EventId> {
+        let is_candidate = |id: &EventId| {
+            let event = self.event(*id);
+            let is_real = matches!(event.trigger, Trigger::Start(_)) || self.step(*id).is_some();
+            event.instance == node && event.at <= until && is_real
+        };
+        let mut events: Vec<EventId> = (0..self.flow.activations.len()).filter(is_candidate).collect();
+        events.sort_by_key(|&id| std::cmp::Reverse(self.order(id)));
+        let last = events.first().map(|&id| self.event(id).at);
+        events.retain(|&id| Some(self.event(id).at) == last);
+        events
+    }
+
+    /// Sorts events as they happened.
+    pub fn order(&self, id: EventId) -> (Duration, Cause) {
+        let event = self.event(id);
+        (event.at, if let Trigger::Step(cause) = event.trigger { cause } else { 0 })
+    }
+}
