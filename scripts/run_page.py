@@ -193,7 +193,7 @@ def look_inside_run(page: Page) -> None:
         branch = page.locator(".scene").nth(1).locator(".node.has .number")
         expect(branch).not_to_have_text(number)
         page.goto(f"{address[0]}?branch=0#t=5.000000&node={number}")
-        call = page.get_by_placeholder("a function to call")
+        call = page.get_by_placeholder("a global function")
         call.fill("print('of ' .. #job.nodes .. ' nodes')")
         call.press("Enter")
         expect(page.locator(".scene")).to_have_count(2)

@@ -65,6 +65,7 @@ class Recording:
     sent: list[tuple[int, str]] = field(default_factory=list)
     lost: Counter[str] = field(default_factory=Counter)
     crashes: dict[int, int] = field(default_factory=dict)
+    exits: list[int] = field(default_factory=list)
     end: int = 0
 
     def status(self, node: int, time: int) -> str:
@@ -126,6 +127,8 @@ def read_recording(size: int) -> Recording:
         elif kind == "ended" and text == "stopped":
             recording.changes[node].append((time, DOWN))
             recording.crashes[time] = recording.crashes.get(time, 0) + 1
+        elif kind == "ended":
+            recording.exits.append(time)
         elif kind == "datagram":
             recording.sent.append((time, text.split()[3].split("(")[0]))
             kinds.setdefault(node, []).append(recording.sent[-1][1])
@@ -165,7 +168,7 @@ def check_time(page: Page, recording: Recording, time: int) -> None:
     page.evaluate(f"location.hash = 't={time / MICROSECONDS:.6f}'")
     page.wait_for_function(f"() => document.getElementById('clock').textContent === ({time} / 1e6).toFixed(3) + ' s'")
     if recording.size <= 24:
-        shown = page.locator(".overlay .status").all_text_contents()
+        shown = [text.removesuffix(", ended") for text in page.locator(".overlay .status").all_text_contents()]
         expected = [recording.status(node, time).replace(DOWN, "crashed") for node in range(1, recording.size + 1)]
         assert shown == expected, (time, shown, expected)
         return
@@ -173,6 +176,10 @@ def check_time(page: Page, recording: Recording, time: int) -> None:
     rows = [row.split("\t") for row in page.locator(".counts tr").all_inner_texts()]
     near = recording.counts_near(at)
     assert +Counter({name: number(nodes) for name, nodes, _ in rows}) in near, (at, rows, near)
+    ended = re.search(r"([\d,]+) of them have ended", page.locator(".counts caption").inner_text())
+    assert (number(ended[1]) if ended else 0) in {
+        sum(time <= at + offset for time in recording.exits) for offset in ROUNDING
+    }
     # The counts follow the run to its end.
     assert 0 <= time - at <= 0.06 * recording.end, (time, at)
 

@@ -116,6 +116,11 @@ fn wrong_words_are_named() {
         "{outcome:?}"
     );
     std::fs::create_dir(workspace.path().join("app")).unwrap();
+    workspace.write("app.lua", "view = { status = 'on' }");
+    workspace.write("app/words.json", r#"{ "story": { "on": "{n} is {status} in {tern}" } }"#);
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--page"])).ended(0);
+    assert_eq!(outcome.err.matches("name the field").count(), 1, "{outcome:?}");
+    assert!(outcome.err.contains("the field `tern`, which no node has had"), "{outcome:?}");
     workspace.write("app/words.json", "{\n\"messages\": { \"switch(*\": \"on\" } }");
     for words in [&["sim", "app.lua", "--page"][..], &["hunt", "app.lua"]] {
         let outcome = Outcome::of(workspace.splay(words)).ended(4);

@@ -38,8 +38,8 @@ subjects! {
         "crates/cli/tests/hunt/register.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
         &[
-            switched("quorum", &["keep -> true: put(", "fetch -> "]),
-            switched("clock", &["keep(", "keep -> true: put("]),
+            switched("quorum", &["keep -> true: put(", "fetch -> ", ": get("]),
+            switched("clock", &["keep(", "keep -> true", ": put(", ": get("]),
             switched("forget", &[CRASH, "keep(", "fetch -> {count = 0"]),
         ],
     ),

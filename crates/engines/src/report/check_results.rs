@@ -204,7 +204,10 @@ fn ends_of(why: &splay_history::Violation, times: &[Duration]) -> Vec<(InstanceN
         if why.contradiction.len() <= MAX_OPERATIONS { &why.contradiction } else { &why.unexplained };
     let end = |operation: &Operation| {
         let event = operation.answered.unwrap_or(operation.called);
-        Some((operation.client, *times.get(event as usize - 1)?, call_and_result(operation)))
+        let text = call_and_result(operation);
+        let begun = text.strip_suffix(" -> unknown").filter(|_| operation.answered.is_none());
+        let text = begun.map_or(text.clone(), |call| format!("{call} begins"));
+        Some((operation.client, *times.get(event as usize - 1)?, text))
     };
     operations.iter().take(MAX_OPERATIONS).filter_map(end).collect()
 }

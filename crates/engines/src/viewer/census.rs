@@ -42,6 +42,8 @@ pub struct Census {
     fields: BTreeMap<String, Field>,
     /// Time, node, and whether it starts or stops.
     lives: Vec<(Duration, u32, bool)>,
+    /// Times at which nodes have ended well. They keep their status.
+    finishes: Vec<Duration>,
     /// Periods in which states were missed, each between two looks.
     gaps: Vec<(Duration, Duration)>,
     last_look: Duration,
@@ -56,6 +58,7 @@ pub struct Counts {
     has_more: bool,
     times: Vec<u64>,
     counts: Vec<Vec<u32>>,
+    finished: Vec<usize>,
     exact_until: Option<u64>,
 }
 
@@ -96,6 +99,15 @@ impl Census {
         self.lives.push((at, node, is_live));
     }
 
+    pub fn add_finish(&mut self, at: Duration) {
+        self.finishes.push(at);
+    }
+
+    /// Whether any node has had this field.
+    pub fn has_field(&self, name: &str) -> bool {
+        self.fields.contains_key(name)
+    }
+
     /// See [`splay_runtime::worker::StateWatcher::end_look`].
     pub fn end_look(&mut self, at: Duration, is_complete: bool) {
         let before = std::mem::replace(&mut self.last_look, at);
@@ -116,7 +128,10 @@ impl Census {
 
     /// Counts at each change, except in gaps. `is_link`: a field names other nodes, so it is no status.
     pub fn counts(&self, nodes: u32, end: Duration, is_link: impl Fn(&str) -> bool) -> Counts {
-        let is_fit = |(name, field): &(&String, &Field)| field.values.len() > 1 && !is_link(name);
+        let is_fit = |(name, field): &(&String, &Field)| {
+            // An empty text is an empty list.
+            field.values.len() > 1 && !is_link(name) && field.values.iter().all(|value| !value.is_empty())
+        };
         let chosen = self.fields.get_key_value(STATUS).or_else(|| self.fields.iter().find(is_fit));
         let none = Field::default();
         let (name, field) = chosen.map_or((STATUS, &none), |(name, field)| (name, field));
@@ -124,6 +139,9 @@ impl Census {
         changes.sort_by_key(|change| change.0);
         lives.sort_by_key(|life| life.0);
         let instants = changes.iter().map(|change| change.0).chain(lives.iter().map(|life| life.0));
+        let mut finishes = self.finishes.clone();
+        finishes.sort_unstable();
+        let instants = instants.chain(finishes.iter().copied());
         let restarts = restart_periods(&lives);
         let after_restart = |time: Duration| {
             let period = restarts.get(restarts.partition_point(|period| period.end <= time));
@@ -151,6 +169,7 @@ impl Census {
             has_more: field.has_more,
             times: times.iter().map(|time| time.as_micros() as u64).collect(),
             counts,
+            finished: times.iter().map(|time| finishes.partition_point(|at| at <= time)).collect(),
             exact_until: exact_until.map(|time| time.as_micros() as u64),
         }
     }

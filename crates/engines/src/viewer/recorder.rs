@@ -59,6 +59,8 @@ struct ShownNode {
     states: States,
     /// Starts and ends in microseconds.
     lives: Vec<(u64, Option<u64>)>,
+    /// Times at which the program has ended by itself, each with its exit status.
+    exits: Vec<(u64, i32)>,
 }
 
 /// Collects the data of a run's page.
@@ -197,9 +199,16 @@ impl ViewerRecorder {
         let ring = page.ring(options);
         let node = |(&number, node): (&u32, &ShownNode)| {
             let ring = ring.as_ref().and_then(|ring| ring[number as usize - 1]);
-            json!({ "number": number, "lives": node.lives, "ring": ring, "changes": node.states })
+            json!({ "number": number, "lives": node.lives, "exits": node.exits, "ring": ring, "changes": node.states })
         };
         let plain = Words::default();
+        let words = page.words.as_ref().or(head.words.as_ref()).unwrap_or(&plain);
+        for field in words.fields().filter(|field| page.census.has_states() && !page.census.has_field(field))
+        {
+            print_status(&format!(
+                "note: the words of the trace viewer name the field `{field}`, which no node has had"
+            ));
+        }
         let data = RunData {
             name: &options.name,
             title: head.title,
@@ -211,7 +220,7 @@ impl ViewerRecorder {
             end,
             nodes: page.shown.iter().map(node).collect(),
             links: &page.links,
-            words: page.words.as_ref().or(head.words.as_ref()).unwrap_or(&plain),
+            words,
             census: &census,
             traffic: &page.messages.traffic,
             messages: &messages,
@@ -281,6 +290,21 @@ impl Collected {
         }
     }
 
+    fn add_exit(&mut self, event: &Event) {
+        let (number, status) = match &event.what {
+            EventKind::Ended { instance, ending: Ending::Finished, .. } => (instance, 0),
+            EventKind::Ended { instance, ending: Ending::Exit { status }, .. } => (instance, *status),
+            _ => return,
+        };
+        if status == 0 {
+            self.census.add_finish(event.at);
+        }
+        self.shown
+            .get_mut(number)
+            .into_iter()
+            .for_each(|node| node.exits.push((event.at.as_micros() as u64, status)));
+    }
+
     /// A node that has finished keeps its last state on the page. The watcher may have missed that state.
     fn keep_last_view(&mut self, at: Duration, number: u32) {
         let Some((_, view)) = self.last_view.take().filter(|(of, _)| *of == number) else { return };
@@ -317,6 +341,7 @@ impl Reporter for ViewerEvents {
     fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
         let mut page = self.0.lock();
         page.events.add(event);
+        page.add_exit(event);
         match &event.what {
             EventKind::Started { instance } => page.set_live(event.at, *instance, true),
             EventKind::Stopping { .. } => page.is_stopping = true,

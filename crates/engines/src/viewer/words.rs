@@ -1,6 +1,6 @@
 //! The words with which a program customizes its trace viewer: `view.words`, or a JSON file beside the program.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -73,6 +73,16 @@ impl Words {
             Err(source) => return Err(Failure::Read { path, source }),
         };
         Words::parse(&text).map(Some).map_err(|(line, message)| Failure::Options { path, line, message })
+    }
+
+    /// The fields of states that the words name, also in their sentences.
+    pub fn fields(&self) -> impl Iterator<Item = &str> {
+        let in_sentences = self.story.values().flat_map(|sentence| sentence.split('{').skip(1));
+        let in_sentences =
+            in_sentences.filter_map(|rest| Some(rest.split_once('}')?.0)).filter(|name| *name != "n");
+        let named =
+            [&self.caption, &self.blocks, &self.sure, &self.timer].into_iter().filter_map(Option::as_deref);
+        named.chain(in_sentences).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// The error has its line, and names the key.

@@ -88,7 +88,10 @@ export class App {
       const times = [...sent, ...[...lines, ...data.violations].map((event) => event.at)];
       return new TimeAxis(end, latency, times.map(around(1, 1)));
     }
-    const times = [...this.summaries.values()].flat().map((event) => event.at);
+    // A start has sentences even if nothing happens there.
+    const first = this.run.messages.find((message) => !message.isQuiet)?.sent ?? end;
+    const isBusy = first < AROUND_EVENT.after * latency;
+    const times = [...this.summaries.values()].flat().flatMap(({ at }) => (at > 0 || isBusy ? [at] : []));
     const folded = new TimeAxis(end, latency, times.map(around(AROUND_EVENT.before, AROUND_EVENT.after)));
     return size > MAX_NAMED_NODES || folded.unfoldedFraction > MAX_UNFOLDED_FRACTION ? even : folded;
   }

@@ -15,6 +15,9 @@ export class Census {
     const [down, without, ...ofValues] = data.counts;
     this.field = data.field;
     this.times = data.times;
+    this.finished = data.finished;
+    /** The nodes that run from the start. */
+    this.first = data.counts.slice(1).reduce((sum, counts) => sum + counts[0], 0);
     this.exactUntil = data.exactUntil ?? Infinity;
     this.names = new Map(Object.entries(words.names));
     /** @param {number[]} counts */
@@ -39,7 +42,7 @@ export class Census {
       rows.push({ name: "another status", style: "away", counts: ofValues[data.values.length] });
     const hasStatus = data.values.length > 0;
     rows.push({
-      name: hasStatus ? "no status" : "running",
+      name: hasStatus ? "no status" : "started",
       style: hasStatus ? "away" : REST,
       counts: without,
     });
@@ -70,6 +73,10 @@ export class Census {
   at(time) {
     const index = Math.max(0, countUntil(this.times, time, (at) => at) - 1);
     const isCurrent = time < this.exactUntil && this.times[index] <= time;
-    return { at: isCurrent ? time : this.times[index], counts: this.rows.map((row) => row.counts[index]) };
+    return {
+      at: isCurrent ? time : this.times[index],
+      counts: this.rows.map((row) => row.counts[index]),
+      finished: this.finished[index],
+    };
   }
 }

@@ -8,6 +8,8 @@
  * @typedef {object} NodeData
  * @property {number} number
  * @property {[number, number | null][]} lives Starts and ends.
+ * @property {[number, number][]} exits Times at which its program ends by itself, each with the exit status. After 0 the
+ * life goes on, with the last state.
  * @property {number | null} ring Its place on a ring, from 0 to 1.
  * @property {[number, Change][]} changes
  */
@@ -20,6 +22,7 @@
  * @property {boolean} hasMore The last row counts all further values.
  * @property {number[]} times Each count is exact at its time.
  * @property {number[][]} counts Rows: nodes that are down, nodes without a status, then each value.
+ * @property {number[]} finished Nodes that have ended well. They also count in the row of their last status.
  * @property {number | null} exactUntil Up to here, each change has its time; null: in the whole run.
  */
 

@@ -104,11 +104,12 @@ export class Diagram {
     this.drawFaults();
     this.order.forEach((node) => this.drawLife(node, from, to));
     const messages = run.inFlight(from, to).filter((message) => message.from !== message.to);
-    const isDense = messages.length > MAX_DETAILED_MESSAGES;
-    messages.forEach((message) => this.drawMessage(message, isDense));
+    const unfolded = new Set(messages.filter((message) => !app.player.axis.pieceAt(message.sent).isFolded));
+    const isDense = unfolded.size > MAX_DETAILED_MESSAGES;
+    messages.forEach((message) => this.drawMessage(message, isDense || !unfolded.has(message)));
     this.drawMarks();
     this.drawLabels(
-      messages.filter((message) => app.focus?.has(message) ?? !isDense),
+      [...unfolded].filter((message) => app.focus?.has(message) ?? !isDense),
       this.drawBadges(),
     );
     const now = this.x(app.time);
@@ -165,7 +166,10 @@ export class Diagram {
       if (nodes.length === 0) bands.push([MARGIN.top, canvas.height]);
       for (const [top, height] of bands) {
         canvas.rectangle([left, top, width, height], DOWN, OPACITY.fault);
-        if (height > 2 * TEXT_HEIGHT && width > canvas.textWidth(kind) + 6) {
+        if (
+          height > 2 * TEXT_HEIGHT &&
+          left + width - Math.max(left, MARGIN.left) > canvas.textWidth(kind) + 6
+        ) {
           canvas.text(kind, [Math.max(left, MARGIN.left) + 3, top + TEXT_HEIGHT / 2], DOWN);
         }
       }
@@ -184,7 +188,7 @@ export class Diagram {
     const y = this.y(node.number);
     for (const [start, end] of node.lives) {
       if (end !== null) this.drawEnd(node, end);
-      const [first, last] = [Math.max(start, from), Math.min(end ?? run.end, to)];
+      const [first, last] = [Math.max(start, from), Math.min(end ?? node.finishedAt(run.end) ?? run.end, to)];
       const changes = node.snapshots.filter(
         ({ at, change }) => at > first && at < last && run.census.field in change,
       );
@@ -290,8 +294,7 @@ export class Diagram {
   drawLabels(messages, obstacles) {
     const { canvas, app, run } = this;
     if (run.size > MAX_LABELLED_NODES && !app.focus) return;
-    const unfolded = messages.filter((message) => !app.player.axis.pieceAt(message.sent).isFolded);
-    const labels = broadcasts(unfolded).map((group) => {
+    const labels = broadcasts(messages).map((group) => {
       const text = shortened(group[0].label, MAX_LABEL_LETTERS);
       const places = group.flatMap((message) =>
         [0.5, 0.3, 0.7].map((fraction) => {

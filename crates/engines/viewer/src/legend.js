@@ -57,6 +57,8 @@ export function legend(app) {
     rows.some((row) => row.style === DOWN) || (!isNamed && runs.some((one) => one.data.faults.length));
   const entries = [
     ...statuses.map(({ style, name }) => ({ style: `status ${style}`, text: name })),
+    run.size <= MAX_DRAWN_NODES &&
+      Boolean(run.census.finished.at(-1)) && { style: "status rest ended", text: "ended" },
     hasCrosses && { style: "cross", text: isNamed ? "crash or stop" : "crash, stop or fault" },
     ...(run.size <= MAX_DRAWN_NODES ? lineEntries(app) : []),
     runs.some((one) => one.data.violations.length > 0) && { style: "violation", text: "violation" },

@@ -134,13 +134,14 @@ export class Overlay {
     const { radius } = this.size;
     const [x, y] = this.placeOf(node.number);
     const isSelected = app.selection.run === run && app.selection.node === node.number;
-    const hasFault = run.faultsOf(node, app.time).some((fault) => fault.isOfNodes && fault.kind !== "crash");
+    const hasFault = run.faultsOf(node, app.time).some((fault) => fault.kind !== "crash");
+    const hasEnded = node.finishedAt(app.time) !== undefined;
     const words = this.isLarge ? this.drawWords(node) : undefined;
     const arm = 0.7 * radius;
     const shape = svg(
       "g",
       {
-        class: `node ${run.styleOf(node, app.time)}`,
+        class: `node ${run.styleOf(node, app.time)} ${hasEnded ? "ended" : ""}`,
         transform: `translate(${x} ${y})`,
         "data-node": node.number,
       },

@@ -61,7 +61,7 @@ export function messagePanel(app, run, message) {
     html("h3", {}, title),
     messages.length > 0 ? messageList(app, run, messages) : html("p", { class: "dim" }, otherwise),
   ];
-  const lost = lostAt === "network" ? " and lost on its way." : ` and lost: node ${to} is down.`;
+  const lost = lostAt === "network" ? " and lost on its way." : ` and lost: node ${to} does not run.`;
   const fate = lostAt
     ? [lost]
     : [", arrives at ", timeLink(app, arrives), `, after ${duration(arrives - sent)}.`];

@@ -63,7 +63,8 @@ export function nodePanel(app, run, number) {
   return [
     html("h2", {}, `Node ${number} at ${seconds(time)}`, chip),
     ...faults,
-    node.isLive(time) && stateTable(app, run, node),
+    !node.isLive(time) && html("h3", {}, "Its last state"),
+    stateTable(app, run, node),
     ...section("Its calls without an answer", waiting, messageList(app, run, waiting)),
     ...section("In flight to it", coming, messageList(app, run, coming)),
     ...section("Output", lines, html("ul", { class: "rows output" }, lines)),
@@ -80,7 +81,7 @@ function stateTable(app, run, node) {
   const state = node.state(app.time);
   const fields = Object.keys(state).filter((field) => field !== run.words.timer);
   if (fields.length === 0)
-    return html("p", { class: "dim" }, "It shows no state: see `view` and `check.expose`.");
+    return html("p", { class: "dim" }, "It shows no state: see view and check.expose.");
   const first = run.census.field;
   fields.sort((a, b) => Number(b === first) - Number(a === first) || a.localeCompare(b));
   const rows = fields.map((field) => {

@@ -50,7 +50,7 @@ export function summaryPanel(app) {
     html("h2", {}, "Event summary", html("label", { class: "dim" }, hide, "hide what comes")),
     eventList(app, common),
     ...apart,
-    ...trafficTable(run),
+    ...runs.flatMap((one) => trafficTable(one, runs.length > 1)),
     repetition(app),
   ];
 }
@@ -104,13 +104,16 @@ export function searchPanel(app, { words, hits }) {
   const where = app.run.data.omissions ? " in the details of this page" : "";
   return [
     html("h2", {}, `“${words}”`, html("span", { class: "dim" }, `${count(hits.length)} found${where}`)),
-    html("p", { class: "dim" }, "Enter goes to the next one. A state is found as role=leader."),
+    html("p", { class: "dim" }, "Enter goes to the next one. A state is found as status=leader."),
     html("ul", { class: "rows" }, rows),
   ];
 }
 
-/** @param {Run} run */
-function trafficTable(run) {
+/**
+ * @param {Run} run
+ * @param {boolean} hasBranch
+ */
+function trafficTable(run, hasBranch) {
   const rows = run.data.traffic.kinds.map(({ name, sent, lost }) => {
     const total = sent.reduce((sum, messages) => sum + messages, 0);
     return html("tr", {}, html("th", {}, name), html("td", {}, count(total)), html("td", {}, count(lost)));
@@ -120,7 +123,8 @@ function trafficTable(run) {
     {},
     ["kind", "sent", "lost in the network"].map((text) => html("td", { class: "dim" }, text)),
   );
-  const title = html("h3", {}, "All messages of the run, with answers");
+  const which = hasBranch ? (run.data.title ? ": the new run" : ": as it was") : "";
+  const title = html("h3", {}, `All messages, with answers${which}`);
   return rows.length > 0
     ? [title, html("table", { class: "traffic" }, html("thead", {}, header), html("tbody", {}, rows))]
     : [];

@@ -181,7 +181,8 @@ export class Questions {
       });
     const buttons = Object.entries(faults).map(([words, fault]) => button(words, () => branch(fault), fault));
     const call =
-      node !== undefined && field("a function to call", (code) => branch(`call \`${code}\` on {${node}}`));
+      node !== undefined &&
+      field("a global function: f(1)", (code) => branch(`call \`${code}\` on {${node}}`));
     return [
       html("h3", {}, "What if, from here on …"),
       html("div", { class: "buttons" }, buttons),

@@ -48,6 +48,7 @@ export class Node {
   constructor(data) {
     this.number = data.number;
     this.lives = data.lives;
+    this.exits = data.exits;
     this.ring = data.ring;
     /** @type {Snapshot[]} */
     this.snapshots = [];
@@ -79,6 +80,15 @@ export class Node {
   /** @param {number} time */
   isLive(time) {
     return this.lives.some(([start, end]) => start <= time && (end === null || time < end));
+  }
+
+  /**
+   * The time at which its program has ended well, if it has not started since.
+   * @param {number} time
+   */
+  finishedAt(time) {
+    const start = this.lives.findLast((life) => life[0] <= time)?.[0] ?? 0;
+    return this.exits.find(([at, status]) => status === 0 && start <= at && at <= time)?.[0];
   }
 
   /**
@@ -139,7 +149,7 @@ export class Run {
       const arrives = sent + (took < 0 ? this.latency : took);
       const receiver = this.nodes.get(to);
       // A node that crashes at the instant of an arrival has received the message.
-      const isDown = receiver && !receiver.isLive(arrives) && !receiver.isLive(arrives - 1);
+      const isDown = receiver && [arrives, arrives - 1].every((time) => !this.isRunning(receiver, time));
       const words = wordsOf(title);
       // A program can have a message of its own with such a name.
       const isOwn = UPKEEP.includes(kind) && (text !== "" || columns.call[index] >= 0);
@@ -180,6 +190,14 @@ export class Run {
   }
 
   /**
+   * @param {Node} node
+   * @param {number} time
+   */
+  isRunning(node, time) {
+    return this.styleOf(node, time) !== DOWN && node.finishedAt(time) === undefined;
+  }
+
+  /**
    * The status in words; empty: it runs, and has none.
    * @param {Node} node
    * @param {number} time
@@ -190,7 +208,11 @@ export class Run {
       return hasCrashed ? "crashed" : "not running";
     }
     const status = this.status(node, time);
-    return status === undefined ? "" : this.census.nameOf(status);
+    const words = [
+      status !== undefined && this.census.nameOf(status),
+      node.finishedAt(time) !== undefined && "ended",
+    ];
+    return words.filter(Boolean).join(", ");
   }
 
   /**
@@ -223,11 +245,15 @@ export class Run {
     return whole === null || (whole[0] <= time && time <= whole[1]);
   }
 
-  /** @param {number} time */
+  /**
+   * A request that has neither bytes nor an end was never accepted.
+   * @param {number} time
+   */
   connections(time) {
-    return this.data.connections.filter(
-      ({ opened, closed }) => opened <= time && time < (closed ?? Infinity),
+    const accepted = this.data.connections.filter(
+      ({ closed, bytes }) => closed !== null || bytes[0] + bytes[1] > 0,
     );
+    return accepted.filter(({ opened, closed }) => opened <= time && time < (closed ?? Infinity));
   }
 
   /**

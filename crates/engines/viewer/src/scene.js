@@ -29,8 +29,12 @@ export class Scene {
     const event = latest(app.summaryOf(run), app.time);
     const texts = app.summaryOf(run).flatMap(({ at, text }) => (at === event?.at ? [text] : []));
     // A sentence stays while its counts change, so it has its time.
-    fill(this.caption, event && html("span", { class: "dim" }, `${seconds(event.at, 2)} `), texts.join(" "));
-    this.caption.title = texts.join(" ");
+    fill(
+      this.caption,
+      event && html("span", { class: "dim" }, `${seconds(event.at, 2)} `),
+      texts.join(" · "),
+    );
+    this.caption.title = texts.join("\n");
     if (this.counts) this.drawCounts(this.counts);
     this.picture.draw();
   }
@@ -38,7 +42,7 @@ export class Scene {
   /** @param {HTMLTableElement} table */
   drawCounts(table) {
     const { census, size } = this.run;
-    const { at, counts } = census.at(this.app.time);
+    const { at, counts, finished } = census.at(this.app.time);
     table.dataset.at = String(Math.floor(at));
     const rows = census.rows.map(({ name, style }, row) =>
       html(
@@ -49,6 +53,7 @@ export class Scene {
         html("td", { class: "dim" }, percent(counts[row], size)),
       ),
     );
-    fill(table, html("caption", {}, `All ${count(size)} nodes at ${seconds(at)}`), rows);
+    const ended = finished > 0 ? `; ${count(finished)} of them have ended` : "";
+    fill(table, html("caption", {}, `All ${count(size)} nodes at ${seconds(at)}${ended}`), rows);
   }
 }

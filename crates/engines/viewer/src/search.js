@@ -5,7 +5,7 @@
 /** @typedef {{at: number, text: string, node?: number, message?: Message}} Hit */
 
 /**
- * A field of a state is found as `role=leader`.
+ * A field of a state is found as `status=leader`.
  * @param {Run} run
  * @param {string} words
  * @returns {Hit[]}

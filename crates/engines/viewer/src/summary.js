@@ -1,8 +1,9 @@
 // The event summary: the events of a run that are worth a sentence.
 
+/** @import { CensusRow } from "#census" */
 /** @import { Fault, State } from "#data" */
 /** @import { Node, Run } from "#run" */
-import { count, nodesWith } from "#format";
+import { MILLISECOND, count, nodesWith, seconds } from "#format";
 import { MAX_NAMED_NODES } from "#run";
 import { addTo } from "#sorted";
 import { DOWN, isStrong } from "#styles";
@@ -13,6 +14,9 @@ const MAX_LINES = 20;
 /** Further errors are only in the panels of their nodes. */
 const MAX_ERRORS = 5;
 
+/** The text of a fault that is longer lists too many nodes. */
+const MAX_FAULT_LETTERS = 60;
+
 /** Equal events merge if they lie within this number of typical messages. */
 const MERGE_LATENCIES = 3;
 
@@ -21,6 +25,10 @@ const RESTART_TIME = 10_000;
 
 /** In a large run, a status gets a sentence when the fraction of its nodes passes one of these. */
 const FRACTIONS = [0.1, 0.25, 0.5, 0.75, 0.9, 1];
+
+/** It also gets one when it gains or loses this fraction at once, which is within `MAX_EVENT_TIME`. */
+const JUMP = 0.2;
+const MAX_EVENT_TIME = 10 * MILLISECOND;
 
 /** @type {Record<string, [string, string]>} Verbs of faults, singular and plural. */
 const FAULT_VERBS = {
@@ -43,7 +51,10 @@ const FAULT_VERBS = {
  * @returns {SummaryEvent[]}
  */
 export function summarize(run) {
-  const start = run.words.start ?? (run.size === 1 ? "One node starts." : `${count(run.size)} nodes start.`);
+  const { first } = run.census;
+  const some = first < run.size ? ` of ${count(run.size)}` : "";
+  const start =
+    run.words.start ?? (run.size === 1 ? "One node starts." : `${count(first)}${some} nodes start.`);
   const nodes = [...run.nodes.values()];
   const ofNodes =
     run.size > MAX_NAMED_NODES
@@ -82,7 +93,13 @@ export function merged(events, window) {
     }
     if (event.plural !== undefined && group && open.has(event.plural) && event.at - group.first <= window) {
       const nodes = [...group.event.nodes, ...event.nodes];
-      Object.assign(group.event, { at: event.at, nodes, text: `${nodesWith(nodes, "", event.plural)}.` });
+      const begin = seconds(group.first, 2);
+      const since = begin === seconds(event.at, 2) ? "" : ` (the first at ${begin})`;
+      Object.assign(group.event, {
+        at: event.at,
+        nodes,
+        text: `${nodesWith(nodes, "", event.plural)}${since}.`,
+      });
     } else {
       const copy = { ...event };
       result.push(copy);
@@ -108,6 +125,16 @@ function ownSentence(run, keys, node, state) {
 }
 
 /**
+ * A program's own sentence is about one node, so it does not merge.
+ * @param {string | undefined} own
+ * @param {string} plain
+ * @param {string | undefined} plural
+ */
+function sentence(own, plain, plural) {
+  return own === undefined ? { text: plain, plural } : { text: own };
+}
+
+/**
  * @param {Run} run
  * @param {Fault} fault
  * @returns {SummaryEvent[]}
@@ -119,15 +146,16 @@ function faultEvents(run, fault) {
   const status = node && run.status(node, from - 1);
   const before =
     verbs && kind !== "pause" && status !== undefined ? ` It was ${run.census.nameOf(status)}.` : "";
-  const plain = verbs ? `${nodesWith(nodes, ...verbs, fault.count)}.${before}` : `Fault: ${fault.text}.`;
+  const name =
+    fault.text.length > MAX_FAULT_LETTERS ? `${kind}, with ${count(fault.count)} nodes affected` : fault.text;
+  const plain = verbs ? `${nodesWith(nodes, ...verbs, fault.count)}.${before}` : `Fault: ${name}.`;
   // The program's sentences for `restart` are about a node that is back.
   const keys = kind === "restart" ? [] : [`${kind} ${status}`, kind];
   const text = (node && ownSentence(run, keys, node.number, node.state(from - 1))) || plain;
   /** @type {SummaryEvent[]} */
   const events = [{ at: from, kind: "fault", nodes, text }];
   if (to !== null && to - from > run.latency && kind !== "crash") {
-    const end =
-      kind === "pause" ? nodesWith(nodes, "continues", "continue", fault.count) : `End of ${fault.text}`;
+    const end = kind === "pause" ? nodesWith(nodes, "continues", "continue", fault.count) : `End of ${name}`;
     events.push({ at: to, kind: "start", nodes, text: `${end}.` });
   }
   return events;
@@ -174,8 +202,13 @@ function lifeEvents(run, node) {
   const events = [];
   node.lives.forEach(([start, end], life) => {
     if (life > 0 && !follows(start, ["restart"])) {
-      const text = ownSentence(run, ["restart"], number, node.state(start)) ?? `Node ${number} starts again.`;
-      events.push({ at: start, kind: "start", nodes: [number], text, plural: "start again" });
+      const own = ownSentence(run, ["restart"], number, node.state(start));
+      events.push({
+        at: start,
+        kind: "start",
+        nodes: [number],
+        ...sentence(own, `Node ${number} starts again.`, "start again"),
+      });
     } else if (life === 0 && start > 0) {
       events.push({
         at: start,
@@ -185,10 +218,21 @@ function lifeEvents(run, node) {
         plural: "join",
       });
     }
-    if (end !== null && !follows(end, ["crash", "restart"])) {
+    if (end !== null && !follows(end, ["crash", "restart"]) && !node.exits.some(([at]) => at === end)) {
       events.push({ at: end, kind: "fault", nodes: [number], text: `Node ${number} stops.`, plural: "stop" });
     }
   });
+  for (const [at, status] of node.exits) {
+    const [singular, plural] =
+      status === 0 ? ["ends", "end"] : [`exits with status ${status}`, `exit with status ${status}`];
+    events.push({
+      at,
+      kind: status === 0 ? "start" : "fault",
+      nodes: [number],
+      text: `Node ${number} ${singular}.`,
+      plural,
+    });
+  }
   return events.filter((event) => event.text !== "");
 }
 
@@ -247,19 +291,21 @@ function statusEvent(run, node, [before, status], state) {
   const own = (...keys) => ownSentence(run, [`${before}>${status}`, ...keys], node, state);
   if (census.styleOf(status) === DOWN) {
     const was = before === undefined ? "" : ` It was ${census.nameOf(before)}.`;
-    const text = own(String(status), `crash ${before}`, "crash") ?? `Node ${node} crashes.${was}`;
     // The crash of a node with a rare status has a sentence of its own.
-    return { kind: "fault", text, plural: isStrong(census.styleOf(before)) ? undefined : "crash" };
+    const plural = isStrong(census.styleOf(before)) ? undefined : "crash";
+    return {
+      kind: "fault",
+      ...sentence(own(String(status), `crash ${before}`, "crash"), `Node ${node} crashes.${was}`, plural),
+    };
   }
   if (census.styleOf(before) === DOWN) {
-    return { kind: "start", text: own("restart") ?? `Node ${node} starts again.`, plural: "start again" };
+    return { kind: "start", ...sentence(own("restart"), `Node ${node} starts again.`, "start again") };
   }
   const name = census.nameOf(status);
   const [singular, plural] = name.includes(" = ") ? ["has", "have"] : ["becomes", "become"];
   return {
     kind: "status",
-    text: own(String(status)) ?? `Node ${node} ${singular} ${name}.`,
-    plural: `${plural} ${name}`,
+    ...sentence(own(String(status)), `Node ${node} ${singular} ${name}.`, `${plural} ${name}`),
   };
 }
 
@@ -296,25 +342,34 @@ function fieldEvents(run, nodes) {
 export function countEvents({ census, size }) {
   /** @param {number} nodes */
   const level = (nodes) => Math.sign(nodes) + FRACTIONS.filter((fraction) => nodes >= fraction * size).length;
+  const { times, rows } = census;
   // The status of most nodes at the start only loses what the others gain.
-  const [commonest] = census.rows.toSorted((a, b) => b.counts[0] - a.counts[0]);
+  const [commonest] = rows.filter((row) => row.style !== DOWN).sort((a, b) => b.counts[0] - a.counts[0]);
   const told = new Set();
   /** @type {SummaryEvent[]} */
   const events = [];
-  census.times.forEach((at, index) => {
-    const isEnd = index === 0 || index === census.times.length - 1;
-    const rows = census.rows.filter(({ name, counts }) => {
-      if (isEnd) return counts[index] > 0;
-      const [before, now] = [level(counts[index - 1]), level(counts[index])];
-      const passage = `${name} ${now} ${now > before}`;
-      const isNew = now !== before && !told.has(passage) && name !== commonest.name;
+  let last = 0;
+  times.forEach((at, index) => {
+    const isEnd = index === 0 || index === times.length - 1;
+    // Changes that follow each other at once are one event, unless that would never end.
+    if (!isEnd && times[index + 1] - at < MILLISECOND && at - times[last + 1] < MAX_EVENT_TIME) return;
+    /** @param {CensusRow} row */
+    const gain = ({ counts }) => counts[index] - counts[last];
+    const passing = rows.filter((row) => {
+      const [before, now] = [level(row.counts[last]), level(row.counts[index])];
+      const passage = `${row.name} ${now} ${now > before}`;
+      const isNew = now !== before && !told.has(passage) && row !== commonest;
       if (isNew) told.add(passage);
-      return isNew;
+      return isNew || Math.abs(gain(row)) >= JUMP * size;
     });
-    const parts = rows.map(({ name, counts }) => `${count(counts[index])} of ${count(size)} nodes: ${name}`);
+    const named = isEnd
+      ? rows.filter((row) => row.counts[index] > 0)
+      : passing.sort((a, b) => gain(b) - gain(a));
+    const parts = named.map(({ name, counts }) => `${count(counts[index])} of ${count(size)} nodes: ${name}`);
     const prefix = index > 0 && isEnd ? "At the end, " : "";
     if (parts.length > 0)
       events.push({ at, kind: "count", nodes: [], text: `${prefix}${parts.join("; ")}.` });
+    last = index;
   });
   return events;
 }

@@ -31,7 +31,7 @@ test("only a star is special in a pattern", () => {
 
 test("between snapshots, counts have the time of the last one", () => {
   const { census } = runOf(5, CHANGES);
-  assert.deepEqual(census.at(45), { at: 45, counts: [1, 0, 4] });
+  assert.deepEqual(census.at(45), { at: 45, counts: [1, 0, 4], finished: 0 });
   census.exactUntil = 20;
-  assert.deepEqual(census.at(45), { at: 40, counts: [1, 0, 4] });
+  assert.deepEqual(census.at(45), { at: 40, counts: [1, 0, 4], finished: 0 });
 });

@@ -25,6 +25,7 @@ test("a crash is a sentence, also of several nodes and in a program's own status
     from,
     to: null,
     kind: "crash",
+    text: "crash",
     nodes,
     count: nodes.length,
     isOfNodes: true,
@@ -46,13 +47,29 @@ test("a node that starts differently is explained, in the program's words if it 
   assert.deepEqual(texts(runOf(5, changes, { words: { story } })), ["5 waits as spare."]);
 });
 
+test("a node that has ended runs no more, and keeps its status", () => {
+  const exits = { 1: [[2e6, 0]], 2: [[2.04e6, 0]], 3: [[3e6, 7]] };
+  const run = runOf(3, all(3, "done"), { exits, lives: { 3: [[0, 3e6]] } });
+  assert.deepEqual(texts(run), ["Nodes 1, 2 end (the first at 2.00 s).", "Node 3 exits with status 7."]);
+  const node = run.nodes.get(1);
+  assert.deepEqual([run.isRunning(node, 1e6), run.isRunning(node, 2e6)], [true, false]);
+  assert.equal(run.describe(node, 2e6), "done, ended");
+});
+
+test("changes of many nodes within a moment are one sentence", () => {
+  const changes = all(60, "idle").map(([, node]) => [5e5 + node, node, "voting"]);
+  assert.deepEqual(texts(runOf(60, [...all(60, "idle"), ...changes, [9e5, 1, "voting"]])).slice(1, -1), [
+    "60 of 60 nodes: voting; 0 of 60 nodes: idle.",
+  ]);
+});
+
 test("each count in a sentence is true at its time", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seeded(seed * 7919);
     const pick = (length) => Math.floor(random() * length);
     const changes = all(60, "clean");
     for (let step = 1; step < 300; step++)
-      changes.push([step, 1 + pick(60), ["clean", "poisoned", "odd"][pick(3)]]);
+      changes.push([step * 2000, 1 + pick(60), ["clean", "poisoned", "odd"][pick(3)]]);
     const run = runOf(60, changes);
     const told = summarize(run).flatMap(({ at, text }) =>
       [...text.matchAll(/(\d+) of 60 nodes: (\w+)/g)].map((found) => [at, found]),

@@ -13,6 +13,7 @@ export function runOf(size, changes, more = {}) {
   const nodes = numbers.map((number) => ({
     number,
     ring: null,
+    exits: more.exits?.[number] ?? [],
     lives: more.lives?.[number] ?? [[0, null]],
     changes: changes.filter(([, of]) => of === number).map(([at, , status]) => [at, { status }]),
   }));
@@ -22,7 +23,15 @@ export function runOf(size, changes, more = {}) {
     end: times.at(-1),
     nodes,
     links: [],
-    census: { field: "status", values, hasMore: false, times, counts, exactUntil: null },
+    census: {
+      field: "status",
+      values,
+      hasMore: false,
+      times,
+      counts,
+      finished: times.map(() => 0),
+      exactUntil: null,
+    },
     messages: { sent: [], took: [], whole: null },
     faults: [],
     lines: [],

@@ -15,13 +15,14 @@ use crate::hunt::messages::FoundViolation;
 /// Distance between two nodes, in pixels like all lengths here.
 const COLUMN_WIDTH: f64 = 70.0;
 /// Space for times, left of the first node.
-const TIME_WIDTH: f64 = 90.0;
+const TIME_WIDTH: f64 = 116.0;
 /// Space between the last node and the text of a row.
 const TEXT_GAP: f64 = 30.0;
 const HEADER_HEIGHT: f64 = 56.0;
 const ROW_HEIGHT: f64 = 36.0;
 const FONT_SIZE: f64 = 12.0;
 const ARROW_HEAD: f64 = 8.0;
+const BEND: f64 = 28.0;
 
 /// A lost message ends after this fraction of its way.
 const LOST_FRACTION: f64 = 0.6;
@@ -120,7 +121,7 @@ fn draw_row(out: &mut String, grid: &Grid, (row, at): (usize, Duration), text: &
         &format!("stroke=\"{FAINT}\""),
         None,
     );
-    let time = format!("{:.3} s", at.as_secs_f64());
+    let time = format!("{:.6} s", at.as_secs_f64());
     label(
         out,
         TIME_WIDTH - 20.0,
@@ -146,8 +147,10 @@ fn draw_message(out: &mut String, grid: &Grid, row: usize, message: &Message) {
         );
         return cross(out, end, y2, 4.0, None);
     }
-    let length = (x2 - x1).hypot(y2 - y1).max(1.0);
-    let (dx, dy) = ((x2 - x1) / length * ARROW_HEAD, (y2 - y1) / length * ARROW_HEAD);
+    // A message to its own sender bends away from the line of the node.
+    let (x0, y0) = if x1 == x2 { (x1 + BEND, y1.midpoint(y2)) } else { (x1, y1) };
+    let length = (x2 - x0).hypot(y2 - y0).max(1.0);
+    let (dx, dy) = ((x2 - x0) / length * ARROW_HEAD, (y2 - y0) / length * ARROW_HEAD);
     let barb = |side: f64| {
         format!(
             "M{} {}l{} {}",
@@ -157,6 +160,8 @@ fn draw_message(out: &mut String, grid: &Grid, row: usize, message: &Message) {
             number(-dy + side * dx / 2.0)
         )
     };
-    let path = [line_to(x2), barb(1.0), barb(-1.0)].concat();
+    let way =
+        format!("M{} {}Q{} {} {} {}", number(x1), number(y1), number(x0), number(y0), number(x2), number(y2));
+    let path = [way, barb(1.0), barb(-1.0)].concat();
     shape(out, &path, &format!("stroke=\"{BLUE}\" stroke-width=\"1.5\""), Some(&hint));
 }

@@ -53,7 +53,15 @@ fn first_difference<'a>(
     for message in messages {
         let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message));
         let Some(other) = counterpart(message, failing, passing) else {
-            return Some(format!("there, {way}  {text} is not sent at {}", seconds(message.sent)));
+            let equal = passing.messages.iter().filter(|other| is_equal(message, other));
+            return Some(match equal.min_by_key(|other| other.sent.abs_diff(message.sent)) {
+                Some(other) => format!(
+                    "there, {way}  {text} is sent at {}, and not at {}",
+                    seconds(other.sent),
+                    seconds(message.sent)
+                ),
+                None => format!("there, {way}  {text} is never sent"),
+            });
         };
         match (other.arrives, message.arrives) {
             _ if other.content.text != message.content.text => {
@@ -76,17 +84,19 @@ fn first_difference<'a>(
 /// The message of the passing run that stands for one of the failing run: one of its kind at about its time. A message that
 /// each run sends once stands for itself at any time.
 fn counterpart<'a>(message: &Message, failing: &Trace, passing: &'a Trace) -> Option<&'a Message> {
-    let is_of_kind = |other: &&Message| {
-        let (own, content) = (&message.content, &other.content);
-        (other.from, other.to, &content.function, content.is_answer)
-            == (message.from, message.to, &own.function, own.is_answer)
-    };
-    let is_equal = |other: &&Message| is_of_kind(other) && other.content.text == message.content.text;
-    let distance = |other: &&Message| other.sent.abs_diff(message.sent);
-    let is_single = |run: &Trace| run.messages.iter().filter(is_equal).count() == 1;
+    let is_single = |run: &Trace| run.messages.iter().filter(|other| is_equal(message, other)).count() == 1;
     if is_single(failing) && is_single(passing) {
-        return passing.messages.iter().find(is_equal);
+        return passing.messages.iter().find(|other| is_equal(message, other));
     }
-    let near = passing.messages.iter().filter(|other| is_of_kind(other) && distance(other) <= NEAR);
-    near.min_by_key(|other| (!is_equal(other), distance(other)))
+    let distance = |other: &&Message| other.sent.abs_diff(message.sent);
+    let near = passing.messages.iter().filter(|other| is_of_kind(message, other) && distance(other) <= NEAR);
+    near.min_by_key(|other| (!is_equal(message, other), distance(other)))
+}
+
+fn is_of_kind(one: &Message, other: &Message) -> bool {
+    (one.from, one.to, one.kind()) == (other.from, other.to, other.kind())
+}
+
+fn is_equal(one: &Message, other: &Message) -> bool {
+    is_of_kind(one, other) && one.content.text == other.content.text
 }

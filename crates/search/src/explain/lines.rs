@@ -1,6 +1,6 @@
 //! Puts chosen events and the faults of a run into lines. Equal messages of one round share a line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_engines::viewer::explanation::{ExplanationLine, LineKind};
@@ -22,7 +22,7 @@ const MAX_CHANGES: usize = 3;
 const MAX_MESSAGE_CHARS: usize = 100;
 const MAX_CHANGE_CHARS: usize = 60;
 
-/// Equal messages to one node belong to one round if they arrive within this time.
+/// Equal messages to one node belong to one round if they arrive within this time. A message that takes longer is late.
 const ROUND: Duration = Duration::from_millis(500);
 
 /// A rule that is not longer drops one message, whose line says all.
@@ -39,6 +39,14 @@ pub enum Item {
 }
 
 impl Item {
+    /// The message that is received or lost.
+    pub fn message(self, trace: &Trace) -> Option<&Message> {
+        match self {
+            Item::Event(event) => trace.received(event),
+            Item::Lost(packet) => Some(trace.message(packet)),
+        }
+    }
+
     pub fn at(self, trace: &Trace) -> Duration {
         match self {
             Item::Event(event) => trace.event(event).at,
@@ -48,7 +56,7 @@ impl Item {
 }
 
 /// For each event, the values that it has set and that others have read.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Changes {
     texts: BTreeMap<EventId, Vec<String>>,
     /// A judge collects the states of all nodes with messages that explain nothing. So only changes have lines, also of tables.
@@ -84,11 +92,6 @@ impl Changes {
             changes.push(change);
         }
     }
-
-    fn of(&self, item: Item) -> Vec<String> {
-        let Item::Event(event) = item else { return Vec::new() };
-        self.texts.get(&event).cloned().unwrap_or_default()
-    }
 }
 
 /// `None`: a table.
@@ -114,65 +117,96 @@ pub fn message_text(message: &Message) -> String {
     shortened(&message.content.to_string(), MAX_MESSAGE_CHARS)
 }
 
-/// Messages that share a line: those of one broadcast, or those of one round to one node.
+/// A line, with the messages that share it: those of one broadcast, or those of one round to one node.
 struct Group<'a> {
     line: ExplanationLine,
     messages: Vec<&'a Message>,
+    /// The time of its last message.
+    last: Duration,
 }
 
 impl<'a> Group<'a> {
-    /// Adds a message if it belongs here.
-    fn take(&mut self, line: &ExplanationLine, message: &'a Message) -> bool {
-        let is_equal = |other: &&Message| message_text(other) == message_text(message);
+    fn new(at: Duration, kind: LineKind, nodes: Vec<u32>, text: String) -> Group<'a> {
+        let line = ExplanationLine { at, kind, nodes, text, changes: Vec::new(), packets: Vec::new() };
+        Group { line, messages: Vec::new(), last: at }
+    }
+
+    fn of_message(at: Duration, message: &'a Message) -> Group<'a> {
+        let kind = if message.arrives.is_some() { LineKind::Message } else { LineKind::Lost };
+        Group { messages: vec![message], ..Group::new(at, kind, vec![message.to], String::new()) }
+    }
+
+    /// Adds the message of a later group, if it belongs here.
+    fn take(&mut self, later: &Group<'a>, trace: &Trace) -> bool {
+        let (Some(first), &[message]) = (self.messages.first(), &later.messages[..]) else { return false };
+        let is_equal =
+            self.line.kind == later.line.kind && whole_text(first, trace) == whole_text(message, trace);
         let is_of_broadcast = |other: &&Message| {
-            (other.from, other.origin) == (message.from, message.origin) && other.to != message.to
+            (other.from, other.sent) == (message.from, message.sent) && other.to != message.to
         };
         let is_of_round = |other: &&Message| other.to == message.to && other.from != message.from;
-        let is_broadcast = self.messages.iter().all(is_of_broadcast) && self.line.changes == line.changes;
-        let is_round = self.messages.iter().all(is_of_round) && line.at - self.line.at <= ROUND;
-        if self.line.kind != line.kind
-            || !self.messages.first().is_some_and(is_equal)
-            || !(is_broadcast || is_round)
-        {
+        let is_broadcast =
+            self.messages.iter().all(is_of_broadcast) && self.line.changes == later.line.changes;
+        let is_round = self.messages.iter().all(is_of_round) && later.last - self.line.at <= ROUND;
+        if !is_equal || !(is_broadcast || is_round) {
             return false;
         }
         self.messages.push(message);
-        self.line.packets.push(message.packet);
-        if is_round {
-            // The last message completes a quorum.
-            self.line.at = line.at;
-            self.line.changes.clone_from(&line.changes);
+        self.last = later.last;
+        if is_broadcast {
+            self.line.nodes.push(message.to);
+        } else if !later.line.changes.is_empty() {
+            // The later values replace the earlier ones. An operation of a history has no variable, and stays.
+            self.line.changes.retain(|change| !change.contains(" = "));
+            self.line.changes.extend(later.line.changes.iter().cloned());
         }
         true
     }
 
-    fn finish(mut self) -> ExplanationLine {
-        let Some(first) = self.messages.first() else { return self.line };
+    /// `has_call`: whether a line has this call.
+    fn finish(self, trace: &Trace, has_call: impl Fn(Option<u32>) -> bool) -> ExplanationLine {
+        let Group { mut line, messages, last } = self;
+        let Some(first) = messages.first() else { return line };
         let ends = |end: fn(&Message) -> u32| {
-            let mut nodes: Vec<u32> = self.messages.iter().map(|message| end(message)).collect();
-            nodes.sort_unstable();
-            nodes.dedup();
-            nodes
+            let nodes: BTreeSet<u32> = messages.iter().map(|message| end(message)).collect();
+            nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
         };
-        let (senders, receivers) = (ends(|message| message.from), ends(|message| message.to));
-        let is_late = first.arrives.is_some_and(|arrives| first.is_faulted || self.line.at > arrives + ROUND);
-        let fate = match self.line.kind {
+        let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
+        let is_late = first.arrives.is_some_and(|arrives| first.is_faulted || line.at > arrives + ROUND);
+        let fate = match line.kind {
             LineKind::Lost => " is lost".to_owned(),
-            _ if is_late => format!(", sent at {:.3} s", first.sent.as_secs_f64()),
+            _ if is_late => format!(", sent at {}", seconds(first.sent)),
             _ => String::new(),
         };
-        self.line.text =
-            format!("{} > {}  {}{fate}", listed(&senders), listed(&receivers), message_text(first));
-        self.line.nodes = receivers;
-        self.line
+        let until = if seconds(last) == seconds(line.at) {
+            String::new()
+        } else {
+            format!(", the last at {}", seconds(last))
+        };
+        let text = if has_call(first.content.call) { message_text(first) } else { whole_text(first, trace) };
+        line.text =
+            format!("{} > {}  {text}{fate}{until}", ends(|message| message.from), ends(|message| message.to));
+        line.packets = messages.iter().map(|message| message.packet).collect();
+        line
     }
 }
 
-fn listed(nodes: &[u32]) -> String {
-    nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+/// As [`message_text`], but an answer has the arguments of its call.
+fn whole_text(message: &Message, trace: &Trace) -> String {
+    let Some(call) =
+        message.call.map(|call| trace.message(call)).filter(|call| !call.content.text.is_empty())
+    else {
+        return message_text(message);
+    };
+    let answer = message_text(message);
+    format!(
+        "{}{}",
+        shortened(&call.content.to_string(), MAX_CHANGE_CHARS),
+        answer.strip_prefix(message.kind().0).unwrap_or_default()
+    )
 }
 
-/// The lines in the order of time. A timer has one only if it has changed something, or found the violation.
+/// The lines in the order of time.
 pub fn lines(
     trace: &Trace,
     found: &FoundViolation,
@@ -184,78 +218,75 @@ pub fn lines(
         Item::Event(event) => trace.order(event),
         Item::Lost(_) => (item.at(trace), u64::MAX),
     });
-    let mut groups: Vec<Group<'_>> = Vec::new();
-    for item in items {
-        let is_mentioned = matches!(item, Item::Event(event) if changes.texts.contains_key(&event));
-        let (at, is_of_verdict, changes) = (item.at(trace), changes.is_of_verdict, changes.of(item));
-        let (kind, message, nodes, text) = match item {
-            Item::Lost(packet) => (LineKind::Lost, Some(trace.message(packet)), Vec::new(), String::new()),
-            Item::Event(event) => {
-                let node = trace.event(event).instance;
-                match (trace.received(event), trace.event(event).trigger) {
-                    (Some(message), _) if !is_mentioned && (is_of_verdict || message.content.is_upkeep()) => {
-                        continue;
-                    }
-                    (Some(message), _) => (LineKind::Message, Some(message), Vec::new(), String::new()),
-                    (_, Trigger::Start(true)) => {
-                        (LineKind::Start, None, vec![node], format!("{node} starts again"))
-                    }
-                    _ if trace.is_timer(event)
-                        && (is_mentioned || !is_of_verdict && at + SINGLE_DROP > found.at) =>
-                    {
-                        (LineKind::Timer, None, vec![node], format!("timer of {node}"))
-                    }
-                    _ => continue,
-                }
-            }
-        };
-        let packets = message.iter().map(|message| message.packet).collect();
-        let line = ExplanationLine { at, kind, nodes, text, changes, packets };
-        if !message.is_some_and(|message| groups.iter_mut().rev().any(|group| group.take(&line, message))) {
-            groups.push(Group { line, messages: message.into_iter().collect() });
-        }
-    }
-    let mut lines: Vec<ExplanationLine> = groups.into_iter().map(Group::finish).collect();
-    lines.extend(fault_lines(trace, found.at));
+    let mut single: Vec<Group<'_>> =
+        items.into_iter().filter_map(|item| group_of(trace, found, item, changes)).collect();
+    single.extend(fault_groups(trace, found.at));
     // At one instant, a fault follows the event that it interrupts, and a node starts after its fault.
-    lines.sort_by_key(|line| {
+    single.sort_by_key(|Group { line, .. }| {
         (line.at.as_micros(), line.kind == LineKind::Start, line.kind == LineKind::Fault)
     });
-    lines
+    let mut groups: Vec<Group<'_>> = Vec::new();
+    for group in single {
+        // A message joins an earlier line only if that keeps the order of its receiver's events.
+        let is_of_receiver =
+            |other: &Group<'_>| group.line.nodes.iter().any(|node| other.line.nodes.contains(node));
+        let earliest = groups.iter().rposition(is_of_receiver).unwrap_or_default();
+        if !groups[earliest..].iter_mut().any(|other| other.take(&group, trace)) {
+            groups.push(group);
+        }
+    }
+    let calls = groups.iter().flat_map(|group| &group.messages).filter(|message| !message.content.is_answer);
+    let calls: BTreeSet<Option<u32>> = calls.map(|message| message.content.call).collect();
+    groups.into_iter().map(|group| group.finish(trace, |call| calls.contains(&call))).collect()
 }
 
-fn fault_lines(trace: &Trace, until: Duration) -> Vec<ExplanationLine> {
-    let lost_in = |fault: &FaultPeriod| {
-        let is_during = |at| fault.from <= at && fault.to.is_none_or(|to| at <= to);
-        let is_lost =
-            |message: &&Message| message.is_faulted && message.arrives.is_none() && is_during(message.sent);
-        trace.messages.iter().find(is_lost)
+/// A timer has a line only if it has changed something, or found the violation.
+fn group_of<'a>(
+    trace: &'a Trace,
+    found: &FoundViolation,
+    item: Item,
+    changes: &Changes,
+) -> Option<Group<'a>> {
+    let at = item.at(trace);
+    let Item::Event(event) = item else { return Some(Group::of_message(at, item.message(trace)?)) };
+    let (node, texts) = (trace.event(event).instance, changes.texts.get(&event));
+    let is_telling = |by_itself: bool| texts.is_some() || by_itself && !changes.is_of_verdict;
+    let mut group = match (trace.received(event), trace.event(event).trigger) {
+        (Some(message), _) if is_telling(!message.content.is_upkeep()) => Group::of_message(at, message),
+        (_, Trigger::Start(true)) => {
+            Group::new(at, LineKind::Start, vec![node], format!("{node} starts again"))
+        }
+        _ if trace.is_timer(event) && is_telling(at + SINGLE_DROP > found.at) => {
+            Group::new(at, LineKind::Timer, vec![node], format!("timer of {node}"))
+        }
+        _ => return None,
     };
-    let line = |fault: &FaultPeriod| {
-        let (at, nodes, changes) = (fault.from, fault.nodes.clone(), Vec::new());
-        let end = fault.to.filter(|to| *to > at && *to < until);
+    group.line.changes = texts.cloned().unwrap_or_default();
+    Some(group)
+}
+
+fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
+    let (drops, others): (Vec<&FaultPeriod>, _) =
+        trace.faults.iter().filter(|fault| fault.from <= until).partition(|fault| is_single_drop(fault));
+    let of_fault = |fault: &FaultPeriod| {
+        let end = fault.to.filter(|to| *to > fault.from && *to < until);
         let end = end.map_or(String::new(), |to| format!(" until {:.3} s", to.as_secs_f64()));
         let text = format!("{}{end}", shortened(&fault.fault, MAX_MESSAGE_CHARS));
-        let line = ExplanationLine { at, kind: LineKind::Fault, nodes, text, changes, packets: Vec::new() };
-        let Some(lost) = is_single_drop(fault).then(|| lost_in(fault)).flatten() else { return line };
-        let line =
-            ExplanationLine { at: lost.sent, kind: LineKind::Lost, packets: vec![lost.packet], ..line };
-        Group { line, messages: vec![lost] }.finish()
+        Group::new(fault.from, LineKind::Fault, fault.nodes.clone(), text)
     };
-    let faults: Vec<&FaultPeriod> = trace.faults.iter().filter(|fault| fault.from <= until).collect();
-    let shown = if faults.len() > MAX_FAULTS { MAX_FAULTS - 1 } else { faults.len() };
-    let mut lines: Vec<ExplanationLine> = faults[..shown].iter().map(|fault| line(fault)).collect();
-    if let Some(next) = faults.get(shown) {
-        let text = format!("{} more faults from here on", faults.len() - shown);
-        lines.push(ExplanationLine {
-            text,
-            kind: LineKind::Fault,
-            nodes: Vec::new(),
-            packets: Vec::new(),
-            ..line(next)
-        });
+    let lost = trace.messages.iter().filter(|message| drops.iter().any(|fault| message.is_lost_in(fault)));
+    // A request for a connection is no message.
+    let without_message =
+        drops.iter().copied().filter(|fault| !lost.clone().any(|message| message.is_lost_in(fault)));
+    let mut groups: Vec<Group<'_>> = others.into_iter().chain(without_message).map(of_fault).collect();
+    groups.extend(lost.map(|message| Group::of_message(message.sent, message)));
+    groups.sort_by_key(|group| group.line.at);
+    if groups.len() > MAX_FAULTS {
+        let (at, more) = (groups[MAX_FAULTS - 1].line.at, groups.len() - (MAX_FAULTS - 1));
+        groups.truncate(MAX_FAULTS - 1);
+        groups.push(Group::new(at, LineKind::Fault, Vec::new(), format!("{more} more faults from here on")));
     }
-    lines
+    groups
 }
 
 /// Whether a fault drops the messages of one instant.

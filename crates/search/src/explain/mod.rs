@@ -4,6 +4,7 @@
 
 mod diagram;
 mod difference;
+mod distances;
 mod exposed;
 mod lines;
 mod slice;
@@ -47,7 +48,9 @@ pub fn explain(
 
 /// Prints the lines of an explanation.
 pub fn print(explanation: &Explanation) {
-    if !explanation.lines.is_empty() {
+    if explanation.lines.is_empty() {
+        print_status("no message or timer has set the values that the check read");
+    } else {
         print_status(&format!("it follows from:\n{}", explanation.texts().join("\n")));
     }
     explanation.difference.iter().for_each(|sentence| print_status(sentence));

@@ -50,8 +50,22 @@ pub struct Message {
     pub origin: Option<Cause>,
     /// The instructions of all programs before it was first sent.
     instruction: u32,
-    /// For an answer, the step that received its call.
-    pub call_receipt: Option<Cause>,
+    /// For an answer: the first packet of its call, and the step that received the call.
+    pub call: Option<PacketNumber>,
+    call_receipt: Option<Cause>,
+}
+
+impl Message {
+    /// Its function, and whether it is an answer.
+    pub fn kind(&self) -> (&str, bool) {
+        (&self.content.function, self.content.is_answer)
+    }
+
+    /// Whether a fault has lost it during this one.
+    pub fn is_lost_in(&self, fault: &FaultPeriod) -> bool {
+        let is_during = fault.from <= self.sent && fault.to.is_none_or(|to| self.sent <= to);
+        self.is_faulted && self.arrives.is_none() && is_during
+    }
 }
 
 /// A timer or the receipt of a message.
@@ -145,10 +159,8 @@ impl Tracing {
         let (found, content) = (self.causes.packet(packet), self.calls.content(packet));
         let earlier = self.payloads.insert((packet.from, packet.to, hash(packet.bytes)), found.number);
         let earlier = earlier.filter(|_| found.step.is_none());
-        let (first, call_receipt) = match content.call {
-            Some(call) if content.is_answer => {
-                (earlier, self.call_steps.get(&call).and_then(|steps| steps.1))
-            }
+        let (first, answered) = match content.call {
+            Some(call) if content.is_answer => (earlier, self.call_steps.get(&call).copied()),
             Some(call) => (Some(self.call_steps.entry(call).or_insert((found.number, None)).0), None),
             None => (earlier, None),
         };
@@ -165,7 +177,8 @@ impl Tracing {
             content,
             origin,
             instruction,
-            call_receipt,
+            call: answered.map(|(call, _)| call),
+            call_receipt: answered.and_then(|(_, receipt)| receipt),
         });
     }
 
@@ -268,6 +281,17 @@ impl Trace {
         let last = events.first().map(|&id| self.event(id).at);
         events.retain(|&id| Some(self.event(id).at) == last);
         events
+    }
+
+    /// The last message that a node has received up to a time.
+    pub fn last_receipt(&self, node: u32, until: Duration) -> Option<EventId> {
+        let is_receipt = |id: &EventId| {
+            self.received(*id).is_some_and(|message| message.to == node && !message.content.is_upkeep())
+        };
+        (0..self.flow.activations.len())
+            .filter(is_receipt)
+            .filter(|&id| self.event(id).at <= until)
+            .max_by_key(|&id| self.order(id))
     }
 
     /// Sorts events as they happened.

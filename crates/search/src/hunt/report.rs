@@ -222,7 +222,8 @@ impl<'a> HuntReport<'a> {
         let SearchStats { runs, virtual_time, states, verdicts, .. } = &self.stats;
         let seconds = virtual_time.as_secs_f64();
         let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
-        let done = format!("{runs} runs, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
+        let runs = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
+        let done = format!("{runs}, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
         for name in unreached {
             print_status(&format!("violated by all runs together: {name}: no instance reached it"));
         }

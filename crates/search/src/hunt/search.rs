@@ -176,7 +176,7 @@ impl Search<'_> {
     /// Number of instances of a run: a quarter of the runs may have fewer than the user asks for, but a majority of them.
     fn cluster_size(&self, random: &mut SplitMix64) -> u32 {
         let most = self.start.instances;
-        let least = (most / 2 + 1).max(SMALLEST_CLUSTER);
+        let least = smallest_cluster(most);
         if self.varies_size && least < most && random.below(4) == 0 {
             least + random.below(most - least)
         } else {
@@ -253,6 +253,11 @@ impl Search<'_> {
             control.show_progress(|| stats.line(begun.elapsed()));
         }
     }
+}
+
+/// A majority of the instances that the user asks for, and at least three.
+pub fn smallest_cluster(instances: u32) -> u32 {
+    (instances / 2 + 1).max(SMALLEST_CLUSTER)
 }
 
 /// See [`Search::counts_as_violation`]. `user_faults`: the user gave the faults.

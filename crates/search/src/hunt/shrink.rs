@@ -15,7 +15,7 @@ use splay_runtime::host::VERDICT;
 use super::generate::{FaultGenerator, listed_nodes, node_set};
 use super::messages::{FoundViolation, LostPacket, RunOutcome};
 use super::pool::{FinishedRun, RunId, RunnerPool};
-use super::search::counts_as_violation;
+use super::search::{counts_as_violation, smallest_cluster};
 use super::targets::TargetedFault;
 use super::{SearchControl, TestCase};
 
@@ -307,7 +307,10 @@ impl Shrinker<'_> {
             return Ok(case);
         }
         let few = |instances: &u32| *instances < 8 || instances.is_power_of_two();
-        let smaller = (1..case.instances).filter(few);
+        // Too few instances for a quorum miss every deadline.
+        let fewest =
+            if self.found.within.is_some() { smallest_cluster(self.pool.generator.nodes) } else { 1 };
+        let smaller = (fewest..case.instances).filter(few);
         let candidates = smaller.flat_map(|instances| {
             let script = without_nodes_above(&case.script, instances);
             let (case, seeds) = (&case, 0..SEEDS_PER_SIZE);

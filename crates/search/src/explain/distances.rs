@@ -1,0 +1,300 @@
+//! Walks back through the causal past of a violation. The distance of an event says how little it has to do with the
+//! violation.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::time::Duration;
+
+use splay_runtime::host::VERDICT;
+use splay_runtime::vm::data_flow::{Point, Read, ReadKind, Trigger};
+
+use super::lines::{Item, is_single_drop};
+use super::slice::Objection;
+use super::trace::{EventId, Message, Trace, end_of};
+use crate::hunt::messages::FoundViolation;
+
+/// The walk ends at this distance, or after this number of events.
+const MAX_DISTANCE: u32 = 10;
+const MAX_VISITS: usize = 400;
+
+/// From a message to the event that sent it.
+const TO_SENDER: u32 = 1;
+
+/// To an earlier message of the same kind whose write was read, as among the votes of a quorum.
+const TO_PEER: u32 = 1;
+
+/// To a message that carries a value of the violation.
+const TO_CARRIER: u32 = 1;
+
+/// To the writer of a field. Its key was chosen by the reader, so both concern the same slot, name or request.
+const TO_FIELD: u32 = 2;
+
+/// To the writer of a variable, or of any part of a table. Counters and the like connect everything.
+const TO_VARIABLE: u32 = 3;
+
+/// A field is nearer if its first key is among those of the violation, as in `votes[4]` and `log[4]`, and else further away.
+const TO_SAME_KEY: u32 = 1;
+const TO_OTHER_KEY: u32 = 5;
+
+/// From the violation to the event that a crash or pause has interrupted, to the first lost message of each kind, and to the
+/// first message of each kind that carries one of its values.
+const TO_VICTIM: u32 = 2;
+const TO_ORIGIN: u32 = 2;
+
+/// The earliest kinds that carry a value are nearer still, because the conflict begins there.
+const FIRST_KINDS: usize = 2;
+const TO_FIRST_ORIGIN: u32 = 1;
+
+/// From a missed deadline to the last message that its instance has received.
+const TO_LAST_RECEIPT: u32 = 5;
+
+/// A fault has interrupted an event if it begins within this time.
+const INTERRUPTION: Duration = Duration::from_millis(10);
+
+/// Kinds of lost messages that are candidates, at most.
+const MAX_LOST_KINDS: usize = 3;
+
+/// A shorter value, such as a small number, is in many messages by chance.
+const MIN_VALUE_CHARS: usize = 3;
+
+/// An event or a lost message that may get a line.
+pub struct Candidate {
+    pub item: Item,
+    pub distance: u32,
+    /// Its writes that were read on the way, as indices of the flow's writes.
+    pub writes: Vec<u32>,
+    /// It has a line even without them.
+    pub is_mentioned: bool,
+}
+
+/// The words of the fields and operations to which a check objects. For `log[4] = "a1"` these are `log`, `4` and `a1`.
+#[derive(Default)]
+pub struct Subject {
+    tables: BTreeSet<String>,
+    keys: BTreeSet<String>,
+    values: BTreeSet<String>,
+}
+
+/// The keys in the brackets of a name such as `log[4].votes[2]`.
+fn keys_in(name: &str) -> impl Iterator<Item = &str> {
+    name.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0))
+}
+
+/// The part of a name before its first bracket.
+fn table_in(name: &str) -> &str {
+    name.split('[').next().unwrap_or_default()
+}
+
+/// The strings and numbers in a text of values.
+fn values_in(text: &str) -> impl Iterator<Item = &str> {
+    let values =
+        text.split([',', '(', ')', '{', '}', '"']).map(|part| part.rsplit(['=', '>']).next().unwrap_or(part));
+    let is_telling =
+        |value: &&str| value.len() >= MIN_VALUE_CHARS && !["true", "false", "nil"].contains(value);
+    values.map(str::trim).filter(is_telling)
+}
+
+impl Subject {
+    pub fn of(objections: &[Objection]) -> Subject {
+        let mut subject = Subject::default();
+        for text in objections.iter().flat_map(|objection| &objection.texts) {
+            let (name, values) = text.split_once(" = ").or_else(|| text.split_once('(')).unwrap_or_default();
+            subject.tables.insert(table_in(name).to_owned());
+            subject.keys.extend(keys_in(name).map(str::to_owned));
+            subject.values.extend(values_in(values).map(str::to_owned));
+        }
+        subject
+    }
+
+    fn values_of<'a>(&self, message: &'a Message) -> impl Iterator<Item = &'a str> {
+        values_in(&message.content.text).filter(|value| self.values.contains(*value))
+    }
+}
+
+struct Walk<'a> {
+    trace: &'a Trace,
+    subject: &'a Subject,
+    /// The nearest first, and of these the latest. An event counts up to an instruction.
+    queue: BinaryHeap<(Reverse<u32>, Duration, Item, u32)>,
+    writes: BTreeMap<EventId, Vec<u32>>,
+    mentioned: BTreeSet<EventId>,
+}
+
+/// Returns the candidates, in the order in which the walk finds them.
+pub fn candidates(
+    trace: &Trace,
+    found: &FoundViolation,
+    subject: &Subject,
+    objections: &[Objection],
+) -> Vec<Candidate> {
+    let mut walk = Walk {
+        trace,
+        subject,
+        queue: BinaryHeap::new(),
+        writes: BTreeMap::new(),
+        mentioned: BTreeSet::new(),
+    };
+    objections.iter().flat_map(|objection| &objection.points).for_each(|&point| walk.add_point(0, point));
+    walk.add_interrupted(found.at);
+    walk.add_lost(found.at);
+    if let Some(node) = found.instance.filter(|_| found.within.is_some() && found.name != VERDICT) {
+        trace
+            .last_receipt(node, found.at)
+            .into_iter()
+            .for_each(|event| walk.add_point(TO_LAST_RECEIPT, end_of(event)));
+    }
+    let (mut visited, mut reached) = (BTreeMap::new(), Vec::new());
+    while let Some((Reverse(distance), _, item, until)) =
+        walk.queue.pop().filter(|_| reached.len() < MAX_VISITS)
+    {
+        let before = visited.get(&item).copied();
+        if before < Some(until) {
+            reached.extend(before.is_none().then_some((item, distance)));
+            visited.insert(item, until);
+            walk.add_causes(distance, item, until);
+        }
+    }
+    let origins = origins(trace, subject, reached.iter().map(|(item, _)| *item));
+    let candidate = |(item, distance): (Item, u32)| {
+        let event = if let Item::Event(event) = item { Some(event) } else { None };
+        Candidate {
+            item,
+            distance: origins.get(&item).map_or(distance, |origin| distance.min(*origin)),
+            writes: event.and_then(|event| walk.writes.remove(&event)).unwrap_or_default(),
+            is_mentioned: event.is_some_and(|event| walk.mentioned.contains(&event)),
+        }
+    };
+    reached.into_iter().map(candidate).collect()
+}
+
+/// For each value of the violation, the first of these items of each kind that carries it, with its distance.
+fn origins(trace: &Trace, subject: &Subject, items: impl Iterator<Item = Item>) -> BTreeMap<Item, u32> {
+    let mut items: Vec<Item> = items.collect();
+    items.sort_by_key(|item| item.at(trace));
+    let (mut kinds, mut origins) = (BTreeMap::<&str, BTreeSet<_>>::new(), BTreeMap::new());
+    for (item, message) in items.into_iter().filter_map(|item| Some((item, item.message(trace)?))) {
+        for value in subject.values_of(message) {
+            let kinds = kinds.entry(value).or_default();
+            if kinds.insert(message.kind()) {
+                origins.entry(item).or_insert(if kinds.len() <= FIRST_KINDS {
+                    TO_FIRST_ORIGIN
+                } else {
+                    TO_ORIGIN
+                });
+            }
+        }
+    }
+    origins
+}
+
+impl Walk<'_> {
+    fn add(&mut self, distance: u32, item: Item, until: u32) {
+        if distance <= MAX_DISTANCE {
+            self.queue.push((Reverse(distance), item.at(self.trace), item, until));
+        }
+    }
+
+    fn add_point(&mut self, distance: u32, point: Point) {
+        self.add(distance, Item::Event(point.activation as usize), point.instruction);
+    }
+
+    /// Adds the events that faults of nodes have interrupted. Shrinking has left only faults that matter.
+    fn add_interrupted(&mut self, until: Duration) {
+        let trace = self.trace;
+        for fault in trace.faults.iter().filter(|fault| fault.is_of_nodes && fault.from <= until) {
+            let last = fault.nodes.iter().filter_map(|&node| {
+                // A restart is itself an event of that instant.
+                let is_earlier = |event: &EventId| matches!(trace.event(*event).trigger, Trigger::Step(_));
+                let last = |until| trace.last_events(node, until).into_iter().find(is_earlier);
+                last(fault.from).or_else(|| last(fault.from.saturating_sub(Duration::from_micros(1))))
+            });
+            for event in last.filter(|&event| fault.from - trace.event(event).at <= INTERRUPTION) {
+                self.mentioned.insert(event);
+                self.add_point(TO_VICTIM, end_of(event));
+            }
+        }
+    }
+
+    /// Adds messages that faults have lost. The drop of a single message has its line in any case.
+    fn add_lost(&mut self, until: Duration) {
+        let trace = self.trace;
+        let has_line = |message: &Message| {
+            trace.faults.iter().any(|fault| is_single_drop(fault) && message.is_lost_in(fault))
+        };
+        let lost = trace.messages.iter().filter(|message| message.is_faulted && message.arrives.is_none());
+        let mut kinds = BTreeSet::new();
+        for message in
+            lost.filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
+        {
+            if kinds.len() < MAX_LOST_KINDS && kinds.insert(message.kind()) {
+                self.add(TO_VICTIM, Item::Lost(message.packet), 0);
+            }
+        }
+    }
+
+    fn add_write(&mut self, write: u32) {
+        let writes =
+            self.writes.entry(self.trace.flow.writes[write as usize].point.activation as usize).or_default();
+        writes.extend((!writes.contains(&write)).then_some(write));
+    }
+
+    fn add_causes(&mut self, distance: u32, item: Item, until: u32) {
+        let trace = self.trace;
+        for sender in item.message(trace).into_iter().flat_map(|message| trace.senders(message)) {
+            self.add_point(distance + TO_SENDER, sender);
+            // The timer that has sent the fatal message is a part of the story, even if no one here has read its writes.
+            if distance == 0 && trace.is_timer(sender.activation as usize) {
+                let is_before = |point: Point| {
+                    point.activation == sender.activation && point.instruction <= sender.instruction
+                };
+                let writes = trace.flow.writes.iter().zip(0..).filter(|(write, _)| is_before(write.point));
+                writes.for_each(|(_, write)| self.add_write(write));
+            }
+        }
+        // The start has the reads of all code that no step has caused.
+        let Item::Event(reader) = item else { return };
+        if matches!(trace.event(reader).trigger, Trigger::Start(_)) {
+            return;
+        }
+        for read in trace.event(reader).reads.iter().filter(|read| read.instruction <= until) {
+            if let Some(further) = self.distance(reader, read) {
+                self.add_write(read.write);
+                self.add_point(distance + further, trace.writer(read));
+            }
+        }
+    }
+
+    /// Whether the first key of a field is one of the violation; `None`: one of them has no key.
+    fn has_same_key(&self, read: &Read) -> Option<bool> {
+        let key = keys_in(self.trace.variable(read)).next().filter(|_| !self.subject.keys.is_empty());
+        key.map(|key| self.subject.keys.contains(key))
+    }
+
+    /// `None`: the read is about another entry of a table that also has the entry of the violation, such as another slot.
+    fn distance(&self, reader: EventId, read: &Read) -> Option<u32> {
+        let trace = self.trace;
+        let table = table_in(trace.variable(read));
+        let is_of_table =
+            |other: &Read| table_in(trace.variable(other)) == table && self.has_same_key(other) == Some(true);
+        let is_indexed_alike =
+            || self.subject.tables.contains(table) || trace.event(reader).reads.iter().any(is_of_table);
+        let earlier = trace.received(trace.writer(read).activation as usize);
+        let is_peer = trace.received(reader).zip(earlier).is_some_and(|(later, earlier)| {
+            let is_about_the_same =
+                read.kind != ReadKind::Variable || later.content.text == earlier.content.text;
+            later.kind() == earlier.kind() && later.from != earlier.from && is_about_the_same
+        });
+        let is_carrier = earlier.is_some_and(|message| self.subject.values_of(message).next().is_some());
+        Some(match (self.has_same_key(read), read.kind) {
+            // The values that a condition reads are the violation itself.
+            (_, kind) if trace.event(reader).trigger == Trigger::Check => u32::from(kind == ReadKind::Table),
+            _ if is_peer => TO_PEER,
+            (Some(true), _) => TO_SAME_KEY,
+            _ if is_carrier => TO_CARRIER,
+            (Some(false), _) if is_indexed_alike() => return None,
+            (Some(false), _) => TO_OTHER_KEY,
+            (None, ReadKind::Field) => TO_FIELD,
+            (None, ReadKind::Variable | ReadKind::Table) => TO_VARIABLE,
+        })
+    }
+}
