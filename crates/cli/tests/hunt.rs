@@ -7,6 +7,7 @@ mod applications;
 mod guide;
 mod planted;
 mod subject;
+mod twins;
 mod verdicts;
 
 use crate::support::{Outcome, Workspace};

@@ -4,6 +4,7 @@ mod attach;
 mod c_module;
 mod check;
 mod churn;
+mod costs;
 mod departures;
 mod doc;
 mod documents;

@@ -172,6 +172,11 @@ impl NodeLists {
         self.0.started_us
     }
 
+    /// The job's seed.
+    pub fn seed(&self) -> u64 {
+        self.data().seed
+    }
+
     /// Number of instances.
     pub fn total(&self) -> u32 {
         match &self.data().addresses {

@@ -5,12 +5,14 @@ mod conditions;
 mod fault_plan;
 #[cfg(test)]
 mod tests;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use conditions::MachineConditions;
 pub use fault_plan::{FaultEvent, FaultPlan, OccurrenceId, StepFault};
+pub use twins::Twin;
 
 use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, LiveSet, NodeAction};
 use crate::faults::{CrashMode, Fault};

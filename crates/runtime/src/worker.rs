@@ -84,6 +84,8 @@ struct InstanceSlot {
 struct Throttle {
     /// The processor is busy until this time, see [`Worker::set_resume_cost`].
     busy_until: Duration,
+    /// End of the present work of `cpu.spend`; zero: there is none.
+    works_until: Duration,
     /// CPU share, if it is limited.
     share: Option<CpuShare>,
     /// Wakes that arrived during a pause.
@@ -96,6 +98,13 @@ impl InstanceSlot {
     #[inline]
     fn share(&self) -> Option<&CpuShare> {
         self.throttle.as_ref()?.share.as_ref()
+    }
+
+    /// Time before which it does not run, because of its work or its CPU share.
+    #[inline]
+    fn rests_until(&self) -> Option<Duration> {
+        let Throttle { works_until, share, .. } = self.throttle.as_deref()?;
+        Some(share.as_ref().map_or(*works_until, |share| share.paused_until().max(*works_until)))
     }
 
     fn throttle(&mut self) -> &mut Throttle {

@@ -1,6 +1,7 @@
 //! The virtual clock and the seeded random numbers of a simulated worker, in front of its network.
 
 mod steps;
+mod twins;
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
+use splay_model::scenario::Twin;
 use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::driver::{
     Cause, Coming, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption,
@@ -71,6 +73,7 @@ pub struct VirtualDriver {
     steps: Option<Box<StepTracker>>,
     /// A node has reached the step of a fault, which the simulation has to begin.
     pub(crate) reached_fault: Rc<Cell<bool>>,
+    pub(crate) twins: Vec<Twin>,
 }
 
 impl VirtualDriver {
@@ -90,6 +93,7 @@ impl VirtualDriver {
             awaited: None,
             steps: None,
             reached_fault: Rc::default(),
+            twins: Vec::new(),
         }
     }
 
@@ -210,6 +214,10 @@ impl Driver for VirtualDriver {
     }
 
     fn local_network(&mut self) -> Option<&mut dyn LocalNetwork> {
+        if !self.twins.is_empty() {
+            // Their addresses need the translation of the ordinary calls.
+            return None;
+        }
         if self.steps.is_some() { Some(self) } else { Some(&mut self.network) }
     }
 
@@ -258,7 +266,7 @@ impl Driver for VirtualDriver {
     }
 
     fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
-        self.network.bind(socket, address)
+        self.network.bind(socket, self.own_address(socket, address))
     }
 
     fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
@@ -272,7 +280,7 @@ impl Driver for VirtualDriver {
         if let Some((_, connected)) = self.awaited.as_ref().filter(|(at, _)| *at == address) {
             connected.set(true);
         }
-        self.network.connect(socket, address)
+        self.network.connect(socket, self.connected_address(socket, address))
     }
 
     fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
@@ -284,7 +292,7 @@ impl Driver for VirtualDriver {
     }
 
     fn accept(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
-        self.network.accept(socket)
+        self.network.accept(socket).map(|(accepted, peer)| (accepted, self.seen(peer)))
     }
 
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
@@ -305,11 +313,7 @@ impl Driver for VirtualDriver {
     }
 
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
-        if self.may_send(socket, Some(address), data) {
-            self.network.send_to(socket, data, address, None)
-        } else {
-            Ok(data.len())
-        }
+        self.send_to_twins(socket, data, address)
     }
 
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
@@ -317,11 +321,11 @@ impl Driver for VirtualDriver {
         if self.steps.is_some() {
             self.begin_socket_step(socket, Some(peer), |from| Step::Receive(from, &buffer[..length]));
         }
-        Ok((length, peer))
+        Ok((length, self.seen(peer)))
     }
 
     fn take_refusal(&mut self, socket: SocketId) -> Option<SocketAddr> {
-        self.network.take_refusal(socket)
+        self.network.take_refusal(socket).map(|peer| self.seen(peer))
     }
 
     fn shutdown(&mut self, socket: SocketId, how: Shutdown) -> io::Result<()> {
@@ -343,11 +347,11 @@ impl Driver for VirtualDriver {
     }
 
     fn local_address(&self, socket: SocketId) -> io::Result<SocketAddr> {
-        self.network.local_address(socket)
+        self.network.local_address(socket).map(|local| self.seen(local))
     }
 
     fn peer_address(&self, socket: SocketId) -> io::Result<SocketAddr> {
-        self.network.peer_address(socket)
+        self.network.peer_address(socket).map(|peer| self.seen(peer))
     }
 
     fn set_option(&mut self, socket: SocketId, option: &SocketOption) -> io::Result<()> {

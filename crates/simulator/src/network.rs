@@ -317,6 +317,10 @@ impl Network {
         self.get(socket).ok().map(|socket| socket.owner)
     }
 
+    pub(crate) fn is_for_datagrams(&self, socket: SocketId) -> bool {
+        self.get(socket).is_ok_and(|socket| socket.transport() == Transport::Udp)
+    }
+
     /// Name of an owner's host.
     pub(crate) fn host_name(&self, owner: Owner) -> String {
         self.hosts.name(owner)

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport};
+use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
 use splay_model::{ListError, NodeLists};
 use splay_runtime::driver::Owner;
 use splay_runtime::host::{
@@ -78,6 +78,7 @@ pub struct Simulation {
     config: SimulationConfig,
     lists: NodeLists,
     started: u32,
+    twins: Vec<Twin>,
     /// By position: number of starts.
     starts: Vec<u32>,
     scenario: Scenario,
@@ -114,7 +115,9 @@ impl Simulation {
         recorder: Recorder,
         mut sink: impl FnMut(Report) + 'static,
     ) -> Result<Simulation, ListError> {
-        let nodes = (SocketAddrV4::new(address(1), config.port), config.instances);
+        let twins = config.scenario.faults.as_ref().map_or(Vec::new(), |plan| plan.twins().to_vec());
+        let faulty: Vec<u32> = twins.iter().flat_map(|pair| [pair.node, pair.twin]).collect();
+        let nodes = (SocketAddrV4::new(address(1), config.port), config.instances - twins.len() as u32);
         let reference = format!("sim-{}", config.seed);
         let lists =
             NodeLists::consecutive(reference, nodes, config.list_type, config.list_size, config.seed)?
@@ -122,6 +125,7 @@ impl Simulation {
                 .with_start(EPOCH);
         let recorder = Rc::new(RefCell::new(recorder));
         let mut driver = VirtualDriver::new(config.seed, &config.network);
+        driver.twins.clone_from(&twins);
         driver.reserve_sockets(config.instances as usize);
         if !config.alone {
             for position in 1..=config.instances {
@@ -138,8 +142,9 @@ impl Simulation {
         let violating = violated.clone();
         let has_history = Rc::new(Cell::new(false));
         let adding = has_history.clone();
+        let unchecked = faulty.clone();
         let reported = Box::new(move |report: Report| {
-            if report.instance() == Some(ETCD_INSTANCE) {
+            if report.instance() == Some(ETCD_INSTANCE) || is_own_check(&report, &unchecked) {
                 return;
             }
             if let Report::Check { check, .. } = &report {
@@ -154,6 +159,7 @@ impl Simulation {
         });
         let worker_config = WorkerConfig { slice: config.slice };
         let mut worker = Worker::new(Box::new(driver), worker_config, reported);
+        worker.leave_out_of_checks(faulty);
         worker.set_resume_cost(config.resume_cost);
         worker.totals().judge_after.set(config.judge_after);
         if config.instances > config.share_state_beyond {
@@ -167,6 +173,7 @@ impl Simulation {
             config,
             lists,
             started: 0,
+            twins,
             scenario,
             live_lists: None,
             applied: BTreeMap::new(),
@@ -411,6 +418,13 @@ impl Simulation {
     pub fn finish(&mut self) -> io::Result<()> {
         self.recorder.borrow_mut().finish()
     }
+}
+
+/// Whether a report is a violation or an operation of one of these instances. A global check is about the others.
+fn is_own_check(report: &Report, instances: &[u32]) -> bool {
+    let Report::Check { instance, check, .. } = report else { return false };
+    instances.contains(instance)
+        && matches!(**check, CheckReport::Violated { global: false, .. } | CheckReport::Operation { .. })
 }
 
 /// Records a report.

@@ -119,6 +119,16 @@ impl Scenario {
         self.faults.as_ref().map(|(_, script)| script)
     }
 
+    /// Number of twins that the faults add to a run of `nodes` nodes.
+    pub fn twins(&self, nodes: u32) -> Result<u32, Failure> {
+        let Some((path, script)) = &self.faults else { return Ok(0) };
+        if self.churn.is_some() && script.twin_count() > 0 {
+            return Err(Failure::Usage(format!("{}: twins are not available with churn", path.display())));
+        }
+        let twins = script.twins(nodes).map_err(|error| Failure::Source { path: path.clone(), error })?;
+        Ok(twins.len() as u32)
+    }
+
     /// Replaces the faults. Messages name `path` as their file.
     pub fn with_faults(self, path: PathBuf, script: Script) -> Scenario {
         Scenario { faults: Some((path, script)), ..self }

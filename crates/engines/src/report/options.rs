@@ -35,7 +35,10 @@ pub struct Options {
     pub app: PathBuf,
     /// The file name of the program without its extension.
     pub name: String,
+    /// Number of instances, twins included.
     pub instances: u32,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub twins: u32,
     /// Port of the first instance.
     pub first_port: u16,
     pub list_type: ListType,
@@ -101,6 +104,10 @@ pub struct Simulated {
     pub schedule: Option<PathBuf>,
 }
 
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
 impl Options {
     /// Builds a command line from the options that `run` and `sim` share, and from `own` ones.
     pub fn words(&self, command: &str, own: Vec<(&str, String)>) -> Vec<String> {
@@ -113,7 +120,7 @@ impl Options {
                     option("-n", instances.to_string());
                 }
             }
-            None => option("-n", self.instances.to_string()),
+            None => option("-n", (self.instances - self.twins).to_string()),
         }
         if let Some(seed) = self.churn_seed {
             option("--churn-seed", seed.to_string());

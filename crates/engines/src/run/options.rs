@@ -19,6 +19,7 @@ impl Options {
         check_only(args.output.only.as_ref(), instances)?;
         let name = args.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
+            twins: 0,
             version: env!("CARGO_PKG_VERSION"),
             command_line: Vec::new(),
             working_directory: std::env::current_dir().ok(),

@@ -49,7 +49,9 @@ impl Options {
             run_seed: seed,
             initial,
         })?;
-        let instances = loaded.churn.as_ref().map_or(world.instances, |churn| churn.trace.nodes());
+        let nodes = loaded.churn.as_ref().map_or(world.instances, |churn| churn.trace.nodes());
+        let twins = loaded.twins(nodes)?;
+        let instances = nodes + twins;
         check_only(args.output.only.as_ref(), instances)?;
         loaded.fault_plan(instances, seed)?;
         let shares_state =
@@ -65,6 +67,7 @@ impl Options {
         }
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
+            twins,
             version: env!("CARGO_PKG_VERSION"),
             command_line: Vec::new(),
             working_directory: std::env::current_dir().ok(),
@@ -168,6 +171,11 @@ pub fn configuration(
 ) -> Result<SimulationConfig, Failure> {
     let simulated = options.simulation.as_ref().expect("options of a simulated run");
     let faults = scenario.fault_plan(options.instances, options.seed)?;
+    if faults.as_ref().map_or(0, |plan| plan.twins().len()) != options.twins as usize {
+        return Err(Failure::Usage(
+            "twins cannot be added to a run: give them to `splay sim --faults`".into(),
+        ));
+    }
     let schedule = simulated.schedule.as_deref().map(schedule).transpose()?;
     let modes = if options.sandbox {
         let folder = |instance| files.create(instance);

@@ -101,6 +101,8 @@ pub enum Fault<S = NodeSet> {
     SlowDisk(S, Duration),
     /// Nodes run this Lua code in a new thread.
     Call(S, String),
+    /// Each node has a second instance with its identity. A plan adds the numbers of these instances.
+    Twin(S, Vec<u32>),
     /// A fault of packets affects only datagrams of `splay.messages` with this kind.
     OfKind(Box<Fault<S>>, String),
 }
@@ -172,6 +174,7 @@ impl<S> Fault<S> {
             Fault::WriteErrors(..) => "write errors",
             Fault::SlowDisk(..) => "slow disk",
             Fault::Call(..) => "call",
+            Fault::Twin(..) => "twin",
             Fault::OfKind(fault, _) => fault.name(),
         }
     }
@@ -234,6 +237,7 @@ impl<S> Fault<S> {
             | Fault::ReadErrors(nodes, _)
             | Fault::WriteErrors(nodes, _)
             | Fault::Call(nodes, _)
+            | Fault::Twin(nodes, _)
             | Fault::SlowDisk(nodes, _) => vec![nodes],
         }
     }
@@ -272,6 +276,7 @@ impl<S> Fault<S> {
             Fault::WriteErrors(nodes, share) => Fault::WriteErrors(map(nodes)?, *share),
             Fault::SlowDisk(nodes, by) => Fault::SlowDisk(map(nodes)?, *by),
             Fault::Call(nodes, code) => Fault::Call(map(nodes)?, code.clone()),
+            Fault::Twin(nodes, twins) => Fault::Twin(map(nodes)?, twins.clone()),
         })
     }
 }
@@ -391,6 +396,10 @@ impl<S: fmt::Display + PartialEq> fmt::Display for Fault<S> {
             | Fault::NoSockets(nodes)
             | Fault::FullDisk(nodes) => write!(f, "{name} of {nodes}"),
             Fault::Pause(nodes) => write!(f, "{name} {nodes}"),
+            Fault::Twin(nodes, twins) if twins.is_empty() => write!(f, "{name} {nodes}"),
+            Fault::Twin(nodes, twins) => {
+                write!(f, "{name} {nodes} as {}", NodeSet::numbers(twins.iter().copied()))
+            }
             Fault::OfKind(fault, kind) => write!(f, "{fault} only {kind}"),
             Fault::Call(nodes, code) => write!(f, "{name} `{code}` on {nodes}"),
             Fault::Crash { nodes, mode, keeps_files } | Fault::Restart { nodes, mode, keeps_files } => {

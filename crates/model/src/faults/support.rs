@@ -17,6 +17,7 @@ impl<S> Fault<S> {
                 Some("only `splay sim` can do it; in a run the system accepts connections")
             }
             Fault::SlowNames(..) => Some("only `splay sim` can do it; in a run the system resolves names"),
+            Fault::Twin(..) => Some("only `splay sim` can give two instances one address"),
             Fault::SlowDisk(..) => Some("only `splay sim` can do it; a run uses real disks"),
             Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..) if !sandbox => Some(FILES),
             Fault::Crash { keeps_files: false, .. } | Fault::Restart { keeps_files: false, .. }

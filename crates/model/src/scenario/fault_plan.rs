@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::Twin;
 use crate::faults::{Fault, NodeSet};
 use crate::script::{FaultRule, NodeAmount, NodeSelector, Script, SourceError, SourceSpan};
 use crate::seed::SplitMix64;
@@ -63,6 +64,7 @@ enum PlanStep {
 pub struct FaultPlan {
     rules: Vec<FaultRule>,
     groups: BTreeMap<String, NodeSet>,
+    twins: Vec<Twin>,
     occurrences: Vec<Occurrence>,
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
@@ -77,6 +79,7 @@ impl FaultPlan {
         FaultPlan {
             rules: Vec::new(),
             groups: BTreeMap::new(),
+            twins: Vec::new(),
             occurrences: Vec::new(),
             steps: Vec::new(),
             next: 0,
@@ -86,10 +89,11 @@ impl FaultPlan {
         }
     }
 
-    /// Plans the faults of a script for a run of `population` nodes. `seed` replaces the script's seed.
+    /// Plans the faults of a script for a run of `population` instances, twins included. `seed` replaces the script's seed.
     pub fn new(script: &Script, population: u32, seed: Option<u64>) -> Result<FaultPlan, SourceError> {
         let seed = seed.or(script.seed).unwrap_or(DEFAULT_SEED);
         let mut plan = FaultPlan { rules: script.faults.clone(), ..FaultPlan::empty(population, seed) };
+        plan.twins = script.twins(population.saturating_sub(script.twin_count()))?;
         let all: Vec<u32> = (1..=population).collect();
         for (index, group) in script.groups.iter().enumerate() {
             plan.check(&group.nodes, &group.span)?;
@@ -203,6 +207,11 @@ impl FaultPlan {
         }
     }
 
+    /// The nodes that have a second instance.
+    pub fn twins(&self) -> &[Twin] {
+        &self.twins
+    }
+
     /// Seed of the random choices.
     pub fn seed(&self) -> u64 {
         self.seed
@@ -287,7 +296,11 @@ impl FaultPlan {
         let rest = || NodeSet::Numbers((1..=self.population).filter(|node| !taken.contains(node)).collect());
         let mut drawn = drawn.into_iter().map(|nodes| nodes.unwrap_or_else(rest));
         let chosen = fault.try_map(|_| drawn.next().ok_or(()));
-        chosen.expect("every set of a fault is mapped in the order of `targets`")
+        let mut chosen = chosen.expect("every set of a fault is mapped in the order of `targets`");
+        if let Fault::Twin(nodes, twins) = &mut chosen {
+            twins.extend(self.twins.iter().filter(|pair| nodes.contains(pair.node)).map(|pair| pair.twin));
+        }
+        chosen
     }
 
     /// Chooses the nodes of a selector other than `rest`. Random nodes come from `from`.

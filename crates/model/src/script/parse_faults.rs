@@ -10,7 +10,7 @@ use crate::quantity::rate;
 
 /// First words of faults, for messages.
 const FAULTS: &str = "partition, drop, loss, delay, jitter, duplicate, reorder, corrupt, bandwidth, refuse, \
-                      reset, full, no, slow, pause, crash, restart, clock, read, write, call";
+                      reset, full, no, slow, pause, crash, restart, clock, read, write, call, twin";
 
 /// Words that cannot name a group.
 const RESERVED: [&str; 6] = ["all", "rest", "node", "and", "to", "from"];
@@ -73,6 +73,13 @@ impl Cursor<'_> {
         let span = SourceSpan { to, ..self.span(from) };
         let before_step = if before_step.is_some() { before_step } else { self.before_step()? };
         let rule = FaultRule { when, repeat, fault, before_step, span };
+        if let Fault::Twin(nodes, _) = &rule.fault
+            && !(when == RuleTime::At(Duration::ZERO) && matches!(nodes, NodeSelector::Numbers(_)))
+        {
+            return Err(
+                self.error(from, "a twin lasts for the whole run, and needs numbers: `at 0s twin {1}`")
+            );
+        }
         match before_step.and_then(|_| unfit_for_step(&rule)) {
             Some(needed) => Err(self.error(from, format!("`before step` needs {needed}"))),
             None => Ok(Some(rule)),
@@ -188,6 +195,8 @@ impl Cursor<'_> {
             Fault::Reset(self.between()?)
         } else if self.keyword(&["pause"]) {
             Fault::Pause(self.set()?)
+        } else if self.keyword(&["twin"]) {
+            Fault::Twin(self.set()?, Vec::new())
         } else if self.keyword(&["crash"]) {
             let (nodes, mode, keeps_files) = self.crash_target()?;
             Fault::Crash { nodes, mode, keeps_files }

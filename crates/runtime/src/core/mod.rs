@@ -4,6 +4,7 @@ mod base;
 mod base64;
 mod benc;
 pub(crate) mod check;
+mod cpu;
 mod crypto;
 mod data_bits;
 mod dht;
@@ -23,6 +24,7 @@ mod native_library;
 pub(crate) mod rpc;
 pub mod sandbox;
 mod shared_state;
+mod signatures;
 pub mod socket;
 
 use mlua::ffi;
@@ -43,6 +45,7 @@ pub(crate) static MODULES: &[NativeModule] = &[
     base64::MODULE,
     benc::MODULE,
     check::MODULE,
+    cpu::MODULE,
     crypto::MODULE,
     crypto::MD5_MODULE,
     data_bits::MODULE,
@@ -62,6 +65,7 @@ pub(crate) static MODULES: &[NativeModule] = &[
     rpc::OBSERVER,
     sandbox::MODULE,
     shared_state::MODULE,
+    signatures::MODULE,
     socket::MODULE,
     socket::tls::MODULE,
 ];

@@ -41,6 +41,8 @@ pub struct WorkerTotals {
     pub has_checks: Cell<bool>,
     /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
     pub judge_after: Cell<Option<Duration>>,
+    /// Some instance has called `cpu.spend`.
+    pub spends: Cell<bool>,
     /// Instances announce their steps to the driver.
     pub follows_steps: Cell<bool>,
     /// Traffic and calls, which other OS threads read.

@@ -34,10 +34,10 @@ impl Worker {
         self.running = slot;
     }
 
-    /// Whether an instance is suspended or has used up its CPU share.
+    /// Whether an instance is suspended, works, or has used up its CPU share.
     pub(super) fn is_paused(&self, slot: u32) -> bool {
         let entry = &self.slots[slot as usize];
-        entry.suspended || entry.share().is_some_and(|share| share.paused_until() > self.since)
+        entry.suspended || entry.rests_until().is_some_and(|until| until > self.since)
     }
 
     /// Keeps a real network from reporting readable sockets of a suspended instance continuously.
@@ -97,6 +97,7 @@ impl Worker {
         }
         self.activity.begin(entry.number);
         if let Some(throttle) = &mut entry.throttle {
+            instance.finish_work(self.since);
             throttle.deferred_wakes.drain(..).for_each(|wake| _ = instance.wake(self.since, wake));
         }
         let mut next = instance.run_pass(self.since);
@@ -111,27 +112,34 @@ impl Worker {
             let busy_until = entry.throttle().busy_until.max(self.since) + spent;
             entry.throttle().busy_until = busy_until;
             self.driver.borrow_mut().pause(Owner(slot), busy_until);
-            next = match next {
-                NextRun::Ready => NextRun::At(busy_until),
-                NextRun::At(deadline) => NextRun::At(deadline.max(busy_until)),
-                other => other,
-            };
+            next = not_before(next, busy_until);
         }
         self.charge_share(slot, meter);
-        let entry = &mut self.slots[slot as usize];
-        if let Some(share) = entry.share().filter(|share| share.paused_until() > self.since) {
-            next = match next {
-                NextRun::Ready => NextRun::At(share.paused_until()),
-                NextRun::At(deadline) => NextRun::At(deadline.max(share.paused_until())),
-                other => other,
-            };
+        if let Some(share) =
+            self.slots[slot as usize].share().filter(|share| share.paused_until() > self.since)
+        {
+            next = not_before(next, share.paused_until());
         }
         self.schedule(slot, next);
+    }
+
+    /// Delays the next run of an instance until its processor has done the present work of `cpu.spend`.
+    #[cold]
+    fn after_work(&mut self, slot: u32, next: NextRun) -> NextRun {
+        let entry = &mut self.slots[slot as usize];
+        let Some(end) = entry.instance.as_ref().and_then(Instance::works_until) else {
+            entry.throttle.iter_mut().for_each(|throttle| throttle.works_until = Duration::ZERO);
+            return next;
+        };
+        entry.throttle().works_until = end;
+        self.driver.borrow_mut().pause(Owner(slot), end);
+        not_before(next, end)
     }
 
     /// Schedules the next run of an instance.
     #[inline]
     pub(super) fn schedule(&mut self, slot: u32, next: NextRun) {
+        let next = if self.totals.spends.get() { self.after_work(slot, next) } else { next };
         let entry = &mut self.slots[slot as usize];
         match next {
             NextRun::Ready => self.queue(slot),
@@ -143,6 +151,14 @@ impl Worker {
             }
             NextRun::Ended(reason) => self.close(slot, reason),
         }
+    }
+}
+
+fn not_before(next: NextRun, time: Duration) -> NextRun {
+    match next {
+        NextRun::Ready => NextRun::At(time),
+        NextRun::At(deadline) => NextRun::At(deadline.max(time)),
+        other => other,
     }
 }
 

@@ -20,9 +20,22 @@ pub(super) struct ExposedStates {
     states: BTreeMap<InstanceNumber, ExposedState>,
     /// Slots that have run, started or ended since the last check.
     stale: Vec<u32>,
+    /// Instances that global checks and observers do not see.
+    left_out: Vec<InstanceNumber>,
+}
+
+impl ExposedStates {
+    fn shows(&self, instance: InstanceNumber) -> bool {
+        instance != ETCD_INSTANCE && !self.left_out.contains(&instance)
+    }
 }
 
 impl Worker {
+    /// Hides instances from global checks and observers.
+    pub fn leave_out_of_checks(&mut self, instances: Vec<InstanceNumber>) {
+        self.exposed.left_out = instances;
+    }
+
     /// Notes that an instance may expose another state.
     #[inline]
     pub(super) fn expose_again(&mut self, slot: u32) {
@@ -86,7 +99,7 @@ impl Worker {
             return;
         }
         for Observation { observer, thread, call, encode } in self.totals.observations.take() {
-            let live = self.slots.iter().filter(|slot| slot.number != ETCD_INSTANCE);
+            let live = self.slots.iter().filter(|slot| self.exposed.shows(slot.number));
             let answers =
                 live.filter_map(|slot| Some((slot.number, slot.instance.as_ref()?.observe(&call, encode))));
             let answers = answers.collect();
@@ -107,7 +120,7 @@ impl Worker {
         let mut changed = false;
         for slot in std::mem::take(&mut self.exposed.stale) {
             let slot = &self.slots[slot as usize];
-            if slot.number == ETCD_INSTANCE {
+            if !self.exposed.shows(slot.number) {
                 continue;
             }
             match slot.instance.as_ref() {

@@ -15,10 +15,11 @@ impl Worker {
             && !slot.has_costly_conditions
             && !slot.suspended
             && !slot.queued
-            && slot
-                .throttle
-                .as_ref()
-                .is_none_or(|throttle| throttle.share.is_none() && throttle.deferred_wakes.is_empty())
+            && slot.throttle.as_ref().is_none_or(|throttle| {
+                throttle.share.is_none()
+                    && throttle.works_until.is_zero()
+                    && throttle.deferred_wakes.is_empty()
+            })
     }
 
     #[inline]
@@ -27,9 +28,7 @@ impl Worker {
         if entry.queued || entry.instance.is_none() {
             return;
         }
-        if let Some(rests_until) =
-            entry.share().map(|share| share.paused_until()).filter(|until| *until > self.since)
-        {
+        if let Some(rests_until) = entry.rests_until().filter(|until| *until > self.since) {
             if entry.deadline > nanoseconds(rests_until) {
                 self.set_deadline(slot, rests_until);
             }

@@ -27,6 +27,8 @@ Examples:
       inject only these kinds of faults
   splay hunt chord -n 5 --seeds 5 --spare crash:1 --at-most pause:1
       never crash instance 1, and pause at most one instance in a run
+  splay hunt pbft -n 4 --twins 1 --seeds 5
+      make one of four replicas Byzantine
   echo 'at 5s crash node 2 for 3s' > crash.faults
   splay hunt chord -n 5 --seeds 5 --faults crash.faults
       inject the faults of a script, and vary the order of packets
@@ -92,6 +94,12 @@ pub struct HuntArgs {
     /// [default: see below; with --faults only the order of packets changes]
     #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',', help_heading = "Faults")]
     pub kinds: Vec<FaultKind>,
+    /// Make N instances Byzantine: each has a twin with its address and keys.
+    ///
+    /// The twins are the instances after the last one. Checks leave out both of a pair, and no verdict is taken.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "churn")]
+    #[arg(help_heading = "Faults")]
+    pub twins: Option<u32>,
     /// Exclude instances from all faults (1-3) or one kind (crash:1); repeatable.
     #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
     #[arg(hide_short_help = true)]

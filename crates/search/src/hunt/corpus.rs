@@ -30,7 +30,9 @@ impl Corpus {
         files.retain(|path| path.extension().is_some_and(|extension| extension == EXTENSION));
         files.sort();
         let mut cases = files.iter().map(|path| read(path, like)).collect::<Result<Vec<_>, _>>()?;
-        cases.retain(|case| case.instances <= like.instances);
+        cases.retain(|case| {
+            case.instances <= like.instances && case.script.twin_count() == like.script.twin_count()
+        });
         Ok(Corpus { folder: folder.to_owned(), cases })
     }
 

@@ -33,7 +33,10 @@ const ATTEMPTS: u32 = 8;
 /// Generates faults for runs of a fixed number of nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FaultGenerator {
+    /// Number of instances, twins included.
     pub nodes: u32,
+    /// Each twinned node and its twin.
+    pub twins: Vec<(u32, u32)>,
     /// End of the last fault.
     pub until: Duration,
     pub kinds: Vec<FaultKind>,
@@ -41,9 +44,19 @@ pub struct FaultGenerator {
 }
 
 impl FaultGenerator {
+    /// The generator for a run of `nodes` nodes and the twins of a script.
+    pub fn for_run(&self, nodes: u32, script: &Script) -> FaultGenerator {
+        let twins = script.twins(nodes).unwrap_or_default();
+        let twins: Vec<(u32, u32)> = twins.iter().map(|pair| (pair.node, pair.twin)).collect();
+        FaultGenerator { nodes: nodes + twins.len() as u32, twins, ..self.clone() }
+    }
+
     /// Adds random rules to a script.
     pub fn add_rules(&self, script: &Script, random: &mut SplitMix64) -> Script {
         let mut script = script.clone();
+        if !self.twins.is_empty() && self.kinds.contains(&FaultKind::Partition) {
+            self.add_phases(&mut script, random);
+        }
         let focus = round_to_millis(random.unit() * self.until.as_secs_f64());
         for _ in 0..1 + random.below(MAX_RULES) {
             let within = if random.below(2) == 0 { CLUSTER_SECONDS } else { f64::MAX };
@@ -71,7 +84,9 @@ impl FaultGenerator {
                 }
                 _ if rules > 0 => {
                     let rule = &mut script.faults[random.below(rules) as usize];
-                    (rule.when, rule.before_step) = (self.shift_time(rule.when, random), None);
+                    if !is_twin(&rule.fault) {
+                        (rule.when, rule.before_step) = (self.shift_time(rule.when, random), None);
+                    }
                 }
                 _ => self.add_rule(&mut script, Duration::ZERO, f64::MAX, random),
             }
@@ -82,11 +97,13 @@ impl FaultGenerator {
     /// Removes random rules from a script, and may add one rule in place of the removed ones.
     pub fn simplify(&self, script: &Script, random: &mut SplitMix64) -> Script {
         let mut script = script.clone();
+        let twins: Vec<FaultRule> = script.faults.extract_if(.., |rule| is_twin(&rule.fault)).collect();
         let kept = random.below(script.faults.len().max(1) as u32) as usize;
         let mut gone = None;
         while script.faults.len() > kept {
             gone = Some(script.faults.remove(random.below(script.faults.len() as u32) as usize));
         }
+        script.faults.splice(..0, twins);
         if let Some(gone) = gone.filter(|_| random.below(8) > 0)
             && let Some(rule) = self.replacement(&gone, random)
         {
@@ -179,6 +196,7 @@ impl FaultGenerator {
         let mode = [CrashMode::Killed, CrashMode::Killed, CrashMode::Silently, CrashMode::Gracefully]
             [random.below(4) as usize];
         match kind {
+            FaultKind::Partition if !self.twins.is_empty() && random.below(4) > 0 => self.split_twins(random),
             FaultKind::Partition => {
                 let side = 1 + random.below((self.nodes / 2).max(1));
                 let side: BTreeSet<u32> = (0..side).map(|_| node(random)).collect();
@@ -271,6 +289,10 @@ pub fn nodes_down(fault: &Fault<NodeSelector>) -> Vec<u32> {
     }
 }
 
+pub fn is_twin(fault: &Fault<NodeSelector>) -> bool {
+    matches!(fault, Fault::Twin(..))
+}
+
 /// Whether a fault changes only the order and number of packets. An application has to keep its deadlines
 /// under such a fault.
 pub fn only_reorders(fault: &Fault<NodeSelector>) -> bool {
@@ -290,7 +312,7 @@ mod tests {
         let kinds = FaultKind::value_variants().to_vec();
         for nodes in [1, 2, 5, 9] {
             let (until, limits) = (Duration::from_secs(30), FaultLimits::default());
-            let generator = FaultGenerator { nodes, until, kinds: kinds.clone(), limits };
+            let generator = FaultGenerator { nodes, twins: Vec::new(), until, kinds: kinds.clone(), limits };
             let mut random = SplitMix64::new(7);
             for _ in 0..200 {
                 let script = generator.add_rules(&Script::default(), &mut random);
@@ -311,7 +333,8 @@ mod tests {
     #[test]
     fn a_majority_stays() {
         let (until, limits) = (Duration::from_secs(30), FaultLimits::default());
-        let generator = FaultGenerator { nodes: 5, until, kinds: vec![FaultKind::Crash], limits };
+        let generator =
+            FaultGenerator { nodes: 5, twins: Vec::new(), until, kinds: vec![FaultKind::Crash], limits };
         let crash = |node: u32| Script::parse(&format!("from 1s to 9s crash {{{node}}}")).unwrap().faults;
         let two = [crash(1), crash(2)].concat();
         assert!(generator.keeps_majority(&two));
@@ -324,7 +347,8 @@ mod tests {
     #[test]
     fn the_rules_of_the_user_stay() {
         let (until, limits) = (Duration::from_secs(30), FaultLimits::default());
-        let generator = FaultGenerator { nodes: 5, until, kinds: REORDERING_KINDS.to_vec(), limits };
+        let generator =
+            FaultGenerator { nodes: 5, twins: Vec::new(), until, kinds: REORDERING_KINDS.to_vec(), limits };
         let own = Script::parse("at 5s partition 2\nfrom 1s to 9s every 2s for 1s pause 1\n").unwrap();
         let mut random = SplitMix64::new(1);
         let mut script = own.clone();

@@ -76,6 +76,10 @@ impl FromStr for MostNodes {
 }
 
 impl FaultLimits {
+    pub fn spares_from_all(&self, node: u32) -> bool {
+        self.spared.iter().any(|spared| spared.kind.is_none() && spared.nodes.contains(node))
+    }
+
     pub fn allow(&self, rules: &[FaultRule]) -> bool {
         let mut struck: BTreeMap<FaultKind, BTreeSet<u32>> = BTreeMap::new();
         for (kind, nodes) in rules.iter().filter_map(|rule| struck_nodes(&rule.fault)) {

@@ -19,6 +19,7 @@ mod runner;
 mod search;
 mod shrink;
 mod targets;
+mod twins;
 mod verdict;
 
 use std::process::{Command, ExitCode, Stdio};
@@ -49,6 +50,7 @@ use report::HuntReport;
 use search::{Search, SearchStats};
 use shrink::Shrinker;
 use targets::TargetedFault;
+use twins::TwinChoice;
 
 /// No run violated anything, because nothing was checked.
 pub const STATUS_UNCHECKED: u8 = 5;
@@ -110,13 +112,17 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         (kinds, _) => kinds.to_vec(),
     };
     let limits = FaultLimits { spared: args.spare.clone(), at_most: args.at_most.clone() };
-    let generator =
-        FaultGenerator { nodes: options.instances, until: args.time_limit * 3 / 5, kinds, limits };
+    let twins =
+        TwinChoice::new(args.twins.unwrap_or(0), options.instances, &limits).map_err(Failure::Usage)?;
+    let script = twins.first(&own.unwrap_or_default());
+    let has_twins = script.twin_count() > 0;
+    let until = args.time_limit * 3 / 5;
+    let generator = FaultGenerator { nodes: options.instances, twins: Vec::new(), until, kinds, limits };
     let start = TestCase {
         seed: options.seed,
         instances: options.instances,
         limit: args.time_limit,
-        script: own.unwrap_or_default(),
+        script,
         latency: None,
         targeted: Vec::new(),
     };
@@ -125,14 +131,16 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut pool = RunnerPool::start(args.jobs.map_or_else(cores, usize::from), generator, || {
         runner_command(args, &options)
     })?;
-    let judge_after = verdict::judge_after(&start, pool.generator.until);
+    // A verdict asks all nodes, and twins may lie. No run reaches this time.
+    let judge_after =
+        if has_twins { start.limit } else { verdict::judge_after(&start, pool.generator.until) };
     pool.judge_after = Some(judge_after);
     let first = first_run(&start, &mut pool, &interrupt)?;
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
     pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
-    pool.needs_verdict = verdict::is_judged(&program, &first, judge_after, start.limit);
-    pool.judge_after = pool.needs_verdict.then_some(judge_after);
+    pool.needs_verdict = !has_twins && verdict::is_judged(&program, &first, judge_after, start.limit);
+    pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
         assumptions::apply(&first.assumptions, &mut pool.generator)?;
     }
@@ -144,11 +152,12 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         start,
         user_faults,
         generator: &generator,
+        twins,
         runs,
         budget: args.budget,
         points: &first.points,
         varies_latency: args.world.network.has_default_latency(),
-        varies_size: !user_faults && options.churn.is_none(),
+        varies_size: !user_faults && !has_twins && options.churn.is_none(),
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
     };
     let failing = search.run(&mut pool, &mut stats, &control);
@@ -158,7 +167,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     }
     let mut report = HuntReport::new(args, &results, stats, pool.judge_after);
     if let Some(failing) = failing? {
-        let may_reduce_instances = options.churn.is_none();
+        let may_reduce_instances = options.churn.is_none() && !has_twins;
         let mut shrinker = Shrinker {
             pool: &mut pool,
             control: &control,
@@ -244,8 +253,15 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
         let message = format!("{}: the file of --churn decides which nodes join and leave", path.display());
         return Err(Failure::Usage(message));
     }
-    let instances = Options::simulated(&args.simulation())?.instances;
-    loaded.fault_plan(instances, args.world.seed)?;
+    let nodes = Options::simulated(&args.simulation())?.instances;
+    let twins = loaded.twins(nodes)?;
+    if twins > 0 && (args.twins.is_some() || args.world.scenario.churn.churn.is_some()) {
+        return Err(Failure::Usage(format!(
+            "{}: a script with twins excludes --twins and --churn",
+            path.display()
+        )));
+    }
+    loaded.fault_plan(nodes + twins, args.world.seed)?;
     Ok(loaded.faults().cloned())
 }
 

@@ -81,7 +81,7 @@ impl RunnerPool {
             latency: case.latency.map(str::to_owned),
             detailed,
             targeted: case.targeted.clone(),
-            generator: FaultGenerator { nodes: case.instances, ..self.generator.clone() },
+            generator: self.generator.for_run(case.instances, &case.script),
         };
         let runner = self.runs.iter().position(Option::is_none).expect("a runner is idle");
         self.processes.send(runner, &request);

@@ -51,8 +51,10 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     if let Some(latency) = &request.latency {
         sim.world.network = sim.world.network.with_latency(latency);
     }
-    let options = Options::simulated(&sim)?;
+    let mut options = Options::simulated(&sim)?;
     let scenario = with_faults(options::scenario(&options)?, &request)?;
+    options.twins = scenario.twins(options.instances)?;
+    options.instances += options.twins;
     let files = InstanceFolders::temporary("hunt", true)?;
     let config =
         options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;

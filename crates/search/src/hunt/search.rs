@@ -10,11 +10,12 @@ use splay_engines::report::check_results::VerdictState;
 use splay_model::script::Script;
 use splay_model::seed::SplitMix64;
 
-use super::generate::{FaultGenerator, active_periods, only_reorders};
+use super::generate::{FaultGenerator, active_periods, is_twin, only_reorders};
 use super::injection::PointKind;
 use super::messages::{FoundViolation, RunOutcome};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::targets::{TargetedFault, Targets};
+use super::twins::TwinChoice;
 use super::{SearchControl, TestCase, note};
 
 /// Number of runs after which a result influences the choice of new ones. It limits the useful number of
@@ -33,6 +34,7 @@ pub struct Search<'a> {
     /// Whether the user gave the faults with `--faults`.
     pub user_faults: bool,
     pub generator: &'a FaultGenerator,
+    pub twins: TwinChoice,
     /// Greatest number of runs.
     pub runs: u64,
     /// Real time after which no run begins.
@@ -160,14 +162,14 @@ impl Search<'_> {
             if self.varies_latency { LATENCIES[random.below(LATENCIES.len() as u32) as usize] } else { None };
         if corpus.cases.is_empty() || random.unit() >= MUTATION_FRACTION {
             let instances = self.cluster_size(random);
-            let generator = FaultGenerator { nodes: instances, ..self.generator.clone() };
-            let script = generator.add_rules(&first.script, random);
+            let script = self.twins.vary(&first.script, random);
+            let script = self.generator.for_run(instances, &script).add_rules(&script, random);
             return TestCase { seed, instances, script, latency, ..first.clone() };
         }
         // Prefer recent runs: they reached states that need more steps.
         let back = (random.unit().powi(2) * corpus.cases.len() as f64) as usize;
         let like = &corpus.cases[corpus.cases.len() - 1 - back];
-        let generator = FaultGenerator { nodes: like.instances, ..self.generator.clone() };
+        let generator = self.generator.for_run(like.instances, &like.script);
         let script = generator.mutate(&like.script, first.script.faults.len(), random);
         let seed = if random.below(3) == 0 { seed } else { like.seed };
         TestCase { seed, script, ..like.clone() }
@@ -264,7 +266,7 @@ pub fn smallest_cluster(instances: u32) -> u32 {
 pub fn counts_as_violation(found: &FoundViolation, script: &Script, user_faults: bool) -> bool {
     let Some(within) = found.within.filter(|_| !user_faults) else { return true };
     let since = found.at.saturating_sub(within);
-    let faults = script.faults.iter().filter(|rule| !only_reorders(&rule.fault));
+    let faults = script.faults.iter().filter(|rule| !only_reorders(&rule.fault) && !is_twin(&rule.fault));
     let mut times = faults.flat_map(active_periods);
     !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
 }

@@ -12,7 +12,7 @@ use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::SplitMix64;
 use splay_runtime::host::VERDICT;
 
-use super::generate::{FaultGenerator, listed_nodes, node_set};
+use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
 use super::messages::{FoundViolation, LostPacket, RunOutcome};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::{counts_as_violation, smallest_cluster};
@@ -109,13 +109,15 @@ impl Shrinker<'_> {
     /// because the injection point then comes at another time.
     fn target_alone(&mut self, case: TestCase, targeted: &[TargetedFault]) -> Result<TestCase, Failure> {
         let mut candidates = Vec::new();
+        let twins = case.script.faults.iter().filter(|rule| is_twin(&rule.fault)).cloned().collect();
+        let bare = Script { faults: twins, ..Script::default() };
         let mut targeted = targeted.to_vec();
         targeted.dedup();
         for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_POINTS) {
             candidates.extend(targeted.iter().rev().copied().map(|mut fault| {
                 fault.skip = skip;
                 let seed = case.seed.wrapping_add(skip.into());
-                TestCase { seed, latency, script: Script::default(), targeted: vec![fault], ..case.clone() }
+                TestCase { seed, latency, script: bare.clone(), targeted: vec![fault], ..case.clone() }
             }));
         }
         Ok(self.try_cases(case, candidates)?.0)
@@ -193,7 +195,7 @@ impl Shrinker<'_> {
             let limit = (case.limit * 3 / 2).min(max_limit);
             // A longer fault than the search allows can break the same check for another reason.
             let until = limit.min(self.generator.until);
-            let generator = FaultGenerator { nodes: case.instances, until, ..self.generator.clone() };
+            let generator = FaultGenerator { until, ..self.generator.for_run(case.instances, &case.script) };
             // Half of them keep the seed: they equal the run up to the first changed fault.
             let candidates = (0..BATCH_RUNS).map(|number| TestCase {
                 seed: case.seed.wrapping_add(u64::from(number % 2 * random.below(MAX_IDLE_RUNS))),
@@ -286,6 +288,9 @@ impl Shrinker<'_> {
             let without = |start: usize| {
                 let mut other = case.clone();
                 other.script.faults.drain(start..rules.min(start + size));
+                // Other rules may name a twin that is gone.
+                other.script =
+                    without_nodes_above(&other.script, other.instances + other.script.twin_count());
                 other
             };
             let candidates = (0..rules).step_by(size).map(without).collect();
@@ -332,7 +337,8 @@ impl Shrinker<'_> {
     fn isolate_messages(&mut self, case: TestCase) -> Result<TestCase, Failure> {
         let loses =
             |rule: &&FaultRule| matches!(rule.fault, Fault::Loss(..) | Fault::Drop(_) | Fault::Partition(_));
-        if !case.script.faults.iter().any(|rule| loses(&rule)) {
+        // The sides of two twins explain more than their lost messages.
+        if !case.script.faults.iter().any(|rule| loses(&rule)) || case.script.twin_count() > 0 {
             return Ok(case);
         }
         let Some(detail) = self.run_detailed(&case)?.and_then(|outcome| outcome.detail) else {
@@ -447,7 +453,7 @@ fn drop_rule(lost: &LostPacket) -> FaultRule {
 /// The script without nodes above `instances`.
 fn without_nodes_above(script: &Script, instances: u32) -> Script {
     let keep = |set: &NodeSelector| match set {
-        NodeSelector::Numbers(_) => {
+        NodeSelector::Numbers(ranges) if ranges.iter().any(|(_, last)| *last > instances) => {
             let left: Vec<u32> = listed_nodes(set).into_iter().filter(|&node| node <= instances).collect();
             if left.is_empty() { Err(()) } else { Ok(node_set(left)) }
         }

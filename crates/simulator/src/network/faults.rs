@@ -45,6 +45,12 @@ impl Network {
         Ok(id)
     }
 
+    /// Whether a fault drops all packets between two nodes, in either direction.
+    pub(crate) fn is_cut_between(&self, one: u32, other: u32) -> bool {
+        let mut faults = self.model.iter().flat_map(|model| model.faults());
+        faults.any(|fault| fault.cuts(one, other) || fault.cuts(other, one))
+    }
+
     /// Ends a fault. Unknown and ended faults are ignored.
     pub fn end_fault(&mut self, id: FaultId) {
         match self.model.as_mut().and_then(|model| model.end_fault(id)) {

@@ -43,7 +43,7 @@ pub struct SimulationConfig {
     pub program: Arc<Program>,
     /// `arg[1]`, `arg[2]`, ...
     pub arguments: Vec<String>,
-    /// Number of instances.
+    /// Number of instances, with the twins of the scenario.
     pub instances: u32,
     /// Port of every instance (`job.me.port`). Each has an address of its own, see [`address`].
     pub port: u16,

@@ -107,10 +107,8 @@ impl ScenarioEngine for Simulation {
         let starts = &mut self.starts[position as usize - 1];
         let seed = self.config.seed.wrapping_add(u64::from(*starts) << 32);
         *starts += 1;
-        let job = match &self.live_lists {
-            Some(lists) => lists.job(position),
-            None => self.lists.job(position),
-        };
+        let node = self.twins.iter().find(|pair| pair.twin == position).map_or(position, |pair| pair.node);
+        let job = self.live_lists.as_ref().unwrap_or(&self.lists).job(node);
         let owner = self.worker.next_owner();
         self.driver(|driver| driver.set_disk(owner, position));
         if !self.config.alone {

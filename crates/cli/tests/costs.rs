@@ -1,0 +1,132 @@
+//! Tests `splay.cpu`, `splay.signatures` and `splay.load` in simulations and on real sockets.
+
+use crate::support::{Outcome, Workspace, without_prefix};
+
+fn simulate(source: &str, words: &[&str]) -> (Workspace, Vec<String>) {
+    let workspace = Workspace::with(source);
+    let outcome = Outcome::of(workspace.splay(&[&["sim", "app.lua"], words].concat())).ended(0);
+    let lines = outcome.lines().iter().map(|line| (*line).to_owned()).collect();
+    (workspace, lines)
+}
+
+const WORK: &str = r#"
+require "splay.base"
+local cpu, messages = require "splay.cpu", require "splay.messages"
+local began = misc.time()
+local function tell(what) print(("%s %.2f"):format(what, misc.time() - began)) end
+function messages.on.ping() tell("message") end
+events.run(function()
+  if job.position == 2 then messages.send(job.nodes[1], "ping") return events.exit() end
+  for piece = 1, 2 do events.thread(function() cpu.spend(0.1) tell("piece" .. piece) end) end
+  events.sleep(0.15)
+  tell("timer")
+  events.sleep(1)
+  events.exit()
+end)"#;
+
+#[test]
+fn timers_and_messages_wait_for_the_processor() {
+    let (workspace, mut lines) = simulate(WORK, &["-n", "2"]);
+    lines.sort();
+    assert_eq!(lines, ["message 0.10", "piece1 0.10", "piece2 0.20", "timer 0.20"]);
+    assert_eq!(workspace.summary()["instances"][0]["cpu_seconds"], 0.2);
+}
+
+#[test]
+fn work_on_real_sockets_holds_up_its_own_instance_alone() {
+    let source = r#"
+        require "splay.base"
+        events.run(function()
+          events.sleep(0.2)
+          local began = misc.time()
+          if job.position == 1 then events.thread(function() require "splay.cpu".spend(3) end) end
+          events.sleep(0.05)
+          print(misc.time() - began > 2.9)
+        end)"#;
+    let outcome = Workspace::with(source).run(2, &["--workers", "1"]).ended(0);
+    let lines: Vec<_> = outcome.out.lines().map(without_prefix).collect();
+    assert_eq!(lines, [(2, "false"), (1, "true")]);
+}
+
+/// A queue with Poisson arrivals and a constant time of service, M/D/1. Its mean latency is s (1 + u / (2 (1 - u))).
+#[test]
+fn an_open_loop_has_the_latency_of_queueing_theory() {
+    let source = r#"
+        require "splay.base"
+        local cpu, load = require "splay.cpu", require "splay.load"
+        events.run(function()
+          load.open { rate = 700, warm_up = 5, request = function() cpu.spend(0.001) end }
+        end)"#;
+    let (workspace, _) = simulate(source, &["--for", "65s"]);
+    let (latencies, rates) = (samples(&workspace, "latency"), samples(&workspace, "throughput"));
+    let expected = 0.001 * (1.0 + 0.7 / (2.0 * 0.3));
+    // The means of 42,000 correlated samples spread by about 2 %.
+    assert!((mean(&latencies) / expected - 1.0).abs() < 0.06, "{}", mean(&latencies));
+    assert!((latencies.len() as f64 / 42_000.0 - 1.0).abs() < 0.02, "{}", latencies.len());
+    assert!((mean(&rates) / 700.0 - 1.0).abs() < 0.02, "{rates:?}");
+}
+
+#[test]
+fn a_closed_loop_follows_littles_law() {
+    let source = r#"
+        require "splay.base"
+        local cpu, load = require "splay.cpu", require "splay.load"
+        events.run(function()
+          load.closed { clients = 8, think = 0.003, warm_up = 1, request = function(_, number)
+            cpu.spend(0.001)
+            return number % 5 > 0
+          end }
+        end)"#;
+    let (workspace, _) = simulate(source, &["--for", "11s"]);
+    let (latencies, failed) = (samples(&workspace, "latency"), samples(&workspace, "failed"));
+    // The processor is saturated: 8 clients / 1,000 requests a second, less the time to think.
+    assert!((mean(&latencies) - 0.005).abs() < 1e-5, "{}", mean(&latencies));
+    assert!(latencies.len().abs_diff(8000) <= 8 && failed.len().abs_diff(2000) <= 8, "{}", failed.len());
+}
+
+fn samples(workspace: &Workspace, name: &str) -> Vec<f64> {
+    let table = workspace.result("samples.csv");
+    let mut rows = table.lines().map(|row| row.split(',').collect::<Vec<_>>());
+    let header = rows.next().unwrap();
+    let column = header.iter().position(|title| *title == "value").unwrap();
+    rows.filter(|row| row.contains(&name)).map(|row| row[column].parse().unwrap()).collect()
+}
+
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len() as f64
+}
+
+const SIGNED: &str = r#"
+require "splay.base"
+local messages, signatures = require "splay.messages", require "splay.signatures"
+function messages.on.signed(sender, value, signature)
+  local function verify(node, other) return tostring(signatures.verify(node, other or value, signature)) end
+  print(#signature, verify(sender), verify(2), verify(job.nodes[2]), "/", verify(1), verify(3), verify(2, { 8 }))
+  events.exit()
+end
+events.run(function()
+  if job.position == 1 then return end
+  events.sleep(0.5)
+  local value = { 7, digest = "d", leader = messages.me() }
+  messages.send(job.nodes[1], "signed", value, signatures.sign(value))
+  events.exit()
+end)"#;
+
+#[test]
+fn a_signature_fits_only_its_node_and_value() {
+    let expected = ["64\ttrue\ttrue\ttrue\t/\tfalse\tfalse\tfalse"];
+    assert_eq!(simulate(SIGNED, &["-n", "2"]).1, expected);
+    assert_eq!(Workspace::with(SIGNED).run(2, &["--sandbox"]).ended(0).lines(), expected);
+}
+
+#[test]
+fn a_simulation_charges_for_signatures() {
+    let source = r#"
+        require "splay.base"
+        local signatures = require "splay.signatures"
+        local began = misc.time()
+        signatures.set_costs { sign = 0.25, verify = 0.5 }
+        signatures.verify(1, "x", signatures.sign("x"))
+        print(misc.time() - began)"#;
+    assert_eq!(simulate(source, &[]).1, ["0.75"]);
+}

@@ -1,0 +1,30 @@
+//! `splay.cpu_core`: lets a thread wait for work of its instance's processor.
+
+use std::time::Duration;
+
+use super::function_table;
+use super::socket::Sleep;
+use crate::native;
+use crate::vm::{NativeModule, Return};
+
+pub const MODULE: NativeModule =
+    NativeModule { name: "splay.cpu_core", open: |_, stack| function_table(stack, &[(c"spend", spend)]) };
+
+/// Longest piece of work. A greater number is likely to be in another unit.
+const MAX_SECONDS: f64 = 3600.0;
+
+native! {
+    /// `spend(seconds)`
+    fn spend(cx, stack) {
+        let seconds = stack.check_number(1)?;
+        if !(0.0..=MAX_SECONDS).contains(&seconds) {
+            return Err(format!("work takes 0 to {MAX_SECONDS} seconds, not {seconds}").into());
+        }
+        if seconds == 0.0 {
+            return Ok(Return::Values(0));
+        }
+        cx.waiter()?;
+        let end = cx.spend(Duration::from_secs_f64(seconds));
+        cx.suspend(Box::new(Sleep), Some(end))
+    }
+}

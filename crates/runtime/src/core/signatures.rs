@@ -1,0 +1,106 @@
+//! `splay.signatures_core`: signatures with keys that follow from the job's seed and the node's position.
+
+use std::net::SocketAddr;
+
+use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use sha2::{Digest, Sha256, Sha512};
+use splay_model::Job;
+
+use super::function_table;
+use crate::codec::message::encode_value;
+use crate::native;
+use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
+
+pub const MODULE: NativeModule = NativeModule {
+    name: "splay.signatures_core",
+    open: |_, stack| {
+        function_table(stack, &[(c"sign", sign), (c"verify", verify), (c"is_simulated", is_simulated)])
+    },
+};
+
+/// Key pairs by position. Deriving one takes as long as signing.
+#[derive(Default)]
+struct KeyPairs(std::cell::RefCell<rustc_hash::FxHashMap<u32, Ed25519KeyPair>>);
+
+fn private_key(job: &Job, position: u32) -> [u8; 32] {
+    let key = Sha256::new_with_prefix("splay.signatures").chain_update(job.lists.seed().to_be_bytes());
+    key.chain_update(position.to_be_bytes()).finalize().into()
+}
+
+fn with_key_pair<T>(cx: &Ctx, job: &Job, position: u32, apply: impl FnOnce(&Ed25519KeyPair) -> T) -> T {
+    let derive =
+        || Ed25519KeyPair::from_seed_unchecked(&private_key(job, position)).expect("it has 32 bytes");
+    apply(cx.extension::<KeyPairs>().0.borrow_mut().entry(position).or_insert_with(derive))
+}
+
+/// The signature of a simulation: a keyed hash of the size of an Ed25519 signature.
+fn stand_in(job: &Job, position: u32, message: &[u8]) -> [u8; 64] {
+    Sha512::new_with_prefix(private_key(job, position)).chain_update(message).finalize().into()
+}
+
+fn job(cx: &Ctx) -> Result<&Job, &'static str> {
+    cx.job.as_ref().ok_or("signatures need a job: start the program with `splay run` or `splay sim`")
+}
+
+fn encoded(stack: Stack, index: i32) -> Result<Vec<u8>, String> {
+    let mut message = Vec::new();
+    encode_value(stack, index, &mut message)
+        .map_err(|error| format!("the value has no signature: {error}"))?;
+    Ok(message)
+}
+
+/// The position of the first argument, which is a position, a node value or a table with `ip` and `port`.
+fn signer(job: &Job, stack: Stack) -> Option<u32> {
+    if stack.kind(1) == LuaType::Number {
+        let is_position = |number: &f64| number.fract() == 0.0 && (1.0..=job.total().into()).contains(number);
+        return stack.number(1).filter(is_position).map(|number| number as u32);
+    }
+    if !stack.has_node_fields(1) {
+        return None;
+    }
+    stack.field(1, c"ip");
+    stack.field(1, c"port");
+    let (ip, port) =
+        (String::from_utf8_lossy(stack.bytes(-2)?), u16::try_from(stack.number(-1)? as i64).ok()?);
+    match ip.parse() {
+        Ok(ip) => job.lists.position(SocketAddr::new(ip, port)),
+        Err(_) => (1..=job.total()).find(|position| {
+            let node = job.lists.node(*position);
+            node.ip == ip && node.port == port
+        }),
+    }
+}
+
+native! {
+    /// `sign(value) -> signature`
+    fn sign(cx, stack) {
+        let (job, message) = (job(cx)?, encoded(stack, 1)?);
+        if cx.driver().is_virtual() {
+            stack.push_bytes(&stand_in(job, job.position, &message));
+        } else {
+            stack.push_bytes(with_key_pair(cx, job, job.position, |pair| pair.sign(&message)).as_ref());
+        }
+        Ok(Return::Values(1))
+    }
+
+    /// `verify(node, value, signature) -> boolean`
+    fn verify(cx, stack) {
+        let (job, message) = (job(cx)?, encoded(stack, 2)?);
+        let signature = stack.bytes(3).unwrap_or_default();
+        let is_valid = signer(job, stack).is_some_and(|position| {
+            if cx.driver().is_virtual() {
+                return stand_in(job, position, &message) == signature;
+            }
+            let key = with_key_pair(cx, job, position, |pair| *pair.public_key());
+            UnparsedPublicKey::new(&ED25519, key).verify(&message, signature).is_ok()
+        });
+        stack.push_bool(is_valid);
+        Ok(Return::Values(1))
+    }
+
+    /// `is_simulated() -> boolean`
+    fn is_simulated(cx, stack) {
+        stack.push_bool(cx.driver().is_virtual());
+        Ok(Return::Values(1))
+    }
+}

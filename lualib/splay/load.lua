@@ -1,0 +1,129 @@
+--- Clients that load a service, in a closed or an open loop, and measure it.
+---
+--- ```lua
+--- local load = require "splay.load"
+--- local clients = load.closed { clients = 4, request = function() events.sleep(0.01) end }
+--- events.sleep(0.05)
+--- clients.stop()
+--- ```
+---
+--- After the warm-up, each request that ends gives a sample of `splay.measure`: `latency` in
+--- seconds, or `failed` if the request returned false. `throughput` is the number of successful
+--- requests of this instance in each second. In an experiment, `latency.rate` is the throughput of
+--- all instances.
+---
+--- Since: 0.3
+local events, measure, misc = require "splay.events", require "splay.measure", require "splay.misc"
+
+local M = {}
+
+---@class splay.load.clients
+---@field stop fun() begins no further request, and ends the measurement
+
+local function is_time(value) return type(value) == "number" and value >= 0 end
+
+local FIELDS = {
+  request = { "a function", function(value) return type(value) == "function" end },
+  clients = { "a whole number", function(value) return is_time(value) and value % 1 == 0 end },
+  rate = { "a positive number", function(value) return is_time(value) and value > 0 end },
+  think = { "a number of seconds", is_time },
+  warm_up = { "a number of seconds", is_time },
+}
+
+-- Raises an error for the caller's caller. `is_required` has the names of the known settings.
+local function check(settings, is_required)
+  if type(settings) ~= "table" then error("a table of settings expected", 3) end
+  for name in pairs(settings) do
+    if is_required[name] == nil then error(("unknown setting `%s`"):format(tostring(name)), 3) end
+  end
+  for name, required in pairs(is_required) do
+    local expected, fits = unpack(FIELDS[name])
+    if (required or settings[name] ~= nil) and not fits(settings[name]) then
+      error(("`%s` must be %s"):format(name, expected), 3)
+    end
+  end
+end
+
+-- Returns the handle, a function that tells whether the load goes on, and one that makes a request.
+local function begin(settings)
+  local measured_from = misc.time() + (settings.warm_up or 0)
+  local is_running, successes = true, 0
+  events.thread(function()
+    events.sleep(measured_from + 1 - misc.time())
+    while is_running do
+      measure("throughput", successes)
+      successes = 0
+      events.sleep(1)
+    end
+  end)
+  local function request(start, ...)
+    local has_failed = settings.request(...) == false
+    local now = misc.time()
+    if not is_running or now < measured_from then return end
+    if not has_failed then successes = successes + 1 end
+    measure(has_failed and "failed" or "latency", now - start)
+  end
+  return { stop = function() is_running = false end }, function() return is_running end, request
+end
+
+---@class splay.load.closed
+---@field clients integer number of clients on this instance
+---@field request fun(client: integer, number: integer): boolean? returns when it has the answer
+---@field think? number seconds between an answer and the next request; default 0
+---@field warm_up? number seconds without samples; default 0
+
+--- Starts clients that each send their next request when the last one has ended. A slow service
+--- gets fewer requests.
+---
+--- `load.closed { clients = 8, think = 0.1, request = function() events.sleep(0.01) end }.stop()`
+---
+--- Errors: a setting that is unknown, missing or out of range.
+---@param settings splay.load.closed
+---@return splay.load.clients
+function M.closed(settings)
+  check(settings, { clients = true, request = true, think = false, warm_up = false })
+  local handle, is_running, request = begin(settings)
+  for client = 1, settings.clients do
+    events.thread(function()
+      local number = 0
+      while is_running() do
+        number = number + 1
+        request(misc.time(), client, number)
+        events.sleep(settings.think)
+      end
+    end)
+  end
+  return handle
+end
+
+---@class splay.load.open
+---@field rate number mean number of requests in a second, from this instance
+---@field request fun(number: integer): boolean? returns when it has the answer
+---@field warm_up? number seconds without samples; default 0
+
+--- Starts requests at the times of a Poisson process, each in a thread of its own. A latency counts
+--- from the time at which the request was due, so it includes the delay of a busy or paused client.
+---
+--- `load.open { rate = 100, request = function() events.sleep(0.01) end }.stop()`
+---
+--- Errors: as `closed`.
+---@param settings splay.load.open
+---@return splay.load.clients
+function M.open(settings)
+  check(settings, { rate = true, request = true, warm_up = false })
+  local handle, is_running, request = begin(settings)
+  -- Times since 1970 are too coarse to add small gaps to them.
+  local began, elapsed = misc.time(), 0
+  events.thread(function()
+    for number = 1, math.huge do
+      elapsed = elapsed - math.log(1 - math.random()) / settings.rate
+      local due = began + elapsed
+      if due > misc.time() then events.sleep(due - misc.time()) end
+      if not is_running() then return end
+      events.thread(function() request(due, number) end)
+    end
+  end)
+  return handle
+end
+
+return M

@@ -1,0 +1,79 @@
+--- Digital signatures for Byzantine protocols. Each node of a job has a key pair, and can verify
+--- the signatures of all others.
+---
+--- ```lua
+--- local signatures = require "splay.signatures"
+--- local vote = { "prepare", 7, "digest" }
+--- local signature = signatures.sign(vote)
+--- signatures.verify(job.me, vote, signature)                        --> true
+--- signatures.verify(job.me, { "prepare", 8, "digest" }, signature)  --> false
+--- ```
+---
+--- **These keys protect nothing outside an experiment.** They follow from the job's seed and the
+--- node's position, so anybody can compute them.
+---
+--- On real sockets a signature is an Ed25519 signature of the value's encoding in `splay.messages`.
+--- A simulation uses a keyed hash of the same size, 64 bytes, and charges the time of Ed25519 with
+--- `cpu.spend`. Both functions then wait, and other threads run meanwhile. In either case a node
+--- has no function that signs for another.
+---
+--- Since: 0.3
+local core, cpu = require "splay.signatures_core", require "splay.cpu"
+
+local M = {}
+
+local costs = { sign = 20e-6, verify = 55e-6 }
+
+local function charge(operation)
+  if core.is_simulated() then cpu.spend(costs[operation]) end
+end
+
+--- Signs a value with the key of this node. Tables with equal contents have equal signatures.
+---
+--- `#signatures.sign { "commit", 1 }  --> 64`
+---
+--- Errors: a value that no message can carry, such as a function; a program without a job.
+---@param value any
+---@return string signature
+function M.sign(value)
+  local signature = core.sign(value)
+  charge("sign")
+  return signature
+end
+
+--- Returns whether a node has signed a value. A signer that is no node of the job and a signature
+--- of another type give false, so a program can pass on what it has received.
+---
+--- `signatures.verify(job.position, "text", signatures.sign("text"))  --> true`
+---
+--- Errors: as `sign`.
+---@param node splay.Node|integer a node or its position
+---@param value any
+---@param signature string
+---@return boolean
+function M.verify(node, value, signature)
+  local is_valid = core.verify(node, value, signature)
+  charge("verify")
+  return is_valid
+end
+
+--- Sets the seconds that this instance is charged in a simulation. The defaults are 20 µs for
+--- `sign` and 55 µs for `verify`. With a cost of 0 the function does not wait.
+---
+--- `signatures.set_costs { sign = 0.0005, verify = 0.001 }`
+---
+--- Errors: another field, or a cost that is no number of at least 0.
+---@param settings { sign?: number, verify?: number }
+function M.set_costs(settings)
+  for operation, seconds in pairs(settings) do
+    if not costs[operation] then
+      error(("`%s` has no cost: set `sign` or `verify`"):format(tostring(operation)), 2)
+    end
+    if type(seconds) ~= "number" or not (seconds >= 0) then
+      error(("the cost of `%s` must be a number of seconds"):format(operation), 2)
+    end
+  end
+  for operation, seconds in pairs(settings) do costs[operation] = seconds end
+end
+
+return M

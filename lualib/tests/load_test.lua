@@ -1,0 +1,26 @@
+-- Tests of splay.load. The tests of the command line compare its samples with queueing theory.
+require "splay.base"
+local load, test = require "splay.load", require "splay.test"
+local describe, it, expect = test.describe, test.it, test.expect
+
+describe("load", function()
+  it("numbers the requests of each client until it is stopped", function()
+    local seen, clients = {}, nil
+    local function request(client, number)
+      seen[#seen + 1] = client .. "." .. number
+      if #seen == 4 then clients.stop() end
+    end
+    clients = load.closed { clients = 2, request = request }
+    repeat events.sleep(0.05) until seen[4]
+    expect(table.concat(seen, " ")).equal("1.1 2.1 1.2 2.2")
+  end)
+
+  it("names a wrong setting", function()
+    expect(function() load.open { rate = 0, request = print } end).errors("`rate` must be")
+    expect(function() load.closed { request = print } end).errors("`clients` must be")
+    expect(function() load.closed { clients = 1, request = print, rate = 1 } end)
+      .errors("unknown setting `rate`")
+  end)
+end)
+
+test.run()

@@ -1,0 +1,12 @@
+-- Tests of splay.signatures without a job. The tests of the command line sign on several nodes.
+local signatures, test = require "splay.signatures", require "splay.test"
+local describe, it, expect = test.describe, test.it, test.expect
+
+describe("set_costs", function()
+  it("names a wrong cost", function()
+    expect(function() signatures.set_costs { verfy = 1 } end).errors("`verfy` has no cost")
+    expect(function() signatures.set_costs { sign = -1 } end).errors("the cost of `sign`")
+  end)
+end)
+
+test.run()
