@@ -23,10 +23,12 @@
 --             delays=     with `reads`: delay each message as in the WARS model of P. Bailis et
 --                         al., VLDB 2012: uniform, exp4, exp0.1, ssd, disk, ymmr or wan
 --             after=0     with `reads`: ms from a write to its read; a list such as 0,1,10 in turn
+--             rate=0      if above 0, no check and no end: each node writes new keys at this rate
 --             crash=0     fraction of the nodes that crash permanently at a random time
 --             stay        keep all nodes running after the verdict
 -- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, else 0. `consistent`
---    is the opposite, and has the value of `after` as its key.
+--    is the opposite, and has the value of `after` as its key. With `rate`, the `latency` of each
+--    write in seconds, and the `throughput` of each node.
 -- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. Then all nodes end.
 -- Proves: A read at any node returns all writes that were acknowledged before, unless one of the
 --    two needed other nodes than the key's first N for its quorum. The client of each node writes a
@@ -42,7 +44,7 @@ local benc, crypto = require "splay.benc", require "crypto"
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local p = cli.parameters { n = 3, r = 2, w = 2, tokens = 16, period = 0.5, timeout = 2, rounds = 5,
-  reads = 0, delays = "", after = "0", crash = 0, stay = false }
+  reads = 0, rate = 0, delays = "", after = "0", crash = 0, stay = false }
 local me, total = job.position, job.total or #job.nodes
 p.n, p.r, p.w = math.min(p.n, total), math.min(p.r, total), math.min(p.w, total)
 require("splay.check").assume_no("crash restart", "replicas keep their versions in memory")
@@ -475,10 +477,17 @@ local function sample_reads()
   events.exit()
 end
 
+local function generate_load()
+  local function request(number) at_random("put", me .. "/" .. number, true) end
+  events.sleep(1) -- all have started
+  require("splay.load").open { rate = p.rate, warm_up = 1, request = request }
+end
+
 events.run(function()
   assert(rpc.server(job.me.port))
   if p.reads > 0 then return sample_reads() end
   events.periodic(p.period, { probe, hand_off, anti_entropy })
+  if p.rate > 0 then return generate_load() end
   cli.crash(p.crash, run_time, 1)
   events.thread(function()
     events.sleep(2 + math.random()) -- all have started

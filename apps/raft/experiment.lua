@@ -224,14 +224,9 @@ end
 
 -- A client in a closed loop: it sends a command as soon as it has the answer to the last one.
 local function generate_load()
-  local measure = require "splay.measure"
-  local session, sequence = ask("register_client"), 0
-  while true do
-    sequence = sequence + 1
-    local sent_at = misc.time()
-    ask("execute", session, sequence, { "add", "load", 1 })
-    measure("latency", misc.time() - sent_at)
-  end
+  local session = ask("register_client")
+  local function request(_, sequence) ask("execute", session, sequence, { "add", "load", 1 }) end
+  require("splay.load").closed { clients = 1, request = request }
 end
 
 -- Deals the clients to the nodes outside the first configuration, which lacks the last server.

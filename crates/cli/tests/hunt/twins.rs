@@ -101,5 +101,8 @@ fn a_hunt_keeps_only_the_twin_that_it_needs_and_none_that_is_spared() {
     let twins: Vec<&str> = found.out.lines().filter(|rule| rule.contains("twin")).collect();
     assert_eq!(twins, ["at 0s twin {1}"], "{found:?}");
     assert!(found.err.contains("twin {1} as {6}") && !found.err.contains("not be reproduced"), "{found:?}");
+    // The waits for signatures belong to the message.
+    let delivery = |line: &&str| line.contains("<64 bytes>") && line.contains("delivered = ");
+    assert_eq!(found.err.lines().filter(delivery).count(), 2, "{found:?}");
     hunt(&["--spare", "1", "--seeds", "60"]).ended(0);
 }

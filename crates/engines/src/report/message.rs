@@ -5,6 +5,7 @@ use std::fmt::Write;
 use splay_model::message_kind;
 use splay_runtime::codec::llenc::unframed;
 use splay_runtime::codec::message::{Reader, Token};
+use splay_runtime::codec::opaque_text;
 
 /// Deeper tables are no message of a program.
 const MAX_DEPTH: usize = 256;
@@ -69,7 +70,10 @@ fn show_value(token: Token<'_>, reader: &mut Reader<'_>, depth: usize, text: &mu
         Token::Nil => write!(text, "nil"),
         Token::Boolean(truth) => write!(text, "{truth}"),
         Token::Number(number) => write!(text, "{number}"),
-        Token::Bytes(bytes) => write!(text, "\"{}\"", bytes.escape_ascii()),
+        Token::Bytes(bytes) => match opaque_text(bytes) {
+            Some(opaque) => write!(text, "{opaque}"),
+            None => write!(text, "\"{}\"", bytes.escape_ascii()),
+        },
         Token::Node(address) => write!(text, "{address}"),
         Token::Array(_) | Token::Map(_) if depth == MAX_DEPTH => return None,
         Token::Array(count) | Token::Map(count) => {

@@ -124,7 +124,7 @@ fn new_object(cx: &Ctx, stack: Stack, class: SocketClass, family: Option<Family>
 }
 
 /// `socket.sleep`: a request with nothing but a deadline.
-pub(super) struct Sleep;
+struct Sleep;
 
 impl Request for Sleep {
     fn poll(&mut self, _: &Ctx, _: Stack) -> Option<i32> {

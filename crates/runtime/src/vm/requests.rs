@@ -25,6 +25,10 @@ pub trait Request {
     fn expired(&mut self, cx: &Ctx, stack: Stack) -> DeadlineResult;
     /// Undoes registrations, because the request has ended for any reason (done, expired, thread killed).
     fn release(&mut self, cx: &Ctx, thread: ThreadId);
+    /// Whether its deadline is no timer of the program: the thread continues the step in which it began to wait.
+    fn continues_step(&self) -> bool {
+        false
+    }
 }
 
 /// Result of a thread.

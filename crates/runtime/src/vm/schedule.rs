@@ -126,12 +126,14 @@ impl Ctx {
     }
 
     fn timer_fired(&self, id: ThreadId, timer: TimerId) {
-        let (status, coroutine) = {
+        let (status, coroutine, continues_step) = {
             let mut threads = self.threads().borrow_mut();
             match threads.get_mut(id) {
                 Some(thread) if thread.timer == timer => {
                     thread.timer = TimerId::NONE;
-                    (thread.status, thread.coroutine)
+                    let continues_step =
+                        thread.request.as_ref().is_some_and(|request| request.continues_step());
+                    (thread.status, thread.coroutine, continues_step)
                 }
                 _ => {
                     self.timers.borrow_mut().dropped_cancelled();
@@ -139,7 +141,11 @@ impl Ctx {
                 }
             }
         };
-        self.announce(Step::Timer);
+        if continues_step {
+            self.restore_cause(Effect::Thread(id));
+        } else {
+            self.announce(Step::Timer);
+        }
         let stack = coroutine.stack();
         match status {
             ThreadStatus::Sleeping => {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use splay_engines::failure::Failure;
 use splay_engines::viewer::explanation::ExplanationLine;
+use splay_model::faults::Fault;
 use splay_plot::svg::shortened;
 
 use super::lines::message_text;
@@ -26,7 +27,9 @@ pub fn from_passing_run(
 ) -> Result<Vec<String>, Failure> {
     let script = rerun.script()?;
     let begin = |index: &usize| script.faults[*index].times().next().map(|(from, _)| from);
-    let mut rules: Vec<usize> = (0..script.faults.len()).collect();
+    // Other rules name the twins.
+    let can_go = |index: &usize| !matches!(script.faults[*index].fault, Fault::Twin(..));
+    let mut rules: Vec<usize> = (0..script.faults.len()).filter(can_go).collect();
     rules.sort_by_key(begin);
     for index in rules.into_iter().rev().take(MAX_RUNS) {
         let mut fewer = script.clone();

@@ -367,7 +367,9 @@ fn value_of(value: Slot) -> Value {
     match (value.number(), value.boolean(), unsafe { value.bytes() }) {
         (Some(number), ..) => Value::Number(number),
         (_, Some(truth), _) => Value::Text(truth.to_string()),
-        (.., Some(bytes)) => Value::Text(format!("\"{}\"", text(bytes))),
+        (.., Some(bytes)) => {
+            Value::Text(crate::codec::opaque_text(bytes).unwrap_or_else(|| format!("\"{}\"", text(bytes))))
+        }
         _ if value.kind() == LuaType::Nil => Value::Text("nil".to_owned()),
         _ => Value::Object,
     }
