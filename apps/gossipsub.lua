@@ -1,14 +1,14 @@
 -- GossipSub, publish and subscribe over a mesh of bounded degree, with gossip about recent
 -- messages.
 --
--- libp2p, "gossipsub v1.0: An extensible baseline pubsub protocol", and D. Vyzovitis et al.,
--- "GossipSub: Attack-Resilient Message Propagation in the Filecoin and ETH2.0 Networks", 2020. The
--- program implements v1.0: topic membership, message processing, fanout, the message cache and the
--- heartbeat. From v1.1 it implements the PRUNE backoff, adaptive gossip and flood publishing.
--- Added: a node dials random others, and dials a peer again after its link has broken. That peer
--- then repeats its GRAFT, so mesh links stay mutual. Left out: validation and signatures, several
--- control messages in one frame, peer exchange, and the defences of v1.1 against attackers (scores,
--- outbound quotas, opportunistic grafting, limits on spam).
+-- D. Vyzovitis et al., "GossipSub: Attack-Resilient Message Propagation in the Filecoin and ETH2.0
+-- Networks", arXiv 2020, and the specifications of libp2p. The program implements v1.0: topic
+-- membership, message processing, fanout, the message cache and the heartbeat. From v1.1 it
+-- implements the PRUNE backoff, adaptive gossip and flood publishing. Added: a node dials random
+-- others, and dials a peer again after its link has broken. That peer then repeats its GRAFT, so
+-- mesh links stay mutual. Left out: validation and signatures, several control messages in one
+-- frame, peer exchange, and the defences of v1.1 against attackers (scores, outbound quotas,
+-- opportunistic grafting, limits on spam).
 --
 -- Run:    splay run apps/gossipsub.lua -n 50        (a head list of all nodes)
 --    or:  splay lua apps/gossipsub.lua POSITION TOTAL, once per node
@@ -318,14 +318,13 @@ local function duplicates() return messages.counts().publish.received - from_oth
 
 -- The nodes publish in turn, evenly over one heartbeat.
 local function sample()
-  local finish = misc.time() + (1 + CACHE_BEATS) * p.heartbeat
   for i = job.position, p.messages, job.total or #job.nodes do
     events.thread(function()
       events.sleep(i / p.messages * p.heartbeat)
       post(BLOCKS)
     end)
   end
-  events.sleep(finish - misc.time())
+  events.sleep((1 + CACHE_BEATS) * p.heartbeat)
   measure("degree", misc.size(mesh[BLOCKS]))
   measure("delivered", misc.size(deliveries) / p.messages)
   measure("duplicates", duplicates() / p.messages)
@@ -418,8 +417,9 @@ events.run(function()
   assert(rpc.server(me.port))
   join(BLOCKS)
   if not p.sample then join(VOTES) end
+  events.sleep(p.heartbeat) -- the other nodes open their ports
   for _, node in ipairs(messages.nodes(p.dial)) do dial(node) end
-  events.sleep(p.heartbeat)
+  events.sleep(p.heartbeat) -- their subscriptions arrive
   messages.every(p.heartbeat, heartbeat)
   events.sleep(3 * p.heartbeat) -- the meshes form
   if p.sample then return sample() end

@@ -6,6 +6,7 @@
 #![allow(clippy::print_stdout)] // the table of the runs, with --no-capture
 
 mod chord_and_kademlia;
+mod gossipsub;
 mod pastry_and_scribe;
 #[path = "../support/mod.rs"]
 mod support;
@@ -34,8 +35,8 @@ macro_rules! tests {
 }
 
 tests! {
-    antientropy chord cyclon epidemic etcd_registry hyparview kademlia kvstore nbd_replicas objstore pastry peersampling
-    raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
+    antientropy chord cyclon epidemic etcd_registry gossipsub hyparview kademlia kvstore nbd_replicas objstore pastry
+    peersampling raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
 }
 
 fn apps() -> PathBuf {

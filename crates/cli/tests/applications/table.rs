@@ -49,6 +49,17 @@ pub const APPLICATIONS: &[Application] = &[
     },
     Application {
         variants: &[
+            (&["crash=0.1"], 50, "topics correct: "),
+            (&["flood"], 50, "topics correct: 50 nodes"),
+            (&["d=3", "d_low=2", "d_high=4"], 50, "topics correct: 50 nodes"),
+            // Gossip alone delivers the messages.
+            (&["d=0", "d_low=0", "d_high=0"], 50, "topics correct: 50 nodes, 10 messages, 0.0 peers"),
+        ],
+        largest: (1000, 200), // a node has 40 sockets
+        ..row("gossipsub", "topics correct: ")
+    },
+    Application {
+        variants: &[
             (&["crash=0.1"], 50, "broadcast correct: "),
             (&["tcp=false", "crash=0.1"], 50, "broadcast correct: "),
         ],

@@ -37,6 +37,23 @@ subjects! {
     etcd_registry: application("apps/etcd_registry.lua", &[
         patched("a leader never resigns", "election:resign()", ""),
     ]),
+    gossipsub: application("apps/gossipsub.lua", &[
+        patched("a lost peer is not dialled again", "  for node in pairs(lost) do dial(node) end\n", ""),
+        patched(
+            "a duplicate is delivered",
+            "  if seen[message.id] or not",
+            "  if seen[message.id] then deliver(message) end\n  if seen[message.id] or not",
+        ),
+    ]),
+    // With the default degrees, five nodes form a complete mesh and no heartbeat prunes.
+    gossipsub_with_a_small_mesh: Subject {
+        arguments: &["d=2", "d_low=2", "d_high=2"],
+        ..application("apps/gossipsub.lua", &[
+            patched("a pruned peer gets no PRUNE", "links.send(peer, \"prune\", topic, seconds)", ""),
+            patched("a mesh grows without limit", "#list > p.d_high", "false"),
+            patched("a mesh is not refilled", "#list < p.d_low", "false"),
+        ])
+    },
     hyparview: application("apps/hyparview.lua", &[
         patched("a failed node never returns", "  suspect(node)\n", ""),
     ]),
