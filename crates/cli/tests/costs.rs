@@ -29,7 +29,7 @@ fn timers_and_messages_wait_for_the_processor() {
     let (workspace, mut lines) = simulate(WORK, &["-n", "2"]);
     lines.sort();
     assert_eq!(lines, ["message 0.10", "piece1 0.10", "piece2 0.20", "timer 0.20"]);
-    assert_eq!(workspace.summary()["instances"][0]["cpu_seconds"], 0.2);
+    assert_eq!(workspace.summary()["usage"]["cpu_seconds"], 0.2);
 }
 
 #[test]

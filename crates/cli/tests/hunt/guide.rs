@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::subject::{Subject, checkout, lua_files, program, subjects};
 
 subjects! {
-    broadcast: program("docs/guide/code/byzantine/broadcast.lua"),
+    broadcast: Subject { limits: &["crash", "restart"], ..program("docs/guide/code/byzantine/broadcast.lua") },
     pace: program("docs/guide/code/calls/pace.lua"),
     relay: program("docs/guide/code/calls/relay.lua"),
     silence: program("docs/guide/code/calls/silence.lua"),
