@@ -24,10 +24,12 @@ figures! {
     cyclon: convergence dead_links failures gossip in_degree overlay;
     epidemic: rounds;
     gossipsub: degree;
+    hotstuff: messages;
     hyparview: failures grafts overlay plumtree recovery;
     kademlia: steps;
     kvstore: staleness visibility;
     pastry: failures hops massive_failure stretch;
+    pbft: messages;
     peersampling: in_degree;
     raft: randomness timeouts wan;
     rumor: blind pull push;

@@ -4,6 +4,7 @@
 //! runs the long ones, and prints a row for each hunt.
 
 mod applications;
+mod byzantine;
 mod guide;
 mod planted;
 mod subject;

@@ -174,6 +174,13 @@ fn an_application_shows_its_parameters() {
 }
 
 #[test]
+fn a_copy_has_the_files_that_it_shares_with_another_application() {
+    let workspace = Workspace::new();
+    splay(&workspace, &["apps", "copy", "hotstuff"]).ended(0);
+    assert!(splay(&workspace, &["sim", "hotstuff.lua", "-n", "4"]).ended(0).out.contains("log correct"));
+}
+
+#[test]
 fn applications_are_copied_and_no_file_is_written_over() {
     let workspace = Workspace::new();
     workspace.write("pastry.lua", "mine");

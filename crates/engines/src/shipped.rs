@@ -108,7 +108,17 @@ impl Application {
         FIGURE_FILES.iter().filter(is_own)
     }
 
-    /// The experiments among them: the name of each, and the first paragraph of its comment.
+    /// The files that it requires from the folder of another application.
+    pub fn borrowed_files(&self) -> impl Iterator<Item = &'static FigureFile> {
+        let own_folder = format!("{}/", self.name);
+        let modules = required(self.source.as_bytes());
+        let paths: Vec<String> =
+            modules.iter().map(|module| format!("{}.lua", module.replace('.', "/"))).collect();
+        let is_required = move |name: &str| paths.iter().any(|path| path == name);
+        FIGURE_FILES.iter().filter(move |file| is_required(file.name) && !file.name.starts_with(&own_folder))
+    }
+
+    /// The experiments among its files: the name of each, and the first paragraph of its comment.
     pub fn figures(&self) -> impl Iterator<Item = (&'static str, String)> {
         self.files().filter_map(|file| {
             let name = file.name.strip_suffix(".toml")?;

@@ -128,7 +128,7 @@ fn copy(name: &str) -> Result<String, Failure> {
         .iter()
         .flat_map(|module| module.files())
         .filter(|file| file.name.ends_with("/experiment.lua"));
-    for file in application.files().chain(of_modules) {
+    for file in application.files().chain(application.borrowed_files()).chain(of_modules) {
         let path = Path::new(file.name);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)

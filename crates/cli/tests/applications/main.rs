@@ -35,8 +35,8 @@ macro_rules! tests {
 }
 
 tests! {
-    antientropy chord cyclon epidemic etcd_registry gossipsub hyparview kademlia kvstore nbd_replicas objstore pastry
-    peersampling raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
+    antientropy chord cyclon epidemic etcd_registry gossipsub hotstuff hyparview kademlia kvstore nbd_replicas objstore
+    pastry pbft peersampling raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
 }
 
 fn apps() -> PathBuf {

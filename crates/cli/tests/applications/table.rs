@@ -48,6 +48,14 @@ pub const APPLICATIONS: &[Application] = &[
         ..row("etcd_registry", "service correct: ")
     },
     Application {
+        details: &[(5, "5 replicas, 15 requests"), (50, "7 replicas, 150 requests")],
+        variants: &[
+            (&["crash=2"], 7, "log correct: 5 nodes, 7 replicas"),
+            (&["replicas=4", "crash=1", "turn=4"], 50, "log correct: 49 nodes, 4 replicas"),
+        ],
+        ..row("hotstuff", "log correct: ")
+    },
+    Application {
         variants: &[
             (&["crash=0.1"], 50, "topics correct: "),
             (&["flood"], 50, "topics correct: 50 nodes"),
@@ -91,6 +99,16 @@ pub const APPLICATIONS: &[Application] = &[
         ..row("objstore", "objects correct: ")
     },
     Application { variants: &[(&["crash=0.1"], 50, "ring correct: ")], ..row("pastry", "ring correct: ") },
+    Application {
+        details: &[(5, "5 replicas, 15 requests"), (50, "7 replicas, 150 requests")],
+        variants: &[
+            (&["crash=2"], 7, "log correct: 5 nodes, 7 replicas"),
+            (&["replicas=4", "crash=1", "checkpoint=2"], 50, "log correct: 49 nodes, 4 replicas"),
+            // The new-view message is too large for a datagram.
+            (&["replicas=13", "crash=1", "checkpoint=100"], 50, "log correct: 49 nodes, 13 replicas"),
+        ],
+        ..row("pbft", "log correct: ")
+    },
     Application {
         variants: &[(&["crash=0.1"], 50, "views correct: ")],
         ..row("peersampling", "views correct: ")

@@ -54,6 +54,12 @@ subjects! {
             patched("a mesh is not refilled", "#list < p.d_low", "false"),
         ])
     },
+    hotstuff: Subject {
+        limits: IN_MEMORY,
+        ..application("apps/hotstuff.lua", &[
+            patched("a commit skips the ancestors", "for i = #new_blocks, 1, -1 do", "for i = 1, 1 do"),
+        ])
+    },
     hyparview: application("apps/hyparview.lua", &[
         patched("a failed node never returns", "  suspect(node)\n", ""),
     ]),
@@ -94,6 +100,12 @@ subjects! {
     pastry: application("apps/pastry.lua", &[
         patched("rings do not merge", "  suspect(node)\n", ""),
     ]),
+    pbft: Subject {
+        limits: IN_MEMORY,
+        ..application("apps/pbft.lua", &[
+            patched("a checkpoint comes without its state", "    service.restore(state)\n", ""),
+        ])
+    },
     peersampling: application("apps/peersampling.lua", &[
         patched("a silent partner never returns", "rejoin = true", "rejoin = false"),
     ]),

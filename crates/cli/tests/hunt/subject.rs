@@ -18,7 +18,8 @@ const MAX_RUNS: u64 = 1500;
 const MAX_EXPLANATION_LINES: usize = 15;
 
 /// Files of `apps/` that applications require.
-const MODULES: [&str; 3] = ["pastry.lua", "scribe.lua", "raft/experiment.lua"];
+const MODULES: [&str; 5] =
+    ["pastry.lua", "scribe.lua", "raft/experiment.lua", "pbft/experiment.lua", "pbft/service.lua"];
 
 /// A program with the options for its hunts.
 pub struct Subject {
@@ -166,7 +167,9 @@ impl Subject {
             source = source.replace(from, to);
         }
         let workspace = Workspace::with(&source);
-        std::fs::create_dir(workspace.path().join("raft")).expect("the temporary folder is writable");
+        for folder in ["raft", "pbft"] {
+            std::fs::create_dir(workspace.path().join(folder)).expect("the temporary folder is writable");
+        }
         MODULES.iter().for_each(|module| workspace.write(module, &read(&format!("apps/{module}"))));
         workspace
     }

@@ -209,6 +209,7 @@ impl Trace {
         flow.exposures.iter_mut().for_each(|exposure| since_start(&mut exposure.at));
         for (id, activation) in flow.activations.iter_mut().enumerate() {
             since_start(&mut activation.at);
+            activation.continued.iter_mut().for_each(since_start);
             if let Trigger::Step(cause) = activation.trigger {
                 self.events.insert((activation.instance, cause), id);
             }
@@ -218,7 +219,13 @@ impl Trace {
         for (&cause, &TracedStep { node, at, .. }) in steps {
             self.events.entry((node, cause)).or_insert_with(|| {
                 let trigger = Trigger::Step(cause);
-                flow.activations.push(Activation { instance: node, at, trigger, reads: Vec::new() });
+                flow.activations.push(Activation {
+                    instance: node,
+                    at,
+                    continued: Vec::new(),
+                    trigger,
+                    reads: Vec::new(),
+                });
                 flow.activations.len() - 1
             });
         }
@@ -277,9 +284,9 @@ impl Trace {
             event.instance == node && event.at <= until && is_real
         };
         let mut events: Vec<EventId> = (0..self.flow.activations.len()).filter(is_candidate).collect();
+        let last = events.iter().map(|&id| self.event(id).last_run(until)).max();
+        events.retain(|&id| Some(self.event(id).last_run(until)) == last);
         events.sort_by_key(|&id| std::cmp::Reverse(self.order(id)));
-        let last = events.first().map(|&id| self.event(id).at);
-        events.retain(|&id| Some(self.event(id).at) == last);
         events
     }
 

@@ -46,9 +46,24 @@ pub struct Activation {
     pub instance: InstanceNumber,
     /// Its beginning, since 1970.
     pub at: Duration,
+    /// Later times at which it has run, after work of `cpu.spend`.
+    pub continued: Vec<Duration>,
     pub trigger: Trigger,
     /// The writes of other activations that it has read, in the order of reading.
     pub reads: Vec<Read>,
+}
+
+impl Activation {
+    fn continue_at(&mut self, now: Duration) {
+        if now > *self.continued.last().unwrap_or(&self.at) {
+            self.continued.push(now);
+        }
+    }
+
+    /// The last time up to `until` at which it has run.
+    pub fn last_run(&self, until: Duration) -> Option<Duration> {
+        std::iter::once(&self.at).chain(&self.continued).copied().rfind(|at| *at <= until)
+    }
 }
 
 /// A point in the execution of a program. It depends only on the reads of its activation up to there.
@@ -195,7 +210,13 @@ impl Ctx {
 impl DataFlow {
     fn begin(&mut self, cx: &Ctx, trigger: Trigger) -> u32 {
         let at = cx.driver().wall();
-        self.activations.push(Activation { instance: cx.number, at, trigger, reads: Vec::new() });
+        self.activations.push(Activation {
+            instance: cx.number,
+            at,
+            continued: Vec::new(),
+            trigger,
+            reads: Vec::new(),
+        });
         self.activations.len() as u32 - 1
     }
 
@@ -231,7 +252,12 @@ impl Tracer {
         let activation = match (is_in_thread, code) {
             (true, _) => {
                 let cause = cx.driver().cause().map_or(0, |cause| *cause);
-                *memory.steps.entry(cause).or_insert_with(|| self.flow.begin(cx, Trigger::Step(cause)))
+                let id =
+                    *memory.steps.entry(cause).or_insert_with(|| self.flow.begin(cx, Trigger::Step(cause)));
+                if cx.totals.spends.get() {
+                    self.flow.activations[id as usize].continue_at(cx.driver().wall());
+                }
+                id
             }
             (false, Code::Program) => {
                 *memory.check.get_or_insert_with(|| self.flow.begin(cx, Trigger::Check))

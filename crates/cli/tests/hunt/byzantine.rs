@@ -1,0 +1,63 @@
+//! Hunts PBFT and HotStuff with twins. Four replicas tolerate one twinned replica, but not two, and not with a planted bug.
+
+use super::subject::{Bug, LONG_RUNS, Subject, patched, program};
+
+/// Greatest number of runs for a violation.
+const MAX_RUNS: &str = "200";
+
+const fn twinned(file: &'static str, bugs: &'static [Bug]) -> Subject {
+    let words = &["-n", "4", "--failures", "--twins", "1"];
+    Subject { words, limits: &["crash", "restart"], bugs, ..program(file) }
+}
+
+const PBFT_VOTES: &[&str] = &["committed[", "commit(|committed("];
+const PBFT_BUGS: &[Bug] = &[
+    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f").about(PBFT_VOTES),
+    patched("a second vote in one view", "if not has_voted then accept(proposal) end", "accept(proposal)")
+        .about(PBFT_VOTES),
+    patched("a view change ignores prepared requests", "ipairs(signed.change.prepared)", "ipairs {}")
+        .about(&["committed[", "new_view("]),
+];
+const PBFT: Subject = twinned("apps/pbft.lua", PBFT_BUGS);
+
+const HOTSTUFF_VOTES: &[&str] = &["committed[", "vote(|proposal("];
+const HOTSTUFF_BUGS: &[Bug] = &[
+    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f").about(HOTSTUFF_VOTES),
+    patched("a second vote in one view", "block.view > voted_view", "block.view >= voted_view")
+        .about(HOTSTUFF_VOTES),
+];
+const HOTSTUFF: Subject = twinned("apps/hotstuff.lua", HOTSTUFF_BUGS);
+
+fn breaks_agreement(subject: &Subject, bug: Option<&Bug>) {
+    let (outcome, report) = subject.hunt(bug, &["--seeds", MAX_RUNS]);
+    let hit = &report["violation"];
+    assert_eq!(outcome.status, Some(1), "{:?}: {outcome:#?}", bug.map(|bug| bug.name));
+    assert!(hit["name"] == "agreement" && hit["confirmed"] == true, "{hit:#}");
+    bug.iter().for_each(|bug| bug.is_explained_by(hit));
+}
+
+fn tolerates_exactly_one_twin(subject: Subject) {
+    subject.bugs.iter().for_each(|bug| breaks_agreement(&subject, Some(bug)));
+    subject.passes(LONG_RUNS);
+    breaks_agreement(&Subject { words: &["-n", "4", "--twins", "2"], ..subject }, None);
+}
+
+#[test]
+fn quick() {
+    for subject in [PBFT, HOTSTUFF] {
+        subject.bugs.iter().for_each(|bug| drop(subject.workspace(Some(bug))));
+        subject.passes(subject.quick_runs);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn pbft_tolerates_exactly_one_twin() {
+    tolerates_exactly_one_twin(PBFT);
+}
+
+#[test]
+#[ignore = "long"]
+fn hotstuff_tolerates_exactly_one_twin() {
+    tolerates_exactly_one_twin(HOTSTUFF);
+}
