@@ -17,6 +17,9 @@ local events, measure, misc = require "splay.events", require "splay.measure", r
 
 local M = {}
 
+--- The clients that one call has started.
+---
+--- `load.open { rate = 10, request = print }.stop()`
 ---@class splay.load.clients
 ---@field stop fun() begins no further request, and ends the measurement
 

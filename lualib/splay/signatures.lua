@@ -36,7 +36,7 @@ end
 ---@param value any
 ---@return string signature
 function M.sign(value)
-  local signature = core.sign(value)
+  local signature = core.sign(value, job and job.position)
   charge("sign")
   return signature
 end
@@ -52,6 +52,9 @@ end
 ---@param signature string
 ---@return boolean
 function M.verify(node, value, signature)
+  if not core.has_job() and type(node) ~= "number" then -- the program has made its own `job`
+    node = type(node) == "table" and require("splay.nodes").find(job.nodes, node)
+  end
   local is_valid = core.verify(node, value, signature)
   charge("verify")
   return is_valid

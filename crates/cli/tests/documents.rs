@@ -106,7 +106,7 @@ fn completions_for_each_shell() {
         for command in COMMANDS {
             assert!(outcome.out.contains(command), "{shell} does not know {command}");
         }
-        assert!(outcome.out.contains(" splitstream "), "{shell} does not know the applications");
+        assert!(outcome.out.contains("splitstream"), "{shell} does not know the applications");
     }
     Outcome::of(workspace.splay(&["completions", "tcl"])).ended(2);
 }
@@ -124,7 +124,7 @@ fn manual_pages() {
         assert!(page.contains("\n.SH NOTES\n.nf\nExamples:\n"), "{command}");
     }
     assert!(!workspace.path().join("pages/splay-help.1").exists());
-    assert!(workspace.read("pages/splay-apps.1").contains(" splitstream "));
+    assert!(workspace.read("pages/splay-apps.1").contains("splitstream"));
 }
 
 #[test]

@@ -3,3 +3,4 @@
 mod explain;
 pub mod explore;
 pub mod hunt;
+mod monitor;

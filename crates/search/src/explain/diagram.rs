@@ -10,7 +10,7 @@ use splay_plot::svg::{
 };
 
 use super::trace::{Message, Trace};
-use crate::hunt::messages::FoundViolation;
+use crate::monitor::FoundViolation;
 
 /// Distance between two nodes, in pixels like all lengths here.
 const COLUMN_WIDTH: f64 = 70.0;

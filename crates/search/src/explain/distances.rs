@@ -11,7 +11,7 @@ use splay_runtime::vm::data_flow::{Point, Read, ReadKind, Trigger};
 use super::lines::{Item, is_single_drop};
 use super::slice::Objection;
 use super::trace::{EventId, Message, Trace, end_of};
-use crate::hunt::messages::FoundViolation;
+use crate::monitor::FoundViolation;
 
 /// The walk ends at this distance, or after this number of events.
 const MAX_DISTANCE: u32 = 10;

@@ -10,7 +10,7 @@ use splay_simulator::EPOCH;
 use splay_simulator::causes::PacketNumber;
 
 use super::trace::{EventId, Message, Trace};
-use crate::hunt::messages::{FaultPeriod, FoundViolation};
+use crate::monitor::{FaultPeriod, FoundViolation};
 
 /// Further faults share one line.
 const MAX_FAULTS: usize = 5;

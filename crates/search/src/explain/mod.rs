@@ -18,8 +18,7 @@ use splay_engines::report::options::Options;
 use splay_engines::viewer::explanation::Explanation;
 use splay_runtime::program::Program;
 
-use crate::hunt::messages::FoundViolation;
-use crate::hunt::monitor::Judgement;
+use crate::monitor::{FoundViolation, Judgement};
 use trace::Rerun;
 
 /// A violation in words, and as SVG.

@@ -11,7 +11,7 @@ use splay_runtime::vm::data_flow::Point;
 use super::distances::{Candidate, Subject, candidates};
 use super::lines::{Changes, Item, lines};
 use super::trace::{Trace, end_of, whole_microseconds};
-use crate::hunt::messages::FoundViolation;
+use crate::monitor::FoundViolation;
 
 /// With the two sentences about a passing run, an explanation has 15 lines.
 const MAX_LINES: usize = 13;

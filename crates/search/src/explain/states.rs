@@ -13,7 +13,7 @@ use super::exposed::{FieldChange, Tree};
 use super::lines::value_text;
 use super::slice::Objection;
 use super::trace::{Rerun, Trace, end_of};
-use crate::hunt::messages::FoundViolation;
+use crate::monitor::FoundViolation;
 
 /// Each trial forks the process, which takes about two milliseconds.
 const MAX_TRIALS: u32 = 2_000;

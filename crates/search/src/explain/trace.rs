@@ -22,8 +22,7 @@ use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
 use splay_simulator::{EPOCH, SimulationConfig};
 
-use crate::hunt::messages::{FaultPeriod, FoundViolation};
-use crate::hunt::monitor::{Judgement, observe};
+use crate::monitor::{FaultPeriod, FoundViolation, Judgement, observe};
 
 /// Index of an activation in [`Trace::flow`].
 pub type EventId = usize;
@@ -141,7 +140,7 @@ impl Rerun<'_> {
         let tracing = Rc::new(RefCell::new(Tracing::default()));
         let observer = tracing.clone();
         let limit = self.options.time_limit.unwrap_or(Duration::MAX);
-        let outcome = observe(config, limit, self.judgement, true, |simulation| {
+        let outcome = observe::<()>(config, limit, self.judgement, true, |simulation| {
             simulation.follow_steps();
             simulation.recorder().borrow_mut().set_observer(Box::new(move |observation| match observation {
                 Observation::Packet(packet) => observer.borrow_mut().add_packet(&packet),

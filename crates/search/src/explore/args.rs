@@ -9,7 +9,7 @@ use splay_engines::sim::args::{SimArgs, WorldArgs};
 use splay_model::quantity::positive_duration;
 
 use super::shared::MAX_DEPTH;
-use crate::hunt::monitor::Judgement;
+use crate::monitor::Judgement;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -32,7 +32,7 @@ use splay_simulator::simulation::choices::Move;
 
 use crate::explain::{self, Explained, explain};
 use crate::hunt::STATUS_UNCHECKED;
-use crate::hunt::messages::FoundViolation;
+use crate::monitor::FoundViolation;
 use args::ExploreArgs;
 use search::{Exploration, fork};
 use shared::Shared;

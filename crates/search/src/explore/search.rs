@@ -17,7 +17,7 @@ use splay_simulator::recording::hash;
 use splay_simulator::simulation::choices::{Moment, Move};
 
 use super::shared::Shared;
-use crate::hunt::monitor::{Judgement, observe};
+use crate::monitor::{Judgement, observe};
 
 /// Depths grow by this number.
 const STEP: u32 = 2;
@@ -100,7 +100,7 @@ impl Exploration {
         };
         let explorer = Rc::new(RefCell::new(explorer));
         let chooser = explorer.clone();
-        let outcome = observe(self.config.clone(), self.limit, self.judgement, false, |simulation| {
+        let outcome = observe::<()>(self.config.clone(), self.limit, self.judgement, false, |simulation| {
             simulation.choose(Box::new(move |moment| chooser.borrow_mut().choose(moment)));
         });
         let mut explorer = explorer.borrow_mut();

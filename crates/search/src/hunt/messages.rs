@@ -1,14 +1,13 @@
 //! Requests for a runner and its answers, each one line of JSON.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_engines::report::check_results::{Undecided, VerdictState};
 
 use super::generate::FaultGenerator;
 use super::injection::PointKind;
 use super::targets::TargetedFault;
+use crate::monitor::Outcome;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunRequest {
@@ -31,100 +30,14 @@ pub struct RunRequest {
     pub generator: FaultGenerator,
 }
 
-/// A violated check.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct FoundViolation {
-    pub at: Duration,
-    /// The instance that found it; `None`: all instances together, at the end.
-    pub instance: Option<u32>,
-    /// Name of the check.
-    pub name: String,
-    /// Why the check failed.
-    pub message: String,
-    /// Time that the program had to reach the state; `None`: the check had to hold at once.
-    pub within: Option<Duration>,
-    /// It is one of `check.global`.
-    pub is_global: bool,
-    /// For a history: the ends of the operations that contradict each other, each with its instance and its text.
-    pub operations: Vec<(u32, Duration, String)>,
-}
-
-/// Effects of faults in a run. A fault counts by what it changed, not by the duration of its rule.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultEvents {
-    /// Crashes, pauses, wrong clocks, resets: one for each affected node or set of connections.
-    pub strikes: u32,
-    /// Messages that faults lost, delayed, duplicated or changed.
-    pub messages: u32,
-}
-
-impl FaultEvents {
-    pub fn all(self) -> u32 {
-        self.strikes.saturating_add(self.messages)
-    }
-}
+pub type RunOutcome = Outcome<Injections>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct RunOutcome {
-    /// The first violation.
-    pub found: Option<FoundViolation>,
-    pub events: FaultEvents,
-    /// Names of the faults that began.
-    pub fault_kinds: BTreeSet<String>,
-    /// Virtual time at the end.
-    pub now: Duration,
-    pub recording: String,
-    /// Hashes of the states that the run reached.
-    pub states: Vec<u64>,
-    /// States that the program declared, and whether an instance reached them.
-    pub goals: Vec<(String, bool)>,
-    /// Whether the program checked anything.
-    pub checks: bool,
-    /// Histories of operations, and whether an operation succeeded.
-    pub histories: Vec<(String, bool)>,
-    /// Histories that were too long to check.
-    pub undecided: Vec<Undecided>,
-    /// The longest time that `check.eventually` gives a condition.
-    pub longest_wait: Option<Duration>,
-    pub verdict: VerdictState,
-    /// The faults of `check.assume_no`, each with its reason.
-    pub assumptions: Vec<(String, String)>,
-    /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
-    pub seen: Vec<String>,
+pub struct Injections {
     /// The kinds of injection points in the time of faults, and the number of each.
     pub points: Vec<(PointKind, u32)>,
     /// The targeted faults that were injected, and their rules.
     pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
-    pub injections_in_words: Vec<String>,
-    /// Present if the request asked for it.
-    pub detail: Option<RunDetail>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct RunDetail {
-    pub lost: Vec<LostPacket>,
-    /// Faults in the language of scripts, with the nodes that were drawn.
-    pub faults: Vec<FaultPeriod>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LostPacket {
-    pub left: Duration,
-    pub from: u32,
-    pub to: u32,
-}
-
-/// A time during which a fault was active.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultPeriod {
-    pub from: Duration,
-    /// `None`: the fault was momentary, or lasted until the end of the run.
-    pub to: Option<Duration>,
-    pub fault: String,
-    /// See [`splay_model::faults::Fault::affected`].
-    pub nodes: Vec<u32>,
-    pub is_of_nodes: bool,
-    /// Its nodes are down meanwhile.
-    pub is_crash: bool,
+    pub sentences: Vec<String>,
 }

@@ -5,14 +5,12 @@
 pub mod args;
 mod assumptions;
 mod corpus;
-mod coverage;
 mod coverage_page;
 mod generate;
 mod injection;
 mod kind;
 mod limits;
-pub(crate) mod messages;
-pub(crate) mod monitor;
+mod messages;
 mod pool;
 mod report;
 mod runner;
@@ -155,7 +153,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         twins,
         runs,
         budget: args.budget,
-        points: &first.points,
+        points: &first.injections.points,
         varies_latency: args.world.network.has_default_latency(),
         varies_size: !user_faults && !has_twins && options.churn.is_none(),
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),

@@ -100,7 +100,7 @@ impl RunnerPool {
         let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
         let (id, mut case) = self.runs[runner].take().expect("a runner answers only requests");
         case.targeted.clear();
-        for (_, rule) in &outcome.injected {
+        for (_, rule) in &outcome.injections.injected {
             case.script.faults.extend(Script::parse(rule).expect("a written rule can be read").faults);
         }
         Ok(Some(FinishedRun { id, case, outcome }))

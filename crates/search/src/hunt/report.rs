@@ -23,8 +23,8 @@ use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 
 use super::args::HuntArgs;
-use super::messages::{FaultEvents, FoundViolation, RunOutcome};
-use super::monitor::Judgement;
+use super::messages::RunOutcome;
+use crate::monitor::{FaultEvents, FoundViolation, Judgement};
 use super::search::{FailingRun, SearchStats};
 use super::{TestCase, coverage_page, note};
 use crate::explain::{self, explain};
@@ -86,7 +86,7 @@ impl RunSize {
             instances: case.instances,
             virtual_seconds: rounded_seconds(outcome.map_or(case.limit, |outcome| outcome.now)),
             events: outcome.map_or(FaultEvents::default(), |outcome| outcome.events),
-            moments: outcome.map_or(Vec::new(), |outcome| outcome.injections_in_words.clone()),
+            moments: outcome.map_or(Vec::new(), |outcome| outcome.injections.sentences.clone()),
             recording: outcome.map(|outcome| outcome.recording.clone()),
         }
     }

@@ -21,8 +21,8 @@ use splay_runtime::program::Program;
 
 use super::args::HuntArgs;
 use super::injection::Injector;
-use super::messages::{RunOutcome, RunRequest};
-use super::monitor::{Judgement, observe};
+use super::messages::{Injections, RunOutcome, RunRequest};
+use crate::monitor::{Judgement, observe};
 
 /// Serves requests until standard input ends.
 pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
@@ -67,12 +67,12 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
         simulation.strike(Box::new(move |step| hooked.borrow_mut().before(step)));
     })?;
     let mut injector = injector.borrow_mut();
-    Ok(RunOutcome {
+    let injections = Injections {
         points: std::mem::take(&mut injector.counts).into_iter().collect(),
         injected: std::mem::take(&mut injector.injected),
-        injections_in_words: std::mem::take(&mut injector.sentences),
-        ..outcome
-    })
+        sentences: std::mem::take(&mut injector.sentences),
+    };
+    Ok(RunOutcome { injections, ..outcome })
 }
 
 fn with_faults(scenario: Scenario, request: &RunRequest) -> Result<Scenario, Failure> {

@@ -12,7 +12,8 @@ use splay_model::seed::SplitMix64;
 
 use super::generate::{FaultGenerator, active_periods, is_twin, only_reorders};
 use super::injection::PointKind;
-use super::messages::{FoundViolation, RunOutcome};
+use super::messages::RunOutcome;
+use crate::monitor::FoundViolation;
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::targets::{TargetedFault, Targets};
 use super::twins::TwinChoice;
@@ -206,7 +207,7 @@ impl Search<'_> {
                 while learned + LEARNING_DELAY <= next
                     && let Some((case, outcome)) = made.remove(&learned)
                 {
-                    targets.learn(&case, &outcome.points);
+                    targets.learn(&case, &outcome.injections.points);
                     follow_ups
                         .extend(outcome.found.as_ref().and_then(|found| self.without_excuse(&case, found)));
                     corpus.learn(case, &outcome);
@@ -242,7 +243,7 @@ impl Search<'_> {
                     && number < last
                 {
                     last = number;
-                    let targeted = outcome.injected.iter().map(|(fault, _)| *fault).collect();
+                    let targeted = outcome.injections.injected.iter().map(|(fault, _)| *fault).collect();
                     failing = Some(FailingRun {
                         run: number + 1,
                         case: case.clone(),

@@ -13,7 +13,8 @@ use splay_model::seed::SplitMix64;
 use splay_runtime::host::VERDICT;
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
-use super::messages::{FoundViolation, LostPacket, RunOutcome};
+use super::messages::RunOutcome;
+use crate::monitor::{FoundViolation, LostPacket};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::{counts_as_violation, smallest_cluster};
 use super::targets::TargetedFault;

@@ -15,6 +15,8 @@ setmetatable(_G, {
   end,
 })
 
+load = names.load and require(names.load) or load -- a module has the name of a function of Lua
+
 local REST = setmetatable({}, { __tostring = function() return "..." end })
 local printed = {}
 

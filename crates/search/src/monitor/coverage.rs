@@ -7,7 +7,7 @@ use splay_simulator::coverage::{Coverage, called_function};
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::EntryKind;
 
-use super::messages::{LostPacket, RunDetail};
+use super::outcome::{LostPacket, RunDetail};
 
 const MAX_LOST_PACKETS: usize = 5000;
 

@@ -1,6 +1,9 @@
 //! Makes one simulated run and collects what a search wants to know of it: the first violation, the states that it
 //! reached, faults and, on request, the lost messages.
 
+mod coverage;
+mod outcome;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -16,8 +19,8 @@ use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
 
-use super::coverage::RunObserver;
-use super::messages::{FaultEvents, FaultPeriod, FoundViolation, RunOutcome};
+use coverage::RunObserver;
+pub use outcome::{FaultEvents, FaultPeriod, FoundViolation, LostPacket, Outcome};
 
 /// Simulation steps between two checks for violations.
 const STEPS_PER_CHECK: u32 = 64;
@@ -38,13 +41,13 @@ pub struct Judgement {
 
 /// Makes a run up to virtual time `limit`. `detailed`: the outcome has the lost messages and the faults. `prepare` gets the
 /// simulation before its first step.
-pub fn observe(
+pub fn observe<I: Default>(
     config: SimulationConfig,
     limit: Duration,
     judgement: Judgement,
     detailed: bool,
     prepare: impl FnOnce(&mut Simulation),
-) -> Result<RunOutcome, Failure> {
+) -> Result<Outcome<I>, Failure> {
     let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
     let observed = coverage.clone();
     let mut recorder = Recorder::new();
@@ -129,12 +132,12 @@ impl RunMonitor {
         Ok(!is_violated && progress == Progress::Going && simulation.now() < self.end(limit))
     }
 
-    fn into_outcome(self, simulation: &Simulation, coverage: &mut RunObserver) -> RunOutcome {
+    fn into_outcome<I: Default>(self, simulation: &Simulation, coverage: &mut RunObserver) -> Outcome<I> {
         let (states, mut detail) = coverage.finish();
         if let Some(detail) = &mut detail {
             detail.faults = self.faults;
         }
-        RunOutcome {
+        Outcome {
             found: self.found,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
@@ -150,7 +153,7 @@ impl RunMonitor {
             assumptions: self.assumptions.into_iter().collect(),
             seen: coverage.take_labels(),
             detail,
-            ..RunOutcome::default()
+            injections: I::default(),
         }
     }
 
