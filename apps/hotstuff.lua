@@ -12,7 +12,8 @@
 --
 -- Run:    splay run apps/hotstuff.lua -n 4        (a head list of all nodes)
 --    or:  splay hunt apps/hotstuff.lua -n 4 --twins 1
--- Parameters: replicas=7    the first N nodes are replicas; all nodes are clients
+-- Parameters: replicas=7    the first N nodes are replicas, or the group `replicas`. All nodes are
+--                           clients
 --             timeout=1     seconds until a client repeats a request, or a replica leaves a view
 --             turn=8        views of one leader; with fewer than 4, one crash can stop all commits
 --             batch=100     requests in a block, at most

@@ -11,7 +11,8 @@
 --
 -- Run:    splay run apps/pbft.lua -n 4        (a head list of all nodes)
 --    or:  splay hunt apps/pbft.lua -n 4 --twins 1
--- Parameters: replicas=7     the first N nodes are replicas; all nodes are clients
+-- Parameters: replicas=7     the first N nodes are replicas, or the group `replicas`. All nodes
+--                            are clients
 --             timeout=1      seconds until a client repeats a request, or a backup changes the view
 --             checkpoint=10  sequence numbers between checkpoints; the log holds twice as many
 --             window=4       batches that the primary has in progress

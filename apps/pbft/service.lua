@@ -2,6 +2,7 @@
 -- requests, and the state machine. It does not order requests.
 local benc = require "splay.benc"
 local crypto = require "crypto"
+local groups = require "splay.groups"
 local messages = require "splay.messages"
 local nodes = require "splay.nodes"
 local signatures = require "splay.signatures"
@@ -15,8 +16,15 @@ local DATAGRAM_BYTES = 60000 -- leaves room for the differences between benc and
 
 local links
 
--- Makes the first nodes of the job replicas. Sets `n`, `f`, `replicas` and `others`.
+-- Makes the first nodes of the job replicas: the group `replicas`, or else this many. Sets `n`, `f`,
+-- `replicas` and `others`.
 function M.configure(replica_count)
+  local group_size = groups.size("replicas")
+  if group_size > 0 then
+    local last = groups.positions("replicas")[group_size]
+    assert(last == group_size, "the group `replicas` must come first, and have a number of nodes")
+    replica_count = group_size
+  end
   M.node_count = job.total or #job.nodes
   M.n = math.min(replica_count, M.node_count)
   M.f = math.floor((M.n - 1) / 3)

@@ -29,7 +29,7 @@ figures! {
     kademlia: steps;
     kvstore: staleness visibility;
     pastry: failures hops massive_failure stretch;
-    pbft: messages;
+    pbft: messages throughput;
     peersampling: in_degree;
     raft: randomness timeouts wan;
     rumor: blind pull push;

@@ -20,6 +20,7 @@ mod faults;
 mod figures;
 mod files;
 mod graph;
+mod groups;
 mod guide;
 mod help;
 mod hunt;

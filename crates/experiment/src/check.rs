@@ -63,7 +63,7 @@ impl Example<'_> {
 
 /// Each level of each option, beside the first levels of the others.
 pub fn examples(experiment: &Experiment) -> Vec<Example<'_>> {
-    let options = || experiment.factors.iter().filter(|factor| factor.role == Role::Option);
+    let options = || experiment.factors.iter().filter(|factor| factor.role.is_option());
     let first: Vec<(&Factor, &Setting)> = options().map(|factor| (factor, &factor.levels[0])).collect();
     let mut examples = Vec::new();
     for (at, factor) in options().enumerate() {
@@ -74,7 +74,7 @@ pub fn examples(experiment: &Experiment) -> Vec<Example<'_>> {
         }
     }
     for level in experiment.factors.iter().flat_map(|factor| &factor.levels) {
-        let sets = || level.sets.iter().filter(|set| set.role == Role::Option);
+        let sets = || level.sets.iter().filter(|set| set.role.is_option());
         let mut options = first.clone();
         options.retain(|(factor, _)| !sets().any(|set| set.is_key(factor)));
         let begin = options.len();
@@ -88,7 +88,9 @@ pub fn examples(experiment: &Experiment) -> Vec<Example<'_>> {
 pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), Failure> {
     let examples = examples(experiment);
     let mut factors = examples.iter().map(Example::factor);
-    if let Some(factor) = factors.find(|factor| DECIDED.contains(&factor.name.as_str())) {
+    if let Some(factor) =
+        factors.find(|factor| factor.role == Role::Option && DECIDED.contains(&factor.name.as_str()))
+    {
         let message =
             format!("`{}` is set by `splay experiment` itself: write seeds in `seeds`", factor.name);
         return Err(wrong(experiment, factor, message));

@@ -26,12 +26,21 @@ pub struct Factor {
 pub enum Role {
     /// An option of the engine's command.
     Option,
+    /// The size of a group of instances.
+    Group,
     /// A parameter of the program.
     Argument,
     /// The program itself.
     App,
     /// Several of these at once ([`Setting::sets`]).
     Together,
+}
+
+impl Role {
+    /// Whether its levels are words of the engine's command line.
+    pub fn is_option(self) -> bool {
+        matches!(self, Role::Option | Role::Group)
+    }
 }
 
 /// A level of a factor, with the value that it gives the runs. [`Level`] is the meaning of its name.
@@ -51,6 +60,7 @@ impl Factor {
     /// The option of the engine's command. A testbed calls the time of a run its longest.
     pub fn option(&self, engine: Engine) -> String {
         match (engine, self.name.as_str()) {
+            _ if self.role == Role::Group => "--groups".to_owned(),
             (Engine::Testbed, "for") => "--max-time".to_owned(),
             (_, name) => format!("--{}", name.replace('_', "-")),
         }
@@ -77,7 +87,7 @@ impl Factor {
             let value = if role == Role::App { program(lines, line, &text)? } else { text };
             Ok::<_, Failure>(Setting { name: level_name, value, is_boolean, sets: Vec::new() })
         };
-        let levels = match value.get_ref() {
+        let mut levels = match value.get_ref() {
             DeValue::Array(items) => {
                 let different = without_equal_numbers(items, role);
                 different.into_iter().map(|item| level(None, item)).collect::<Result<Vec<_>, _>>()?
@@ -88,6 +98,9 @@ impl Factor {
                 .collect::<Result<Vec<_>, _>>()?,
             one => vec![level(None, one)?],
         };
+        if role == Role::Group {
+            name_by_size(&mut levels);
+        }
         Factor { name, line, role, levels }.checked(lines)
     }
 
@@ -112,6 +125,11 @@ impl Factor {
                     ("arguments", DeValue::Table(arguments)) => {
                         for (argument, value) in in_order(arguments) {
                             sets.push(Factor::read(lines, argument, value, Role::Argument)?);
+                        }
+                    }
+                    ("groups", DeValue::Table(groups)) => {
+                        for (group, value) in in_order(groups) {
+                            sets.push(Factor::read(lines, group, value, Role::Group)?);
                         }
                     }
                     ("app", _) => sets.push(Factor::read(lines, set, value, Role::App)?),
@@ -148,11 +166,20 @@ impl Factor {
     }
 }
 
+/// Names the levels `4@eu-west` and `7@eu-west` 4 and 7, so that they are numbers on an axis.
+fn name_by_size(levels: &mut [Setting]) {
+    let regions: BTreeSet<_> =
+        levels.iter().map(|level| level.name.split_once('@').map(|name| name.1)).collect();
+    if regions.len() == 1 {
+        levels.iter_mut().for_each(|level| level.name.truncate(level.name.find('@').unwrap_or(usize::MAX)));
+    }
+}
+
 /// Keeps the first of equal numbers, such as 1 and 1.0. A program may tell such strings apart, but an engine does not.
 fn without_equal_numbers<'a, 'b>(items: &'a [Spanned<DeValue<'b>>], role: Role) -> Vec<&'a DeValue<'b>> {
     let mut seen = BTreeSet::new();
     let is_new = |item: &&DeValue<'_>| {
-        let is_number = role == Role::Option || matches!(item, DeValue::Integer(_) | DeValue::Float(_));
+        let is_number = role.is_option() || matches!(item, DeValue::Integer(_) | DeValue::Float(_));
         text_of(item).filter(|_| is_number).is_none_or(|text| seen.insert(Level::parse(&text)))
     };
     items.iter().map(Spanned::get_ref).filter(is_new).collect()

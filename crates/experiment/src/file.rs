@@ -144,6 +144,11 @@ impl Experiment {
                         experiment.factors.push(Factor::read(lines, key, value, Role::Argument)?);
                     }
                 }
+                "groups" if value.get_ref().is_table() => {
+                    for (key, value) in table("[groups]")? {
+                        experiment.factors.push(Factor::read(lines, key, value, Role::Group)?);
+                    }
+                }
                 "together" => {
                     for (key, value) in table("[together.size]")? {
                         experiment.factors.push(Factor::read_together(lines, key, value)?);

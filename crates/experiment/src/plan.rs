@@ -56,6 +56,7 @@ pub fn option_word(engine: Engine, factor: &Factor, level: &Setting) -> Option<S
     let flag = factor.option(engine);
     match level.value.as_str() {
         "" => None,
+        size if factor.role == Role::Group => Some(format!("{flag}={}={size}", factor.name)),
         "false" if level.is_boolean => None,
         "true" if level.is_boolean => Some(flag),
         value => Some(format!("{flag}={value}")),
@@ -86,7 +87,7 @@ fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Setting]) ->
         match factor.role {
             Role::Argument => run.arguments.push(format!("{}={}", factor.name, level.value)),
             Role::App => run.app = PathBuf::from(&level.value),
-            Role::Option => run.options.extend(option_word(experiment.engine, factor, level)),
+            Role::Option | Role::Group => run.options.extend(option_word(experiment.engine, factor, level)),
             Role::Together => unreachable!("its levels have been replaced by what they set"),
         }
     }

@@ -46,7 +46,10 @@ impl Loaded {
     /// Checks each level as the engine's command does, and the files that it names.
     pub fn check_levels(&self) -> Result<(), Failure> {
         let (experiment, engine) = (&self.experiment, self.experiment.engine);
-        let examples = examples(experiment);
+        let is_group = |factor: &Factor| factor.role == Role::Group || factor.name == "groups";
+        let mut examples = examples(experiment);
+        // Other keys are checked beside the groups, and must not get the blame for them.
+        examples.sort_by_key(|example| !is_group(example.factor()));
         let all: Vec<&Setting> = examples
             .iter()
             .filter(|example| example.factor().name == "instances")
@@ -55,7 +58,7 @@ impl Loaded {
         let size = |level: &&&Setting| level.value.parse::<u64>().unwrap_or_default();
         let (least, most) = (all.iter().min_by_key(size), all.iter().max_by_key(size));
         for example in &examples {
-            let (factor, level) = example.options[example.checked];
+            let factor = example.factor();
             if factor.name == "instances" {
                 continue;
             }
@@ -68,7 +71,14 @@ impl Loaded {
                 option_word(engine, instances, size)
             });
             let mut words = ["splay", engine.command(), "app.lua"].map(str::to_owned).to_vec();
-            words.extend(instances.into_iter().chain(option_word(engine, factor, level)));
+            words.extend(instances);
+            // Groups decide the number of instances, and need the topology for their regions.
+            let has_groups = example.options.iter().any(|(other, _)| is_group(other));
+            let is_needed = |other: &Factor| {
+                other.is_key(factor) || is_group(other) || (has_groups && other.name == "topology")
+            };
+            let needed = example.options.iter().filter(|(other, _)| is_needed(other));
+            words.extend(needed.filter_map(|(other, level)| option_word(engine, other, level)));
             // A level that needs another key was checked with all of them.
             if let Err(failure) = self.cli.check_files(&self.with_inputs(words)) {
                 let message = self.with_names_of_inputs(failure.to_string());

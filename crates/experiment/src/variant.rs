@@ -10,10 +10,11 @@ use crate::source::{Lines, text_of};
 const QUICK: &str = "quick";
 const CONTROL: &str = "control";
 const ARGUMENTS: &str = "arguments";
+const GROUPS: &str = "groups";
 const TOGETHER: &str = "together";
 
 /// Tables of which a variant replaces single keys. It replaces all other values as a whole.
-const MERGED: [&str; 2] = [ARGUMENTS, TOGETHER];
+const MERGED: [&str; 3] = [ARGUMENTS, GROUPS, TOGETHER];
 
 /// The form of an experiment that runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
@@ -142,7 +143,7 @@ fn remove_keys(level: &mut Spanned<DeValue<'_>>, keys: &DeTable<'_>) {
     for (key, value) in keys {
         let key: &str = key.get_ref();
         match (level.get_mut(key), value.get_ref()) {
-            (Some(own), DeValue::Table(arguments)) if key == ARGUMENTS => remove_keys(own, arguments),
+            (Some(own), DeValue::Table(keys)) if [ARGUMENTS, GROUPS].contains(&key) => remove_keys(own, keys),
             _ => drop(level.remove(key)),
         }
     }

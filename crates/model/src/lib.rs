@@ -5,6 +5,7 @@
 pub mod churn;
 pub mod errno;
 pub mod faults;
+pub mod groups;
 pub mod job;
 pub mod limits;
 pub mod list;

@@ -133,7 +133,7 @@ struct Source {
 
 impl Source {
     fn load(&self) -> Result<Topology, Failure> {
-        Ok(load_topology(&self.topology, self.instances, self.seed)?.topology)
+        Ok(load_topology(&self.topology, self.instances, &Default::default(), self.seed)?.topology)
     }
 
     /// Loads a topology to describe it. The description of a table ends with the returned text, which says how it was understood.

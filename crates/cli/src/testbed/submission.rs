@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::churn::{Origin, interpret, read, read_toml_file, warn};
+use splay_engines::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
+use splay_engines::input::groups::{check_regions, divide};
 use splay_engines::input::network_options::{check_sites, load_topology};
 use splay_engines::input::scenario::initial_instances;
 use splay_model::churn;
 use splay_model::topology::Generator;
-use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
+use splay_protocol::submission::{PlaceOrder, Submission};
 
 /// The keys that `-h` shows; `--help` shows all.
 const IN_SHORT_HELP: [&str; 11] = [
@@ -144,23 +145,36 @@ pub fn collect_options(
     if !arguments.is_empty() {
         draft.set("arguments", &Value::List(arguments.to_vec())).expect("any list will do");
     }
-    let native = draft.native.clone();
+    let (native, groups) = (draft.native.clone(), draft.groups.clone());
     let mut submission = draft.finish().map_err(|error| Failure::Usage(error.to_string()))?;
     if submission.name.is_empty() {
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
+    let mut expanded = None;
     if let Some(text) = submission.churn.take() {
         let file = file.as_deref().unwrap_or(Path::new("churn"));
         let has_option = flags.0.iter().any(|(name, _)| *name == "instances");
         let initial = initial_instances(Some(file), submission.instances).filter(|_| has_option);
-        submission.churn = Some(complete_churn(file, text, initial)?);
+        let (text, churn) = complete_churn(file, text, initial)?;
+        (submission.churn, expanded) = (Some(text), Some(churn));
+    }
+    let (nodes, groups) = divide(&groups, submission.instances, expanded.as_ref(), u32::MAX)?;
+    check_regions(&groups, topology.as_deref(), submission.topology_places == PlaceOrder::Shuffled)?;
+    submission.environment.extend(groups.environment());
+    if expanded.is_none() {
+        submission.instances = nodes;
     }
     if let Some(topology) = topology {
         // As for churn.
         let churn = submission.churn.is_some();
         let seed = submission.seed.unwrap_or_else(rand::random);
-        let loaded = load_topology(&topology, submission.instances, seed)?;
+        let loaded = load_topology(
+            &topology,
+            if groups.is_empty() { submission.instances } else { nodes },
+            &groups,
+            seed,
+        )?;
         check_sites(&topology, &loaded.topology, if churn { 0 } else { submission.instances })?;
         submission.topology = Some(loaded.topology.to_text());
     }
@@ -169,12 +183,16 @@ pub fn collect_options(
 
 /// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and
 /// jobs that they have stored, take the nodes from the churn alone.
-fn complete_churn(file: &Path, text: String, initial: Option<u32>) -> Result<String, Failure> {
+fn complete_churn(
+    file: &Path,
+    text: String,
+    initial: Option<u32>,
+) -> Result<(String, ExpandedChurn), Failure> {
     let expanded = interpret(&text, initial, &churn::ExpandOptions::default());
     let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
     warn(file, &expanded.warnings);
-    match (initial, expanded.origin) {
-        (Some(nodes), Origin::Script { .. }) => return Ok(format!("at 0s join {nodes}\n{text}")),
+    match (initial, &expanded.origin) {
+        (Some(nodes), Origin::Script { .. }) => return Ok((format!("at 0s join {nodes}\n{text}"), expanded)),
         (Some(_), Origin::Trace) => {
             print_status(&format!(
                 "note: {}: a trace has its own nodes, so -n has no effect",
@@ -183,7 +201,7 @@ fn complete_churn(file: &Path, text: String, initial: Option<u32>) -> Result<Str
         }
         (None, _) => {}
     }
-    Ok(text)
+    Ok((text, expanded))
 }
 
 /// A topology that a file names: the description of a generated one, or a path.
@@ -309,7 +327,7 @@ mod tests {
         let submission = ask(&header("bad.csv"), &words).unwrap().submission;
         let made = splay_model::topology::Topology::parse(&submission.topology.unwrap()).unwrap();
         assert_eq!(made.sites(), 4);
-        assert_eq!(submission.topology_places, splay_protocol::submission::PlaceOrder::Shuffled);
+        assert_eq!(submission.topology_places, PlaceOrder::Shuffled);
     }
 
     #[test]

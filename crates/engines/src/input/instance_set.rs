@@ -21,6 +21,20 @@ impl InstanceSet {
     }
 }
 
+impl FromIterator<u32> for InstanceSet {
+    /// Joins neighbours into ranges.
+    fn from_iter<I: IntoIterator<Item = u32>>(instances: I) -> Self {
+        let mut ranges: Vec<RangeInclusive<u32>> = Vec::new();
+        for instance in instances {
+            match ranges.last_mut() {
+                Some(last) if last.end() + 1 == instance => *last = *last.start()..=instance,
+                _ => ranges.push(instance..=instance),
+            }
+        }
+        InstanceSet(ranges)
+    }
+}
+
 impl FromStr for InstanceSet {
     type Err = String;
 

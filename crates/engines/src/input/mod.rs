@@ -1,6 +1,7 @@
 //! Values, options and files that several commands read.
 
 pub mod churn;
+pub mod groups;
 pub mod inline_code;
 pub mod instance_set;
 pub mod network_options;

@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
+use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
 use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
@@ -112,6 +113,11 @@ impl NetworkOptions {
         options
     }
 
+    /// The value of `--topology`.
+    pub fn topology(&self) -> Option<&str> {
+        self.topology.as_deref()
+    }
+
     /// Whether the user has given no option.
     pub fn is_default(&self) -> bool {
         self.command_line().is_empty()
@@ -161,10 +167,10 @@ impl NetworkOptions {
     }
 
     /// The network for this number of instances. The seed determines a generated topology.
-    pub fn config(&self, instances: u32, seed: u64) -> Result<NetworkConfig, Failure> {
+    pub fn config(&self, instances: u32, groups: &Groups, seed: u64) -> Result<NetworkConfig, Failure> {
         let base = match &self.topology {
             Some(topology) => {
-                DelaySource::Topology(Arc::new(read_topology(topology, instances, seed)?.topology))
+                DelaySource::Topology(Arc::new(read_topology(topology, instances, groups, seed)?.topology))
             }
             None => DelaySource::AllPairs(value(&self.latency).unwrap_or(Latency::Constant(DEFAULT_LATENCY))),
         };
@@ -228,9 +234,14 @@ fn check_generator_units(topology: &str) -> Result<(), Failure> {
 }
 
 /// Does the same as `read_topology` for a topology that the user has just written.
-pub fn load_topology(topology: &str, sites: u32, seed: u64) -> Result<LoadedTopology, Failure> {
+pub fn load_topology(
+    topology: &str,
+    sites: u32,
+    groups: &Groups,
+    seed: u64,
+) -> Result<LoadedTopology, Failure> {
     check_generator_units(topology)?;
-    read_topology(topology, sites, seed)
+    read_topology(topology, sites, groups, seed)
 }
 
 /// Messages about topologies that were printed; `None`: another process prints them.
@@ -253,9 +264,10 @@ fn tell_once(message: String) {
 }
 
 /// Reads a topology's file, or makes the one that a text like `star:n=5` describes.
-fn read_topology(topology: &str, sites: u32, seed: u64) -> Result<LoadedTopology, Failure> {
+fn read_topology(topology: &str, sites: u32, groups: &Groups, seed: u64) -> Result<LoadedTopology, Failure> {
     if Generator::is_named(topology) {
-        let made = topology.parse::<Generator>().and_then(|generator| generator.generate(sites, seed));
+        let generate = |generator| Generator { groups: groups.clone(), ..generator }.generate(sites, seed);
+        let made = topology.parse().and_then(generate);
         let graph = made.map_err(|error| Failure::Usage(error.to_string()))?;
         return Ok(LoadedTopology { text: graph.to_modelnet(), topology: Topology::Graph(graph) });
     }
@@ -308,7 +320,7 @@ mod tests {
     fn config(options: &[&str]) -> Result<NetworkConfig, String> {
         let line = ["x"].iter().chain(options);
         let line = Line::try_parse_from(line).map_err(|error| error.to_string())?;
-        line.network.config(10, 1).map_err(|error| error.to_string())
+        line.network.config(10, &Groups::default(), 1).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
 use splay_model::ListType;
+use splay_model::groups::Group;
 use splay_model::quantity::{positive_duration, size};
 use splay_plot::PictureKind;
 
@@ -20,6 +21,13 @@ pub struct InstanceArgs {
     /// Give each instance a list of K nodes [default: all].
     #[arg(long, value_name = "K", help_heading = "Instances")]
     pub list_size: Option<u32>,
+    /// Divide the instances into groups, such as replicas=4,clients=600 or attackers=20%.
+    ///
+    /// The program reads them with `splay.groups`. Without -n, there are as many instances as the groups have. With
+    /// `--topology regions`, clients=600@eu-west+us-east pins a group to these regions.
+    #[arg(long, value_name = "NAME=SIZE", value_delimiter = ',')]
+    #[arg(help_heading = "Instances", hide_short_help = true)]
+    pub groups: Vec<Group>,
     /// Confine the instances as a testbed does.
     ///
     /// The sandbox restricts files and sockets, and removes dangerous functions. The results contain the files of

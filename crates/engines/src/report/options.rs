@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use splay_model::ListType;
+use splay_model::groups::Groups;
 use splay_model::quantity::duration_text;
 use splay_plot::PictureKind;
 use splay_protocol::submission::PlaceOrder;
@@ -39,6 +40,8 @@ pub struct Options {
     pub instances: u32,
     #[serde(skip_serializing_if = "is_zero")]
     pub twins: u32,
+    #[serde(skip_serializing_if = "Groups::is_empty")]
+    pub groups: Groups,
     /// Port of the first instance.
     pub first_port: u16,
     pub list_type: ListType,
@@ -121,6 +124,9 @@ impl Options {
                 }
             }
             None => option("-n", (self.instances - self.twins).to_string()),
+        }
+        if !self.groups.is_empty() {
+            option("--groups", self.groups.to_string());
         }
         if let Some(seed) = self.churn_seed {
             option("--churn-seed", seed.to_string());

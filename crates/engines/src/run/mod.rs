@@ -72,6 +72,7 @@ pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
         .map_err(Failure::system("handle signals"))?;
     let dispatcher = Dispatcher::new(run_plan(&options, &program));
     let lists = NodeLists::new(folder.id.clone(), nodes, options.list_type, options.list_size, options.seed)?
+        .with_name("", options.groups.environment())
         .with_etcd(&job_store::open()?)
         .with_start(since_1970());
     let config = EngineConfig {
@@ -157,7 +158,8 @@ fn prepare(args: &RunArgs, seed: u64) -> Result<(Scenario, Options, Option<Fault
 pub fn check(args: &RunArgs) -> Result<(), Failure> {
     let (_, options, _) = prepare(args, args.seed.unwrap_or_default())?;
     let Some(name) = &options.topology else { return Ok(()) };
-    check_sites(name, &load_topology(name, options.instances, options.seed)?.topology, options.instances)
+    let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
+    check_sites(name, &loaded.topology, options.instances)
 }
 
 /// Creates the emulated network and stores its topology in the results.
@@ -171,7 +173,7 @@ fn traffic(
         let perfect = || EmulatedNetwork::for_faults(nodes, 1, options.seed);
         return Ok(faults.then(|| Arc::new(JobTraffic::new(0, 0, Some(perfect())))));
     };
-    let loaded = load_topology(name, options.instances, options.seed)?;
+    let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
     check_sites(name, &loaded.topology, options.instances)?;
     results.write("topology.txt", loaded.text.as_bytes())?;
     let shuffled = (options.topology_places == PlaceOrder::Shuffled).then_some(options.seed);

@@ -10,12 +10,13 @@ use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::simulation::choices::Move;
-use splay_simulator::simulation::{MANY_INSTANCES, Modes, SimulationConfig};
+use splay_simulator::simulation::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
 use super::args::{SimArgs, independent_seed};
 use super::folders::InstanceFolders;
 use crate::failure::Failure;
+use crate::input::groups::{check_regions, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
 
@@ -49,7 +50,9 @@ impl Options {
             run_seed: seed,
             initial,
         })?;
-        let nodes = loaded.churn.as_ref().map_or(world.instances, |churn| churn.trace.nodes());
+        let (nodes, groups) =
+            divide(&world.instance.groups, world.instances, loaded.churn.as_ref(), MAX_INSTANCES)?;
+        check_regions(&groups, world.network.topology(), false)?;
         let twins = loaded.twins(nodes)?;
         let instances = nodes + twins;
         check_only(args.output.only.as_ref(), instances)?;
@@ -68,6 +71,7 @@ impl Options {
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
             twins,
+            groups,
             version: env!("CARGO_PKG_VERSION"),
             command_line: Vec::new(),
             working_directory: std::env::current_dir().ok(),
@@ -147,7 +151,7 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
 /// Creates the simulated network; reads or generates its topology.
 pub fn network(options: &Options) -> Result<NetworkConfig, Failure> {
     let simulated = options.simulation.as_ref().expect("options of a simulated run");
-    simulated.network.config(options.instances, options.seed)
+    simulated.network.config(options.instances, &options.groups, options.seed)
 }
 
 /// Reads an order of messages and timers: a move on each line, and comments that begin with `#`.
@@ -190,6 +194,7 @@ pub fn configuration(
     };
     Ok(SimulationConfig {
         arguments: options.arguments.clone(),
+        environment: options.groups.environment(),
         instances: options.instances,
         port: options.first_port,
         list_type: options.list_type,
@@ -234,6 +239,7 @@ mod tests {
             &["app.lua"][..],
             &["app.lua", "--topology", "star:latency=5ms"],
             &["app.lua", "-n", "99", "--garbage", "200%"],
+            &["app.lua", "--topology", "regions", "--groups", "a=2,b=3@eu-west+sa-east"],
         ] {
             let first = resolve(few);
             let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::{Graph, TopologyError};
+use crate::groups::Groups;
 use crate::quantity::{duration, rate, share};
 
 pub use shapes::{REGIONS, region_rtt_ms};
@@ -86,6 +87,8 @@ pub struct Generator {
     pub links_each: u32,
     /// Regions: number of [`REGIONS`], from the first on.
     pub regions: u32,
+    /// Regions: the groups of the job, which take the regions in turn, each for itself.
+    pub groups: Groups,
 }
 
 impl Generator {
@@ -120,6 +123,7 @@ impl Generator {
             stub_size: 4,
             links_each: 2,
             regions: REGIONS.len() as u32,
+            groups: Groups::default(),
         }
     }
 

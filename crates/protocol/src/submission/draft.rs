@@ -5,6 +5,7 @@ use std::str::FromStr;
 use super::keys::{KEYS, Key, OBSOLETE};
 use super::{Near, PlaceOrder, Submission};
 use splay_model::ListType;
+use splay_model::groups::Group;
 use splay_model::quantity::{duration, positive_duration, size, size_limit};
 
 /// A value in a file or on the command line.
@@ -56,6 +57,8 @@ pub struct Draft {
     location: [Option<f64>; 3],
     /// Names of native libraries that the job uses.
     pub native: Vec<String>,
+    /// Groups of instances. The client writes them into the environment.
+    pub groups: Vec<Group>,
     /// File with the churn. [`Draft::set_churn`] sets its text.
     pub churn_file: Option<String>,
     /// File or generator of the topology.
@@ -134,6 +137,10 @@ impl Draft {
                 asked.filters.countries = items.iter().map(country).collect::<Result<_, _>>()?;
             }
             "native" => self.native = items.to_vec(),
+            "groups" => {
+                let groups = items.iter().flat_map(|item| item.split(','));
+                self.groups = groups.map(str::parse).collect::<Result<_, _>>()?;
+            }
             _ => unreachable!("a list key without a place: {name}"),
         }
         Ok(())

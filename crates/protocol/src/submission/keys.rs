@@ -110,6 +110,13 @@ pub const KEYS: &[Key] = &[
     ),
     many(
         INSTANCES,
+        "groups",
+        "groups",
+        "NAME=SIZE",
+        "Divide the instances into groups, such as replicas=4,clients=600 or attackers=20%",
+    ),
+    many(
+        INSTANCES,
         "native",
         "native",
         "LIB",

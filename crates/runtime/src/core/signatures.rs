@@ -14,7 +14,10 @@ use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.signatures_core",
     open: |_, stack| {
-        function_table(stack, &[(c"sign", sign), (c"verify", verify), (c"has_job", has_job), (c"is_simulated", is_simulated)])
+        function_table(
+            stack,
+            &[(c"sign", sign), (c"verify", verify), (c"has_job", has_job), (c"is_simulated", is_simulated)],
+        )
     },
 };
 
@@ -29,8 +32,7 @@ fn private_key(cx: &Ctx, position: u32) -> [u8; 32] {
 }
 
 fn with_key_pair<T>(cx: &Ctx, position: u32, apply: impl FnOnce(&Ed25519KeyPair) -> T) -> T {
-    let derive =
-        || Ed25519KeyPair::from_seed_unchecked(&private_key(cx, position)).expect("it has 32 bytes");
+    let derive = || Ed25519KeyPair::from_seed_unchecked(&private_key(cx, position)).expect("it has 32 bytes");
     apply(cx.extension::<KeyPairs>().0.borrow_mut().entry(position).or_insert_with(derive))
 }
 

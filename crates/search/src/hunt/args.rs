@@ -8,7 +8,7 @@ use splay_engines::sim::args::{SimArgs, WorldArgs};
 use splay_model::quantity::positive_duration;
 
 use super::kind::FaultKind;
-use super::limits::{MostNodes, SparedNodes};
+use super::limits::{MostNodes, Spare};
 
 /// Runs of a hunt without `--seeds` and `--budget`.
 pub const DEFAULT_RUNS: u64 = 1000;
@@ -100,10 +100,10 @@ pub struct HuntArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "churn")]
     #[arg(help_heading = "Faults")]
     pub twins: Option<u32>,
-    /// Exclude instances from all faults (1-3) or one kind (crash:1); repeatable.
+    /// Exclude instances (1-3) or a group (clients) from all faults, or from one kind (crash:1); repeatable.
     #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
     #[arg(hide_short_help = true)]
-    pub spare: Vec<SparedNodes>,
+    pub spare: Vec<Spare>,
     /// Limit a kind of fault to N instances in a run (disk:1); repeatable.
     #[arg(long, value_name = "KIND:N", help_heading = "Faults")]
     #[arg(hide_short_help = true)]

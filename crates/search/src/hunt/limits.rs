@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use splay_engines::input::instance_set::InstanceSet;
 use splay_model::faults::Fault;
+use splay_model::groups::Groups;
 use splay_model::script::{FaultRule, NodeSelector};
 
 use super::generate::listed_nodes;
@@ -20,7 +21,19 @@ pub struct FaultLimits {
     pub at_most: Vec<MostNodes>,
 }
 
-/// Nodes that no fault affects: `1-3`, or none of one kind: `crash:1`.
+/// A value of `--spare`: nodes that no fault affects, `1-3` or `clients`, or none of one kind, `crash:1`.
+#[derive(Debug, Clone)]
+pub struct Spare {
+    kind: Option<FaultKind>,
+    target: SpareTarget,
+}
+
+#[derive(Debug, Clone)]
+enum SpareTarget {
+    Nodes(InstanceSet),
+    Group(String),
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SparedNodes {
     kind: Option<FaultKind>,
@@ -53,16 +66,32 @@ const STRIKING_KINDS: [FaultKind; 6] = [
     FaultKind::Disk,
 ];
 
-impl FromStr for SparedNodes {
+impl FromStr for Spare {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<SparedNodes, String> {
+    fn from_str(text: &str) -> Result<Spare, String> {
         let (kind, nodes) = match text.split_once(':') {
             Some((kind, nodes)) => (Some(fault_kind(kind)?), nodes),
             None => (None, text),
         };
-        Ok(SparedNodes { kind, nodes: nodes.parse()? })
+        let is_name = nodes.starts_with(|first: char| first.is_ascii_alphabetic());
+        let target =
+            if is_name { SpareTarget::Group(nodes.to_owned()) } else { SpareTarget::Nodes(nodes.parse()?) };
+        Ok(Spare { kind, target })
     }
+}
+
+/// Replaces the names of groups by their members.
+pub fn spared_nodes(spare: &[Spare], groups: &Groups) -> Result<Vec<SparedNodes>, String> {
+    let mut spared = Vec::new();
+    for Spare { kind, target } in spare {
+        let nodes = match target {
+            SpareTarget::Nodes(nodes) => nodes.clone(),
+            SpareTarget::Group(name) => groups.members(name)?.into_iter().collect(),
+        };
+        spared.extend((nodes.last() > 0).then_some(SparedNodes { kind: *kind, nodes }));
+    }
+    Ok(spared)
 }
 
 impl FromStr for MostNodes {
@@ -121,7 +150,8 @@ mod tests {
     #[test]
     fn some_nodes_are_spared() {
         let limits = FaultLimits {
-            spared: vec!["crash:1".parse().unwrap(), "5".parse().unwrap()],
+            spared: spared_nodes(&["crash:1", "5"].map(|text| text.parse().unwrap()), &Groups::default())
+                .unwrap(),
             at_most: vec!["disk:1".parse().unwrap()],
         };
         let rules = |text: &str| Script::parse(text).unwrap().faults;
@@ -135,7 +165,7 @@ mod tests {
         {
             assert!(!limits.allow(&rules(refused)), "{refused}");
         }
-        assert!("loss:1".parse::<SparedNodes>().unwrap_err().contains("connections"));
+        assert!("loss:1".parse::<Spare>().unwrap_err().contains("connections"));
         assert!("disk".parse::<MostNodes>().is_err() && "heat:1".parse::<MostNodes>().is_err());
     }
 }

@@ -41,7 +41,7 @@ use args::{DEFAULT_RUNS, HuntArgs};
 use corpus::Corpus;
 use generate::FaultGenerator;
 use kind::{DEFAULT_KINDS, REORDERING_KINDS};
-use limits::FaultLimits;
+use limits::{FaultLimits, spared_nodes};
 use messages::RunOutcome;
 use pool::RunnerPool;
 use report::HuntReport;
@@ -109,7 +109,9 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         ([], false) => DEFAULT_KINDS.to_vec(),
         (kinds, _) => kinds.to_vec(),
     };
-    let limits = FaultLimits { spared: args.spare.clone(), at_most: args.at_most.clone() };
+    let spared = spared_nodes(&args.spare, &options.groups)
+        .map_err(|error| Failure::Usage(format!("--spare: {error}")))?;
+    let limits = FaultLimits { spared, at_most: args.at_most.clone() };
     let twins =
         TwinChoice::new(args.twins.unwrap_or(0), options.instances, &limits).map_err(Failure::Usage)?;
     let script = twins.first(&own.unwrap_or_default());
@@ -140,7 +142,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     pool.needs_verdict = !has_twins && verdict::is_judged(&program, &first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
-        assumptions::apply(&first.assumptions, &mut pool.generator)?;
+        assumptions::apply(&first.assumptions, &options.groups, &mut pool.generator)?;
     }
     let generator = pool.generator.clone();
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
@@ -165,7 +167,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     }
     let mut report = HuntReport::new(args, &results, stats, pool.judge_after);
     if let Some(failing) = failing? {
-        let may_reduce_instances = options.churn.is_none() && !has_twins;
+        let may_reduce_instances = options.churn.is_none() && options.groups.is_empty() && !has_twins;
         let mut shrinker = Shrinker {
             pool: &mut pool,
             control: &control,

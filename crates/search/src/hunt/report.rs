@@ -24,10 +24,10 @@ use splay_simulator::recording::Recorder;
 
 use super::args::HuntArgs;
 use super::messages::RunOutcome;
-use crate::monitor::{FaultEvents, FoundViolation, Judgement};
 use super::search::{FailingRun, SearchStats};
 use super::{TestCase, coverage_page, note};
 use crate::explain::{self, explain};
+use crate::monitor::{FaultEvents, FoundViolation, Judgement};
 
 const SCRIPT: &str = "found.faults";
 const PICTURE: &str = "found.svg";

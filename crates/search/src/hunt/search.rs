@@ -13,11 +13,11 @@ use splay_model::seed::SplitMix64;
 use super::generate::{FaultGenerator, active_periods, is_twin, only_reorders};
 use super::injection::PointKind;
 use super::messages::RunOutcome;
-use crate::monitor::FoundViolation;
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::targets::{TargetedFault, Targets};
 use super::twins::TwinChoice;
 use super::{SearchControl, TestCase, note};
+use crate::monitor::FoundViolation;
 
 /// Number of runs after which a result influences the choice of new ones. It limits the useful number of
 /// cores.

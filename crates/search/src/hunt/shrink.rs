@@ -14,11 +14,11 @@ use splay_runtime::host::VERDICT;
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
 use super::messages::RunOutcome;
-use crate::monitor::{FoundViolation, LostPacket};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::search::{counts_as_violation, smallest_cluster};
 use super::targets::TargetedFault;
 use super::{SearchControl, TestCase};
+use crate::monitor::{FoundViolation, LostPacket};
 
 const MAX_RUNS: u32 = 1000;
 
@@ -73,7 +73,7 @@ pub struct Shrinker<'a> {
     pub generator: &'a FaultGenerator,
     /// Whether the user gave the faults; see [`counts_as_violation`].
     pub user_faults: bool,
-    /// Whether the number of instances may change. Churn fixes it.
+    /// Whether the number of instances may change. Churn, groups and twins fix it.
     pub may_reduce_instances: bool,
     /// Runs so far, without those that started after the accepted one.
     pub runs: u32,

@@ -1,5 +1,6 @@
 //! Configuration of a simulation: the program, its instances, their network and scenario.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -43,6 +44,8 @@ pub struct SimulationConfig {
     pub program: Arc<Program>,
     /// `arg[1]`, `arg[2]`, ...
     pub arguments: Vec<String>,
+    /// `job.env`.
+    pub environment: BTreeMap<String, String>,
     /// Number of instances, with the twins of the scenario.
     pub instances: u32,
     /// Port of every instance (`job.me.port`). Each has an address of its own, see [`address`].
@@ -91,6 +94,7 @@ impl SimulationConfig {
         SimulationConfig {
             program,
             arguments: Vec::new(),
+            environment: BTreeMap::new(),
             instances: 1,
             port: 20_000,
             list_type: ListType::Head,

@@ -229,10 +229,12 @@ fn regions(draft: &mut Draft, wanted: &Generator, sites: u32) {
             draft.join(hubs[a], hubs[b], backbone(one_way));
         }
     }
-    for index in 0..sites {
-        let region = index as usize % count;
+    let mut placed = vec![0; count];
+    for position in 1..=sites {
+        let region = wanted.groups.region(position, count);
         let (_, x, y) = REGIONS[region];
-        let turn = index / wanted.regions;
+        let turn = placed[region];
+        placed[region] += 1;
         draft.site(hubs[region], around((x, y), 6.0 + f64::from(turn / 12), turn, 12), wanted.access);
     }
 }

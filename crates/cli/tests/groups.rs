@@ -1,0 +1,109 @@
+//! Tests `--groups` on the three engines, in hunts and in experiments.
+
+use crate::support::testbed::inside;
+use crate::support::{Outcome, Workspace};
+
+const MEMBERS: &str = r#"
+local groups = require "splay.groups"
+if job.position ~= 1 then return end
+for _, name in ipairs { "seeds", "attackers", "clients" } do
+  print(("%s %d: %s"):format(name, groups.size(name), table.concat(groups.positions(name), " ")))
+end
+print("first", groups.of(), groups.is("seeds"), groups.of(9))
+print(pcall(groups.is, "atackers"))
+"#;
+
+#[test]
+fn all_engines_have_the_same_members() {
+    let workspace = Workspace::with(MEMBERS);
+    let options = "app.lua -n 12 --groups seeds=2,attackers=25% --groups clients=3";
+    let on =
+        |engine| Outcome::of(workspace.splay(&format!("{engine} {options}").split(' ').collect::<Vec<_>>()));
+    for outcome in [on("sim"), on("run"), inside(&workspace, 1, &format!("splay submit {options} --wait"))] {
+        let out = outcome.ended(0).out;
+        for line in [
+            "seeds 2: 1 2\n",
+            "attackers 3: 6 9 12\n",
+            "clients 3: 3 4 5\n",
+            "first\tseeds\ttrue\tattackers\t2\n",
+            "the job has no group `atackers`; there are: seeds, attackers, clients\n",
+        ] {
+            assert!(out.contains(line), "{line}: {out}");
+        }
+    }
+}
+
+/// Each client measures its round trip to replica 1.
+const ROUND_TRIP: &str = r#"
+require "splay.base"
+local groups, measure, rpc = require "splay.groups", require "splay.measure", require "splay.urpc"
+events.run(function()
+  rpc.server(job.me)
+  if not groups.is("clients") then return end
+  local before = misc.time()
+  assert(rpc.ping(job.nodes[1]))
+  measure("trip", misc.time() - before)
+end)"#;
+
+/// The table of round trips has 118 and 142 ms from us-west to Europe, and the links to the instances add 1 ms.
+#[test]
+fn pinned_clients_stay_when_the_replicas_change() {
+    let workspace = Workspace::with(ROUND_TRIP);
+    let file = |clients: &str| {
+        let plot = "[[plot]]\nx = 'replicas'\ny = 'trip'\nreference = '0.131'\ntolerance = 0.0001\n";
+        let groups = format!("[groups]\nreplicas = ['4@us-west', '7@us-west']\nclients = '{clients}'\n");
+        workspace
+            .write("e.toml", &format!("app = 'app.lua'\nfor = '2s'\ntopology = 'regions'\n{groups}{plot}"));
+        Outcome::of(workspace.splay(&["experiment", "run", "e.toml"]))
+    };
+    assert!(file("6@eu-west+eu-central").ended(0).err.contains("2 of 2 values within"));
+    assert!(workspace.read("runs/experiments/e/plot-1.tidy.csv").contains(",7,0.131"));
+    assert!(file("6@mars").ended(4).err.contains("e.toml:6: `clients`"));
+}
+
+#[test]
+fn wrong_groups_are_refused() {
+    let workspace = Workspace::with("");
+    for (words, expected) in [
+        ("sim app.lua --groups a=2@eu-west", "`a=2@eu-west` needs --topology regions"),
+        ("sim app.lua --groups a=2@eu-west --topology regions:regions=2", "not among the topology's first 2"),
+        (
+            "run app.lua --groups a=2@eu-west --topology regions --topology-places shuffled",
+            "cannot be shuffled",
+        ),
+        ("run app.lua --groups a=70000", "at most 65535 instances"),
+        ("sim app.lua -n 3 --groups a=4", "`a=4` needs 4 nodes, and 3 of the job's 3 are left"),
+        ("hunt app.lua --groups a=4 --spare b", "--spare: the job has no group `b`"),
+    ] {
+        let outcome = Outcome::of(workspace.splay(&words.split(' ').collect::<Vec<_>>())).ended(2);
+        assert!(outcome.err.contains(expected), "{words}: {outcome:#?}");
+    }
+}
+
+/// A client that starts twice has a twin.
+#[test]
+fn a_spared_group_gets_no_twin() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local check, groups = require "splay.check", require "splay.groups"
+        local messages, token, tokens = require "splay.messages", math.random(1e9), {}
+        function messages.on.token(from, its_token)
+          tokens[from] = tokens[from] or its_token
+          is_twinned = is_twinned or tokens[from] ~= its_token
+        end
+        check.always("one token", function() return not is_twinned end)
+        events.run(function()
+          while groups.is("clients") do
+            messages.broadcast(messages.nodes(), "token", token)
+            events.sleep(0.5)
+          end
+        end)"#,
+    );
+    let hunt = |spare| {
+        let words = "hunt app.lua --groups servers=2,clients=2 --for 5s --twins 1 --kinds partition --seeds 20 --spare";
+        Outcome::of(workspace.splay(&words.split(' ').chain([spare]).collect::<Vec<_>>()))
+    };
+    hunt("clients").ended(0);
+    assert!(hunt("servers").ended(1).err.contains("--groups servers=2,clients=2"));
+}
