@@ -244,16 +244,20 @@ impl<'a> HuntReport<'a> {
             print_status(&format!("last targeted fault of run {}: {moment}", violation.run));
         }
         violation.explanation.iter().for_each(explain::print);
-        print_status(&format!(
-            "shrank run {} in {} attempts: {} to {} instances, {} to {} fault events, {} s to {} s",
-            violation.run,
-            violation.runs_to_shrink,
+        let sizes = format!(
+            "{} to {} instances, {} to {} fault events, {} s to {} s",
             before.instances,
             after.instances,
             before.events.all(),
             after.events.all(),
             before.virtual_seconds,
             after.virtual_seconds,
+        );
+        // An interrupted hunt has not measured its last run.
+        let result = if after.recording.is_some() { &sizes } else { "interrupted" };
+        print_status(&format!(
+            "shrank run {} in {} attempts: {result}",
+            violation.run, violation.runs_to_shrink
         ));
         print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
         if violation.explanation.is_some() {
