@@ -16,8 +16,8 @@ local DATAGRAM_BYTES = 60000 -- leaves room for the differences between benc and
 
 local links
 
--- Makes the first nodes of the job replicas: the group `replicas`, or else this many. Sets `n`, `f`,
--- `replicas` and `others`.
+-- Makes the first nodes of the job replicas: the group `replicas`, or else this many. Sets `n`,
+-- `f`, `replicas` and `others`.
 function M.configure(replica_count)
   local group_size = groups.size("replicas")
   if group_size > 0 then

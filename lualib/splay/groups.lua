@@ -11,6 +11,8 @@
 --- raises an error, because it may be misspelt. `--groups attackers=0` defines an empty group.
 ---
 --- Since: 0.3
+local nodes = require "splay.nodes"
+
 local M = {}
 
 -- Each has a `name`, and a function that counts its members among the first of the nodes that the
@@ -97,8 +99,7 @@ function M.size(name)
   return 0
 end
 
---- Returns the positions of the nodes in a group, in rising order. With a head list of all nodes,
---- `nodes.at(position)` is the node.
+--- Returns the positions of the nodes in a group, in rising order.
 ---
 --- `groups.positions("replicas")  --> {}`
 ---
@@ -113,6 +114,23 @@ function M.positions(name)
     if M.of(position) == name then positions[#positions + 1] = position end
   end
   return positions
+end
+
+--- Returns the nodes of a group, such as for `messages.broadcast`.
+---
+--- `groups.nodes("replicas")  --> {}`
+---
+--- Errors: an unknown name; a node list that is random or lacks nodes, as under churn.
+---@param name string
+---@return splay.Node[] nodes a new table
+function M.nodes(name)
+  check_name(name)
+  if job.list_type == "random" or not nodes.at(node_count()) then
+    error("the nodes of a group need a head list of all nodes", 2)
+  end
+  local members = M.positions(name)
+  for index, position in ipairs(members) do members[index] = nodes.at(position) end
+  return members
 end
 
 return M

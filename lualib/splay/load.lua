@@ -7,10 +7,21 @@
 --- clients.stop()
 --- ```
 ---
---- After the warm-up, each request that ends gives a sample of `splay.measure`: `latency` in
---- seconds, or `failed` if the request returned false. `throughput` is the number of successful
---- requests of this instance in each second. In an experiment, `latency.rate` is the throughput of
---- all instances.
+--- After the warm-up, the clients give samples of `splay.measure`:
+---
+--- | measure | sample |
+--- |---|---|
+--- | `latency` | seconds of each successful request |
+--- | `failed` | seconds of each request that returned `false`, or `nil` and a reason |
+--- | `throughput` | successful requests of this instance in each second |
+--- | `pending` | requests of this instance without an answer, after each second |
+---
+--- A `pending` that grows shows an overloaded service, whose slowest requests have no `latency`.
+--- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
+--- `request` ends its thread, and so its client.
+---
+--- In an experiment, `latency.rate` is the throughput of all instances. Set `warm_up` in the
+--- experiment's file then, or else the rate counts the time of the warm-up too.
 ---
 --- Since: 0.3
 local events, measure, misc = require "splay.events", require "splay.measure", require "splay.misc"
@@ -50,20 +61,26 @@ end
 -- Returns the handle, a function that tells whether the load goes on, and one that makes a request.
 local function begin(settings)
   local measured_from = misc.time() + (settings.warm_up or 0)
-  local is_running, successes = true, 0
+  local is_running, pending = true, 0
+  local successes = {} -- by second. A paused instance gives the samples of its seconds afterwards.
   events.thread(function()
-    events.sleep(measured_from + 1 - misc.time())
-    while is_running do
-      measure("throughput", successes)
-      successes = 0
-      events.sleep(1)
+    for second = 1, math.huge do
+      events.sleep(math.max(0, measured_from + second - misc.time()))
+      if not is_running then return end
+      measure("throughput", successes[second] or 0)
+      measure("pending", pending)
+      successes[second] = nil
     end
   end)
   local function request(start, ...)
-    local has_failed = settings.request(...) == false
+    pending = pending + 1
+    local result, reason = settings.request(...)
+    pending = pending - 1
+    local has_failed = result == false or (result == nil and reason ~= nil)
     local now = misc.time()
     if not is_running or now < measured_from then return end
-    if not has_failed then successes = successes + 1 end
+    local second = math.floor(now - measured_from) + 1
+    if not has_failed then successes[second] = (successes[second] or 0) + 1 end
     measure(has_failed and "failed" or "latency", now - start)
   end
   return { stop = function() is_running = false end }, function() return is_running end, request
@@ -71,7 +88,7 @@ end
 
 ---@class splay.load.closed
 ---@field clients integer number of clients on this instance
----@field request fun(client: integer, number: integer): boolean? returns when it has the answer
+---@field request fun(client: integer, number: integer): any returns when it has the answer
 ---@field think? number seconds between an answer and the next request; default 0
 ---@field warm_up? number seconds without samples; default 0
 
@@ -101,7 +118,7 @@ end
 
 ---@class splay.load.open
 ---@field rate number mean number of requests in a second, from this instance
----@field request fun(number: integer): boolean? returns when it has the answer
+---@field request fun(number: integer): any returns when it has the answer
 ---@field warm_up? number seconds without samples; default 0
 
 --- Starts requests at the times of a Poisson process, each in a thread of its own. A latency counts

@@ -32,10 +32,13 @@ end
 ---
 --- `#signatures.sign { "commit", 1 }  --> 64`
 ---
---- Errors: a value that no message can carry, such as a function; a program without a job.
+--- Errors: a value that no message can carry, such as a function; several values; a program without
+--- a job.
 ---@param value any
+---@param ... nil
 ---@return string signature
-function M.sign(value)
+function M.sign(value, ...)
+  if select("#", ...) > 0 then error("one value expected: put several into a table", 2) end
   local signature = core.sign(value, job and job.position)
   charge("sign")
   return signature
@@ -50,8 +53,10 @@ end
 ---@param node splay.Node|integer a node or its position
 ---@param value any
 ---@param signature string
+---@param ... nil
 ---@return boolean
-function M.verify(node, value, signature)
+function M.verify(node, value, signature, ...)
+  if select("#", ...) > 0 then error("one value expected: put several into a table", 2) end
   if not core.has_job() and type(node) ~= "number" then -- the program has made its own `job`
     node = type(node) == "table" and require("splay.nodes").find(job.nodes, node)
   end

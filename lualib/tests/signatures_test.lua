@@ -9,4 +9,11 @@ describe("set_costs", function()
   end)
 end)
 
+describe("sign", function()
+  it("refuses a second value, which the signature would not cover", function()
+    expect(function() signatures.sign("prepare", 1) end).errors("one value expected")
+    expect(function() signatures.verify(1, "prepare", 1, "") end).errors("one value expected")
+  end)
+end)
+
 test.run()

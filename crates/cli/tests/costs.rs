@@ -74,7 +74,8 @@ fn a_closed_loop_follows_littles_law() {
         events.run(function()
           load.closed { clients = 8, think = 0.003, warm_up = 1, request = function(_, number)
             cpu.spend(0.001)
-            return number % 5 > 0
+            if number % 10 == 0 then return nil, "timeout" end
+            if number % 5 == 0 then return false end
           end }
         end)"#;
     let (workspace, _) = simulate(source, &["--for", "11s"]);
@@ -82,6 +83,27 @@ fn a_closed_loop_follows_littles_law() {
     // The processor is saturated: 8 clients / 1,000 requests a second, less the time to think.
     assert!((mean(&latencies) - 0.005).abs() < 1e-5, "{}", mean(&latencies));
     assert!(latencies.len().abs_diff(8000) <= 8 && failed.len().abs_diff(2000) <= 8, "{}", failed.len());
+}
+
+/// 200 requests a second arrive at a processor that can do 100, and the instance is paused for two seconds.
+#[test]
+fn an_overloaded_service_has_pending_requests() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local cpu, load = require "splay.cpu", require "splay.load"
+        events.run(function() load.open { rate = 200, request = function() cpu.spend(0.01) end } end)"#,
+    );
+    workspace.write("pause.faults", "from 0.5s to 2.5s pause {1}\n");
+    Outcome::of(workspace.splay(&["sim", "app.lua", "--for", "10.5s", "--faults", "pause.faults"])).ended(0);
+    let (rates, pending) = (samples(&workspace, "throughput"), samples(&workspace, "pending"));
+    assert!(
+        rates.len() == 10 && rates[1] == 0.0 && rates[5..].iter().all(|rate| *rate == 100.0),
+        "{rates:?}"
+    );
+    // Three standard deviations of 2,000 arrivals.
+    assert!((pending[9] + rates.iter().sum::<f64>() - 2000.0).abs() < 135.0, "{pending:?}");
+    assert!(workspace.summary()["usage"]["cpu_seconds"].as_f64().unwrap() <= 10.5);
 }
 
 fn samples(workspace: &Workspace, name: &str) -> Vec<f64> {

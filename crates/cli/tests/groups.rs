@@ -10,6 +10,7 @@ for _, name in ipairs { "seeds", "attackers", "clients" } do
   print(("%s %d: %s"):format(name, groups.size(name), table.concat(groups.positions(name), " ")))
 end
 print("first", groups.of(), groups.is("seeds"), groups.of(9))
+print("same", require("splay.nodes").same(groups.nodes("clients")[2], job.nodes[4]))
 print(pcall(groups.is, "atackers"))
 "#;
 
@@ -25,6 +26,7 @@ fn all_engines_have_the_same_members() {
             "seeds 2: 1 2\n",
             "attackers 3: 6 9 12\n",
             "clients 3: 3 4 5\n",
+            "same\ttrue\n",
             "first\tseeds\ttrue\tattackers\t2\n",
             "the job has no group `atackers`; there are: seeds, attackers, clients\n",
         ] {
@@ -51,7 +53,7 @@ fn pinned_clients_stay_when_the_replicas_change() {
     let workspace = Workspace::with(ROUND_TRIP);
     let file = |clients: &str| {
         let plot = "[[plot]]\nx = 'replicas'\ny = 'trip'\nreference = '0.131'\ntolerance = 0.0001\n";
-        let groups = format!("[groups]\nreplicas = ['4@us-west', '7@us-west']\nclients = '{clients}'\n");
+        let groups = format!("[groups]\nreplicas = ['4@us-west', '7@us-west']\nclients = ['{clients}']\n");
         workspace
             .write("e.toml", &format!("app = 'app.lua'\nfor = '2s'\ntopology = 'regions'\n{groups}{plot}"));
         Outcome::of(workspace.splay(&["experiment", "run", "e.toml"]))
@@ -59,6 +61,7 @@ fn pinned_clients_stay_when_the_replicas_change() {
     assert!(file("6@eu-west+eu-central").ended(0).err.contains("2 of 2 values within"));
     assert!(workspace.read("runs/experiments/e/plot-1.tidy.csv").contains(",7,0.131"));
     assert!(file("6@mars").ended(4).err.contains("e.toml:6: `clients`"));
+    assert!(file("1', '100%").ended(4).err.contains("all numbers or all shares"));
 }
 
 #[test]
@@ -78,6 +81,25 @@ fn wrong_groups_are_refused() {
         let outcome = Outcome::of(workspace.splay(&words.split(' ').collect::<Vec<_>>())).ended(2);
         assert!(outcome.err.contains(expected), "{words}: {outcome:#?}");
     }
+}
+
+#[test]
+fn a_hunt_keeps_the_size_of_groups_and_tells_of_a_misspelt_one() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local check, groups = require "splay.check", require "splay.groups"
+        assert(groups.size("clients") == 4)
+        check.always("all nodes", function() return job.total == 6 end)
+        events.run(function() events.sleep(5) end)"#,
+    );
+    let hunt = |groups| Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds=60", "--groups", groups]));
+    hunt("servers=2,clients=4").ended(0);
+    let misspelt = hunt("servers=2,client=4").ended(5).err;
+    assert!(
+        misspelt.contains("fails without a generated fault: app.lua:4: the job has no group `clients`"),
+        "{misspelt}"
+    );
 }
 
 /// A client that starts twice has a twin.

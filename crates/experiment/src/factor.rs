@@ -88,6 +88,9 @@ impl Factor {
             Ok::<_, Failure>(Setting { name: level_name, value, is_boolean, sets: Vec::new() })
         };
         let mut levels = match value.get_ref() {
+            DeValue::Array(items) if role == Role::Group && mixes_shares_and_numbers(items) => {
+                return Err(lines.error(line, format!("`{name}`: the levels are all numbers or all shares")));
+            }
             DeValue::Array(items) => {
                 let different = without_equal_numbers(items, role);
                 different.into_iter().map(|item| level(None, item)).collect::<Result<Vec<_>, _>>()?
@@ -164,6 +167,12 @@ impl Factor {
         self.levels = different;
         Ok(self)
     }
+}
+
+/// Whether sizes of a group cannot stand on one axis. 0 is both a number and a share.
+fn mixes_shares_and_numbers(items: &[Spanned<DeValue<'_>>]) -> bool {
+    let sizes = items.iter().filter_map(|item| text_of(item.get_ref())).filter(|size| size != "0");
+    sizes.map(|size| size.contains('%')).collect::<BTreeSet<bool>>().len() > 1
 }
 
 /// Names the levels `4@eu-west` and `7@eu-west` 4 and 7, so that they are numbers on an axis.

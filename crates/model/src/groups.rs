@@ -112,17 +112,22 @@ impl Groups {
         if instances > 1 { Ok(instances) } else { Ok(groups.iter().try_fold(0, add)?.max(1)) }
     }
 
-    /// Divides `nodes` nodes. A share is rounded to the nearest number of them.
+    /// Divides `nodes` nodes. The sum of the shares is rounded, so shares of 100 % together fit.
     pub fn new(groups: &[Group], nodes: u32) -> Result<Groups, String> {
         let mut sized: Vec<SizedGroup> = Vec::new();
-        let mut candidates = nodes;
+        let (mut candidates, mut shares) = (nodes, 0.0);
+        let rounded = |shares: f64| (shares * f64::from(nodes)).round() as u32;
         for group in groups {
             if sized.iter().any(|earlier| earlier.group.name == group.name) {
                 return Err(format!("two groups have the name `{}`", group.name));
             }
             let members = match group.size {
                 Size::Count(count) => count,
-                Size::Share(share) => (share * f64::from(nodes)).round() as u32,
+                Size::Share(share) => {
+                    let before = rounded(shares);
+                    shares += share;
+                    rounded(shares) - before
+                }
             };
             sized.push(SizedGroup { group: group.clone(), members, candidates });
             candidates = candidates.checked_sub(members).ok_or_else(|| {
@@ -216,6 +221,7 @@ mod tests {
         let members = ["seeds", "attackers", "clients"].map(|name| made.members(name).unwrap());
         assert_eq!(members, [vec![1, 2], vec![6, 9, 12], vec![3, 4, 5]]);
         assert_eq!(groups("replicas=2,clients=3", 1).unwrap().members("clients").unwrap(), [3, 4, 5]);
+        assert_eq!(groups("a=25%,b=75%", 10).unwrap().members("b").unwrap().len(), 7);
     }
 
     #[test]
@@ -251,10 +257,8 @@ mod tests {
             let made = groups(&text, nodes).unwrap();
             prop_assert_eq!(made.to_string(), text);
             prop_assert_eq!(made.members("b").unwrap().len() as u32, count);
-            for (name, percent) in [("a", first), ("c", second)] {
-                let hundredths = 100 * made.members(name).unwrap().len() as u32;
-                prop_assert!(hundredths.abs_diff(percent * nodes) <= 50);
-            }
+            let [a, c] = ["a", "c"].map(|name| 100 * made.members(name).unwrap().len() as u32);
+            prop_assert!(a.abs_diff(first * nodes) <= 50 && (a + c).abs_diff((first + second) * nodes) <= 50);
         }
     }
 }

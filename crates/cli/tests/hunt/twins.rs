@@ -104,5 +104,38 @@ fn a_hunt_keeps_only_the_twin_that_it_needs_and_none_that_is_spared() {
     // The waits for signatures belong to the message.
     let delivery = |line: &&str| line.contains("<64 bytes>") && line.contains("delivered = ");
     assert_eq!(found.err.lines().filter(delivery).count(), 2, "{found:?}");
+    let picture = workspace.read("runs/app/latest/found.svg");
+    assert!(picture.contains("twin of 1"), "{picture}");
     hunt(&["--spare", "1", "--seeds", "60"]).ended(0);
+}
+
+/// Node 3 votes after the order of node 2, and so completes the quorum of node 1.
+#[test]
+fn a_quorum_has_its_line_after_the_causes_of_its_votes() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local check, messages = require "splay.check", require "splay.messages"
+        local nodes, votes, is_decided = messages.nodes(), {}, false
+        function messages.on.order() messages.send(nodes[1], "vote", 700) end
+        function messages.on.vote(from)
+          votes[from.position] = true
+          is_decided = misc.size(votes) == 2
+        end
+        check.always("undecided", function() return not is_decided end)
+        events.run(function()
+          events.sleep(1)
+          if job.position ~= 2 then return end
+          messages.send(nodes[1], "vote", 700)
+          events.sleep(0.1)
+          messages.send(nodes[3], "order")
+        end)"#,
+    );
+    let found =
+        Outcome::of(workspace.splay(&["hunt", "app.lua", "--groups=all=3", "--latency=20ms"])).ended(1);
+    let (order, quorum) = (
+        found.err.find("2 > 3  order"),
+        found.err.find("1.140000 s  2, 3 > 1  vote(700), the first at 1.020 s"),
+    );
+    assert!(order.is_some() && order < quorum, "{}", found.err);
 }

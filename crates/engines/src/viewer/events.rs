@@ -36,6 +36,7 @@ pub struct FaultPeriod {
     is_of_nodes: bool,
     count: usize,
     nodes: Vec<u32>,
+    twins: Vec<(u32, u32)>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -111,6 +112,7 @@ impl Events {
                 is_of_nodes: fault.is_of_nodes(),
                 count: affected.len(),
                 nodes: affected.into_iter().filter(|&node| is_shown(node)).collect(),
+                twins: fault.twin_pairs(nodes),
             }
         };
         self.faults.iter().map(period).collect()

@@ -68,6 +68,7 @@
  * @property {boolean} isOfNodes It is in nodes, and not between them.
  * @property {number} count Number of its nodes; for a fault between nodes, of its smallest side.
  * @property {number[]} nodes Those of them that the page shows.
+ * @property {[number, number][]} twins Of the fault `twin`: each node, and its second instance.
  */
 
 /** @typedef {{at: number, node: number | null, text: string}} Note A line of output, an error or a violation. */

@@ -159,7 +159,7 @@ export class Diagram {
   /** A fault is a band on the lines of its nodes, or across all lines if it names none. */
   drawFaults() {
     const { canvas, run, rowHeight } = this;
-    for (const { from, to, nodes, kind } of run.data.faults.filter((fault) => fault.kind !== "crash")) {
+    for (const { from, to, nodes, kind } of run.bands) {
       const left = this.x(from);
       const width = Math.max(3, this.x(to ?? run.end) - left);
       const bands = nodes.map((node) => [this.y(node) - rowHeight / 2, rowHeight]);
@@ -320,7 +320,9 @@ export class Diagram {
       places: [{ x: 0, y: this.y(item), width: 1, height: 8 }],
     }));
     for (const { item, box } of placeLabels(labels, [])) {
-      const text = run.size <= MAX_LABELLED_NODES ? `node ${item}` : String(item);
+      const twin = run.twinOf(item);
+      const name = run.size <= MAX_LABELLED_NODES ? `node ${item}` : String(item);
+      const text = twin === undefined ? name : `${item} = ${twin}`;
       canvas.text(text, [MARGIN.left - 8, box.y], item === selected ? "mark" : "dim", "right");
     }
   }

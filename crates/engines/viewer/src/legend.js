@@ -30,7 +30,8 @@ function lineEntries({ runs, run, player, divergence }) {
     return isStrong(style) && shown ? shown : "message";
   };
   const styles = [...new Set(messages.map((message) => message.style))];
-  const hasBands = runs.some((one) => one.data.faults.some((fault) => fault.kind !== "crash"));
+  const hasTwins = runs.some((one) => one.data.faults.some((fault) => fault.kind === "twin"));
+  const hasBands = runs.some((one) => one.bands.length > 0);
   return [
     ...styles.map((style) => ({ style: `line ${style}`, text: labelsOf(style) })),
     messages.some((message) => message.isAnswer) && { style: "line answer", text: "answer" },
@@ -41,6 +42,7 @@ function lineEntries({ runs, run, player, divergence }) {
     })),
     run.data.connections.length > 0 && { style: "line connection", text: "connection" },
     hasBands && { style: "band", text: "fault" },
+    hasTwins && { style: "twinned", text: "twins" },
     player.axis.hasFolds && { style: "folded", text: "folded time" },
     divergence !== null && { style: "branch", text: "the runs part" },
   ];

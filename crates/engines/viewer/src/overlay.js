@@ -148,6 +148,7 @@ export class Overlay {
       svg("title", {}, `Node ${node.number} ${run.describe(node, app.time)}`),
       isSelected && svg("circle", { class: "halo", r: radius + 10 }),
       hasFault && svg("circle", { class: "faulty", r: radius + 3 }),
+      run.twinOf(node.number) !== undefined && svg("circle", { class: "twinned", r: radius + 4 }),
       this.isLarge && this.drawTimer(node),
       svg("circle", { class: "body", r: radius }),
       run.styleOf(node, app.time) === DOWN &&
@@ -171,7 +172,9 @@ export class Overlay {
     const field = run.words.caption ?? "label";
     const fault = run.faultsOf(node, app.time).find((one) => one.isOfNodes && one.kind !== "crash");
     const value = field in state ? `${field === "label" ? "" : `${field} `}${state[field]}` : "";
-    const texts = [run.describe(node, app.time), fault ? `fault: ${fault.kind}` : value];
+    const twin = run.twinOf(node.number);
+    const notes = [twin && `twin of ${twin}`, fault ? `${twin ? "" : "fault: "}${fault.kind}` : value];
+    const texts = [run.describe(node, app.time), notes.filter(Boolean).join(", ")];
     const [status, caption] = texts.map((text) => shortened(text, WORDS.most));
     const all = String(state[run.words.blocks ?? ""] ?? "")
       .split(" ")

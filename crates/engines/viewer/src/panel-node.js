@@ -30,6 +30,7 @@ export function nodePanel(app, run, number) {
     ];
   const status = run.describe(node, time);
   const chip = status && html("span", { class: `chip ${run.styleOf(node, time)}` }, status);
+  const twin = run.twinOf(node.number);
   const faults = run
     .faultsOf(node, time)
     .map((fault) => html("p", { class: "failed" }, `Fault: ${fault.text}`));
@@ -62,6 +63,8 @@ export function nodePanel(app, run, number) {
   const section = (title, items, list) => (items.length > 0 ? [html("h3", {}, title), list] : []);
   return [
     html("h2", {}, `Node ${number} at ${seconds(time)}`, chip),
+    twin !== undefined &&
+      html("p", { class: "failed" }, `It has the address and the key of its twin, node ${twin}.`),
     ...faults,
     !node.isLive(time) && html("h3", {}, "Its last state"),
     stateTable(app, run, node),

@@ -215,14 +215,28 @@ export class Run {
     return words.filter(Boolean).join(", ");
   }
 
+  /** The faults that the diagram shows as bands. A crash and a twin have marks of their own. */
+  get bands() {
+    return this.data.faults.filter(({ kind }) => kind !== "crash" && kind !== "twin");
+  }
+
   /**
-   * The faults that a node has, or whose smallest side it is on.
+   * The other instance with the identity of a node, if it has one.
+   * @param {number} number
+   */
+  twinOf(number) {
+    const pair = this.data.faults.flatMap((fault) => fault.twins).find((both) => both.includes(number));
+    return pair?.find((other) => other !== number);
+  }
+
+  /**
+   * The faults that a node has, or whose smallest side it is on. A twin does not count.
    * @param {Node} node
    * @param {number} time
    */
   faultsOf(node, time) {
     const active = this.data.faults.filter(({ from, to }) => from <= time && time < (to ?? Infinity));
-    return active.filter((fault) => fault.nodes.includes(node.number));
+    return active.filter((fault) => fault.kind !== "twin" && fault.nodes.includes(node.number));
   }
 
   /**

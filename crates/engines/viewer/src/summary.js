@@ -141,6 +141,14 @@ function sentence(own, plain, plural) {
  */
 function faultEvents(run, fault) {
   const { from, to, kind, nodes } = fault;
+  if (kind === "twin") {
+    return fault.twins.map(([node, twin]) => ({
+      at: from,
+      kind: "fault",
+      nodes: [node, twin],
+      text: `Nodes ${node} and ${twin} are twins: to the others, both are node ${node}.`,
+    }));
+  }
   const verbs = Object.hasOwn(FAULT_VERBS, kind) ? FAULT_VERBS[kind] : undefined;
   const node = fault.count === 1 ? run.nodes.get(nodes[0]) : undefined;
   const status = node && run.status(node, from - 1);

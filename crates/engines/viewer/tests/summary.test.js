@@ -29,6 +29,7 @@ test("a crash is a sentence, also of several nodes and in a program's own status
     nodes,
     count: nodes.length,
     isOfNodes: true,
+    twins: [],
   });
   const changes = [...all(5, "follower"), [1e6, 1, "leader"], [2e6, 1, "down"], [4e6, 4, "down"]];
   const lives = { 1: [[0, 2e6]], 2: [[0, 3e6]], 3: [[0, 3e6]] };
@@ -38,6 +39,19 @@ test("a crash is a sentence, also of several nodes and in a program's own status
     "Nodes 2, 3 crash.",
     "Node 4 crashes. It was follower.",
   ]);
+});
+
+test("both instances of a twinned node are named, and have no band", () => {
+  const fault = { from: 0, to: null, kind: "twin", text: "twin", nodes: [2, 5], count: 2, twins: [[2, 5]] };
+  const run = runOf(5, all(5, "replica"), { faults: [fault] });
+  assert.ok(
+    summarize(run).some(({ text }) => text === "Nodes 2 and 5 are twins: to the others, both are node 2."),
+  );
+  assert.deepEqual(
+    [1, 2, 5].map((number) => run.twinOf(number)),
+    [undefined, 5, 2],
+  );
+  assert.deepEqual(run.bands, []);
 });
 
 test("a node that starts differently is explained, in the program's words if it has some", () => {

@@ -140,8 +140,17 @@ impl LinkSet<NodeSet> {
 impl Fault {
     /// The nodes in which the fault is. For one between nodes, its smallest side; none if that is all nodes.
     pub fn affected(&self, population: u32) -> Vec<u32> {
+        if let Fault::Twin(nodes, twins) = self {
+            return [nodes.members(population), twins.clone()].concat();
+        }
         let smallest = self.targets().into_iter().map(|nodes| nodes.members(population)).min_by_key(Vec::len);
         smallest.filter(|nodes| self.is_of_nodes() || nodes.len() < population as usize).unwrap_or_default()
+    }
+
+    /// For a fault of twins: each of its nodes, with the number of its second instance.
+    pub fn twin_pairs(&self, population: u32) -> Vec<(u32, u32)> {
+        let Fault::Twin(nodes, twins) = self else { return Vec::new() };
+        nodes.members(population).into_iter().zip(twins.iter().copied()).collect()
     }
 }
 

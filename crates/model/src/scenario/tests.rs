@@ -92,7 +92,7 @@ fn errors_name_their_place() {
         ("at 1s pause {5..3}", 14, "this range ends before it begins"),
         ("at 1s pause {0}", 14, "the number of a node, from 1, was expected, not `0}`"),
         ("at 1s pause {3..12}", 7, "there is no node 12: the run has 9"),
-        ("at 1s pause left", 7, "no group is called `left`: `group left = {1..5}` makes one"),
+        ("at 1s pause left", 7, "the script has no group `left`: `group left = {1..5}` makes one"),
         ("from 1s to 2s restart 1", 15, "restart happens at an instant (`at`), it does not last"),
         ("at 1s slow {1} by 0.5 times", 19, "this is not from 1 to 1000000 times"),
         ("at 1s clock of {1} late", 20, "`ahead` or `behind` or `fast` or `slow` was expected, not `late`"),

@@ -480,7 +480,7 @@ pub fn check_names(groups: &[NodeGroup], rules: &[FaultRule]) -> Result<(), Sour
 fn known(groups: &[NodeGroup], set: &NodeSelector, span: &SourceSpan) -> Result<(), SourceError> {
     match set {
         NodeSelector::Named(name) if !groups.iter().any(|group| group.name == *name) => {
-            Err(span.error(format!("no group is called `{name}`: `group {name} = {{1..5}}` makes one")))
+            Err(span.error(format!("the script has no group `{name}`: `group {name} = {{1..5}}` makes one")))
         }
         _ => Ok(()),
     }

@@ -66,6 +66,11 @@ pub fn draw(name: &str, found: &FoundViolation, explanation: &Explanation, trace
     for &node in &grid.nodes {
         let look = format!("text-anchor=\"middle\" font-weight=\"600\" fill=\"{INK}\"");
         label(&mut body, grid.x(node), 12.0, &node.to_string(), 14.0, &look);
+        let mut pairs = trace.faults.iter().flat_map(|fault| &fault.twins);
+        if let Some((original, _)) = pairs.find(|(_, twin)| *twin == node) {
+            let look = format!("text-anchor=\"middle\" fill=\"{FAULT}\"");
+            label(&mut body, grid.x(node), -4.0, &format!("twin of {original}"), FONT_SIZE - 1.0, &look);
+        }
         let path = format!("M{} 20V{}", number(grid.x(node)), number(bottom));
         shape(&mut body, &path, &format!("stroke=\"{MUTED}\" stroke-width=\"1.5\""), None);
     }

@@ -121,14 +121,16 @@ pub fn message_text(message: &Message) -> String {
 struct Group<'a> {
     line: ExplanationLine,
     messages: Vec<&'a Message>,
-    /// The time of its last message.
+    /// The times of its first and its last message. A broadcast has its line at the first. A round has it at the last,
+    /// where the quorum is complete.
+    first: Duration,
     last: Duration,
 }
 
 impl<'a> Group<'a> {
     fn new(at: Duration, kind: LineKind, nodes: Vec<u32>, text: String) -> Group<'a> {
         let line = ExplanationLine { at, kind, nodes, text, changes: Vec::new(), packets: Vec::new() };
-        Group { line, messages: Vec::new(), last: at }
+        Group { line, messages: Vec::new(), first: at, last: at }
     }
 
     fn of_message(at: Duration, message: &'a Message) -> Group<'a> {
@@ -147,7 +149,7 @@ impl<'a> Group<'a> {
         let is_of_round = |other: &&Message| other.to == message.to && other.from != message.from;
         let is_broadcast =
             self.messages.iter().all(is_of_broadcast) && self.line.changes == later.line.changes;
-        let is_round = self.messages.iter().all(is_of_round) && later.last - self.line.at <= ROUND;
+        let is_round = self.messages.iter().all(is_of_round) && later.last - self.first <= ROUND;
         if !is_equal || !(is_broadcast || is_round) {
             return false;
         }
@@ -155,7 +157,10 @@ impl<'a> Group<'a> {
         self.last = later.last;
         if is_broadcast {
             self.line.nodes.push(message.to);
-        } else if !later.line.changes.is_empty() {
+            return true;
+        }
+        self.line.at = self.last;
+        if !later.line.changes.is_empty() {
             // The later values replace the earlier ones. An operation of a history has no variable, and stays.
             self.line.changes.retain(|change| !change.contains(" = "));
             self.line.changes.extend(later.line.changes.iter().cloned());
@@ -165,23 +170,23 @@ impl<'a> Group<'a> {
 
     /// `has_call`: whether a line has this call.
     fn finish(self, trace: &Trace, has_call: impl Fn(Option<u32>) -> bool) -> ExplanationLine {
-        let Group { mut line, messages, last } = self;
+        let Group { mut line, messages, first: began, last } = self;
         let Some(first) = messages.first() else { return line };
         let ends = |end: fn(&Message) -> u32| {
             let nodes: BTreeSet<u32> = messages.iter().map(|message| end(message)).collect();
             nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
         };
         let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
-        let is_late = first.arrives.is_some_and(|arrives| first.is_faulted || line.at > arrives + ROUND);
+        let is_late = first.arrives.is_some_and(|arrives| first.is_faulted || began > arrives + ROUND);
         let fate = match line.kind {
             LineKind::Lost => " is lost".to_owned(),
             _ if is_late => format!(", sent at {}", seconds(first.sent)),
             _ => String::new(),
         };
-        let until = if seconds(last) == seconds(line.at) {
-            String::new()
-        } else {
-            format!(", the last at {}", seconds(last))
+        let until = match seconds(line.at) {
+            at if at != seconds(last) => format!(", the last at {}", seconds(last)),
+            at if at != seconds(began) => format!(", the first at {}", seconds(began)),
+            _ => String::new(),
         };
         let text = if has_call(first.content.call) { message_text(first) } else { whole_text(first, trace) };
         line.text =
@@ -231,8 +236,11 @@ pub fn lines(
         let is_of_receiver =
             |other: &Group<'_>| group.line.nodes.iter().any(|node| other.line.nodes.contains(node));
         let earliest = groups.iter().rposition(is_of_receiver).unwrap_or_default();
-        if !groups[earliest..].iter_mut().any(|other| other.take(&group, trace)) {
-            groups.push(group);
+        match (earliest..groups.len()).find(|&index| groups[index].take(&group, trace)) {
+            // A round has moved to the time of this message.
+            Some(index) if groups[index].line.nodes.len() == 1 => groups[index..].rotate_left(1),
+            Some(_) => {}
+            None => groups.push(group),
         }
     }
     let calls = groups.iter().flat_map(|group| &group.messages).filter(|message| !message.content.is_answer);

@@ -116,6 +116,10 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         TwinChoice::new(args.twins.unwrap_or(0), options.instances, &limits).map_err(Failure::Usage)?;
     let script = twins.first(&own.unwrap_or_default());
     let has_twins = script.twin_count() > 0;
+    let has_fixed_size = options.churn.is_some() || !options.groups.is_empty() || has_twins;
+    if args.twins.is_some_and(|count| count > 0 && count + 1 == options.instances) {
+        note("checks see only the one node without a twin, so they cannot compare nodes");
+    }
     let until = args.time_limit * 3 / 5;
     let generator = FaultGenerator { nodes: options.instances, twins: Vec::new(), until, kinds, limits };
     let start = TestCase {
@@ -136,6 +140,9 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         if has_twins { start.limit } else { verdict::judge_after(&start, pool.generator.until) };
     pool.judge_after = Some(judge_after);
     let first = first_run(&start, &mut pool, &interrupt)?;
+    if let Some((instance, error)) = first.failure.as_ref().filter(|_| !args.failures) {
+        note(&format!("instance {instance} fails without a generated fault: {error}"));
+    }
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
     pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
@@ -157,7 +164,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         budget: args.budget,
         points: &first.injections.points,
         varies_latency: args.world.network.has_default_latency(),
-        varies_size: !user_faults && !has_twins && options.churn.is_none(),
+        varies_size: !user_faults && !has_fixed_size,
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
     };
     let failing = search.run(&mut pool, &mut stats, &control);
@@ -167,7 +174,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     }
     let mut report = HuntReport::new(args, &results, stats, pool.judge_after);
     if let Some(failing) = failing? {
-        let may_reduce_instances = options.churn.is_none() && options.groups.is_empty() && !has_twins;
         let mut shrinker = Shrinker {
             pool: &mut pool,
             control: &control,
@@ -177,7 +183,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             longest: Duration::MAX,
             generator: &generator,
             user_faults,
-            may_reduce_instances,
+            may_reduce_instances: !has_fixed_size,
             runs: 0,
         };
         let before = shrinker.run_detailed(&failing.case)?;

@@ -81,6 +81,7 @@ struct RunMonitor {
     /// See [`Judgement`].
     verdict_after: Option<Duration>,
     found: Option<FoundViolation>,
+    failure: Option<(u32, String)>,
     check_results: CheckResults,
     goals: BTreeMap<String, bool>,
     checked: bool,
@@ -139,6 +140,7 @@ impl RunMonitor {
         }
         Outcome {
             found: self.found,
+            failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
             now: simulation.now(),
@@ -189,6 +191,7 @@ impl RunMonitor {
                     fault: fault.to_string(),
                     nodes: fault.affected(population),
                     is_of_nodes: fault.is_of_nodes(),
+                    twins: fault.twin_pairs(population),
                     is_crash: matches!(fault, Fault::Crash { .. }),
                 });
             }
@@ -221,8 +224,9 @@ impl RunMonitor {
             },
             _ => return,
         };
+        let message = what.lines().next().unwrap_or_default().to_owned();
+        self.failure.get_or_insert_with(|| (instance, message.clone()));
         if self.failures && self.found.is_none() {
-            let message = what.lines().next().unwrap_or_default().to_owned();
             let name = "no instance fails".to_owned();
             self.found = Some(FoundViolation {
                 at: since(at),

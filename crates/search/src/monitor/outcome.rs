@@ -43,6 +43,8 @@ impl FaultEvents {
 pub struct Outcome<Injections = ()> {
     /// The first violation.
     pub found: Option<FoundViolation>,
+    /// The first instance that has failed or lost a thread, with the error.
+    pub failure: Option<(u32, String)>,
     pub events: FaultEvents,
     /// Names of the faults that began.
     pub fault_kinds: BTreeSet<String>,
@@ -96,6 +98,8 @@ pub struct FaultPeriod {
     /// See [`splay_model::faults::Fault::affected`].
     pub nodes: Vec<u32>,
     pub is_of_nodes: bool,
+    /// See [`splay_model::faults::Fault::twin_pairs`].
+    pub twins: Vec<(u32, u32)>,
     /// Its nodes are down meanwhile.
     pub is_crash: bool,
 }
