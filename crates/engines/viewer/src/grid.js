@@ -29,7 +29,7 @@ export class Grid {
         ? `${count(this.order.length)} of the ${count(run.size)} nodes`
         : "each node";
 
-    this.title = `A cell for ${which}, ${run.hasRing ? "along the ring" : "by number"}`;
+    this.title = `Cells show ${which}, ${run.hasRing ? "along the ring" : "by number"}`;
     this.canvas = new Canvas("overlay", this.title);
     this.element = this.canvas.element;
     this.canvas.onHover((point) => {
