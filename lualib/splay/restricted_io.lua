@@ -37,7 +37,8 @@ local M = {}
 ---@field sent nil|fun(name: string): string?, string? returns the usual name and the path of a file
 --- that the program was given to read, or nil and the name of one with the same last part
 ---@field stores nil|fun(files: integer, bytes: integer, fds: integer): integer, integer, integer
---- gets what files use of the limits, and returns what object stores use; both count together
+--- gets what files use of the limits, and returns what object stores use; both count together. A
+--- fourth result that is true refuses more bytes
 
 local settings ---@type splay.restricted_io.Settings?
 -- By hash: {size: largest offset ever written, name, doomed: removed while open}. The space of a
@@ -61,6 +62,11 @@ local function met(limit, reached, reason)
   stores(0, 0, 0)
   if settings.limit then settings.limit(limit, reached) end
   return nil, reason
+end
+
+local function refuse_job()
+  stores(0, 0, 0)
+  return nil, "No disk space: the job holds as much as is free on this machine"
 end
 
 -- Returns the reason and code of a disk fault that an experiment injects, or nothing.
@@ -192,7 +198,7 @@ local function adopt(name, hash, path)
   if not from then return nil, reason end
   local size = from:seek("end")
   from:seek("set")
-  local other_files, other_bytes = stores(1, size, 0)
+  local other_files, other_bytes, _, is_short = stores(1, size, 0)
   if settings.max_files and files + other_files >= settings.max_files then
     from:close()
     return met("max_files", files + 1, "Maximum number of files reached.")
@@ -200,6 +206,10 @@ local function adopt(name, hash, path)
   if settings.max_size and used + other_bytes + size > settings.max_size then
     from:close()
     return met("max_size", used + other_bytes + size, "No disk space")
+  end
+  if is_short then
+    from:close()
+    return refuse_job()
   end
   local to, ok
   to, reason = real_open(path_of(hash), "wb")
@@ -391,12 +401,13 @@ function File:write(...)
   if length == 0 or growth < 0 then growth = 0 end
   local limit = settings.max_size
   if growth > 0 then
-    local _, other = stores(0, growth, 0)
+    local _, other, _, is_short = stores(0, growth, 0)
     if limit and used + other + growth > limit then
       recount()
       local reached = used + other + growth
       if reached > limit then return met("max_size", reached, "No disk space") end
     end
+    if is_short then return refuse_job() end
   end
   local fault, fault_code = disk_fault(growth > 0 and "grow" or "write")
   if fault then return nil, fault, fault_code end

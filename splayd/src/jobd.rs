@@ -51,6 +51,8 @@ pub(crate) struct JobContext {
     pub seed: u64,
     /// Files of the job, which the program can read.
     pub sent: Arc<SentFiles>,
+    /// Bytes in the files of all instances.
+    pub disk_bytes: Arc<AtomicU64>,
     /// Native libraries that the program can load.
     pub native: Arc<[NativeLibrary]>,
     /// Rate limits and the emulated network, if there are any.
@@ -249,6 +251,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         blacklist,
         seed,
         sent: Arc::new(sent),
+        disk_bytes: Arc::default(),
         native,
         traffic,
         perimeter: Arc::new(build_perimeter(&setup, nodes)),

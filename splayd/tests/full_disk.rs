@@ -92,6 +92,48 @@ async fn the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused
     tokio::time::timeout(Duration::from_secs(30), emptied).await.expect("the cache gives way");
 }
 
+/// Each instance writes until its disk refuses, to a file or to an object store, and keeps what it has.
+const GREEDY: &str = r#"require "splay.base"
+events.run(function()
+  local file, block, blocks = assert(io.open("data", "w")), ("x"):rep(2^16), 0
+  local store = assert(require "splay.objstore".open { directory = "store" })
+  local function write()
+    if job.position == 1 then return store:write_full("block" .. blocks, block) end
+    return file:write(block)
+  end
+  while write() do
+    blocks = blocks + 1
+    events.sleep(0.001)
+  end
+  print(blocks)
+  events.sleep(600)
+end)
+"#;
+
+#[tokio::test]
+async fn a_job_leaves_as_much_disk_space_as_it_holds() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(folder.path().join("data")) else { return };
+    let mut controller = FakeController::new().await;
+    let config = CONFIG.replace("32700-32799", "32500-32599");
+    let _splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.start(&mut session, &job("greedy", 4, GREEDY), GREEDY, Duration::ZERO).await;
+    while controller.lines().len() < 4 {
+        controller.next_message(&mut session).await;
+    }
+    let blocks: Vec<u64> = controller.lines().iter().map(|line| line.2.parse().expect(&line.2)).collect();
+    let (held, disk) = (blocks.iter().sum::<u64>() << 16, rustix::fs::statvfs(&disk.0).unwrap());
+    let free = disk.f_bavail * disk.f_frsize;
+    assert!(held > 6 << 20 && held.abs_diff(free) < 1 << 20, "{blocks:?}, {free} bytes free");
+
+    let modest = r#"local file = io.open("data", "w") assert(file:write(("x"):rep(2^20)) and file:close())"#;
+    controller.start(&mut session, &job("modest", 2, modest), modest, Duration::ZERO).await;
+    controller.done(&mut session, "modest").await;
+    let ends = controller.ends();
+    assert!(ends.len() == 2 && ends.values().all(|end| end.ending == Ending::Finished), "{ends:#?}");
+}
+
 #[tokio::test]
 async fn instances_end_as_they_do_and_the_reason_is_told() {
     let folder = tempfile::tempdir().unwrap();

@@ -231,8 +231,8 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `stores(files, bytes, descriptors) -> files, bytes, descriptors`: takes the program's use of the file
-    /// limits, and returns the use of native modules, such as object stores.
+    /// `stores(files, bytes, descriptors) -> files, bytes, descriptors, is_short`: takes the program's use of the file
+    /// limits. Returns the use of native modules, such as object stores, and whether the machine lacks room for the job.
     fn stores(cx, stack) {
         let disk = DiskUsage::of(cx);
         let amount = |index| stack.check_number(index).map(|number| number.max(0.0) as u64);
@@ -242,7 +242,8 @@ native! {
         stack.push_number(f64::from(files));
         stack.push_number(bytes as f64);
         stack.push_number(f64::from(open));
-        Ok(Return::Values(3))
+        stack.push_bool(!disk.count_for_job(0));
+        Ok(Return::Values(4))
     }
 
     /// `result(name)`: the program has created a file under `results/`. Its name, which the folder does not

@@ -1,10 +1,12 @@
 //! Use of a sandboxed instance's disk quota. The program's files lie flat in the instance's folder, and
 //! `splay.restricted_io` reports their use. Native modules, such as object stores, have folders next to them.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::host::{InstanceMode, SandboxConfig};
 use crate::vm::Ctx;
@@ -24,6 +26,41 @@ pub struct DiskUsage {
     open: Cell<u32>,
     /// Bytes of folders that are not open, by name.
     closed: RefCell<BTreeMap<String, u64>>,
+    job: OnceCell<JobShare>,
+}
+
+/// The free space is measured whenever a job has grown by another step of this size.
+const JOB_STEP_BYTES: u64 = 64 << 10;
+
+/// An instance's part of the bytes of its job.
+#[derive(Debug)]
+struct JobShare {
+    job_bytes: Arc<AtomicU64>,
+    own_bytes: Cell<u64>,
+    directory: PathBuf,
+}
+
+impl JobShare {
+    /// Sets the instance's bytes. False: the job would then hold more than stays free, and its count is unchanged.
+    fn resize(&self, bytes: u64) -> bool {
+        let growth = bytes.saturating_sub(self.own_bytes.get());
+        let before = self.job_bytes.load(Ordering::Relaxed);
+        let after = before.saturating_add(growth);
+        if after / JOB_STEP_BYTES > before / JOB_STEP_BYTES
+            && let Ok(disk) = rustix::fs::statvfs(&self.directory)
+            && after > (disk.f_bavail * disk.f_frsize).saturating_sub(growth)
+        {
+            return false;
+        }
+        self.job_bytes.fetch_add(bytes.wrapping_sub(self.own_bytes.replace(bytes)), Ordering::Relaxed);
+        true
+    }
+}
+
+impl Drop for JobShare {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
 }
 
 fn folder_bytes(folder: &Path) -> u64 {
@@ -43,6 +80,10 @@ impl DiskUsage {
                 let name = entry.file_name().to_string_lossy().into_owned();
                 disk.closed.borrow_mut().insert(name, folder_bytes(&entry.path()));
             }
+            if let Some(job_bytes) = sandbox.job_disk_bytes.clone() {
+                let directory = sandbox.directory.clone();
+                disk.job.get_or_init(|| JobShare { job_bytes, own_bytes: Cell::new(0), directory });
+            }
         }
         disk
     }
@@ -60,6 +101,11 @@ impl DiskUsage {
         self.native().0 + self.io.get().0
     }
 
+    /// Counts the instance's bytes and `more` for its job. False: the machine has no room for them.
+    pub fn count_for_job(&self, more: u64) -> bool {
+        self.job.get().is_none_or(|share| share.resize(self.used_bytes().saturating_add(more)))
+    }
+
     /// Counts bytes of a native module.
     pub fn reserve(&self, bytes: u64) {
         self.bytes.set(self.bytes.get() + bytes);
@@ -68,6 +114,7 @@ impl DiskUsage {
     /// Gives reserved bytes back.
     pub fn release(&self, bytes: u64) {
         self.bytes.set(self.bytes.get().saturating_sub(bytes));
+        self.count_for_job(0);
     }
 
     /// Finds the folder that a native module has under a name of the program. `kind` keeps those of different

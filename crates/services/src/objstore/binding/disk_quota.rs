@@ -57,6 +57,11 @@ impl Space for StoreQuota {
                 self.refused.set(reached);
                 return false;
             }
+            if !disk.count_for_job(bytes) {
+                // The machine has refused, and not the quota.
+                self.refused.set(0);
+                return false;
+            }
         }
         let reserved = self.own.reserve(bytes);
         if let (true, Some((disk, _))) = (reserved, &self.quota) {
