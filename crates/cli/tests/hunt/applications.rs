@@ -163,7 +163,8 @@ subjects! {
                 "a node does not take part",
                 "traffic.start { rpc = rpc }",
                 "if job.position ~= 2 then traffic.start { rpc = rpc } end",
-            ),
+            )
+            .about(&["> 2  splay_traffic.serve("]),
         ])
     },
     trees: Subject {

@@ -35,11 +35,21 @@ pub fn select(trace: &Trace, found: &FoundViolation, mut objections: Vec<Objecti
     if objections.is_empty() {
         objections = other_objections(trace, found);
     }
-    let mut changes = Changes::new(found.name == VERDICT);
-    for Objection { points, texts } in &objections {
+    let lines = nearest_lines(trace, found, &objections, Changes::new(found.name == VERDICT));
+    // Without a change of state, the judge's own messages are all that explains a verdict.
+    if lines.is_empty() { nearest_lines(trace, found, &objections, Changes::new(false)) } else { lines }
+}
+
+fn nearest_lines(
+    trace: &Trace,
+    found: &FoundViolation,
+    objections: &[Objection],
+    mut changes: Changes,
+) -> Vec<ExplanationLine> {
+    for Objection { points, texts } in objections {
         points.first().into_iter().for_each(|latest| changes.add_texts(latest.activation as usize, texts));
     }
-    let mut open = candidates(trace, found, &Subject::of(&objections), &objections);
+    let mut open = candidates(trace, found, &Subject::of(objections), objections);
     let (mut chosen, mut shown) = (Vec::new(), Vec::new());
     while let Some(candidate) = take_nearest(trace, &mut open, &shown) {
         let mut more = changes.clone();
