@@ -138,11 +138,13 @@ LUA
   # Streams, tokens, logins and the audit log.
   val_submits
   waiting=$(mal submit hi.lua --at 2100-01-01 --detach)
-  for _ in 1 2 3 4; do
+  # The probe takes a stream too, and can cost a follower its place. So each probe adds a follower.
+  has_no_stream() {
+    [[ $(mal logs "$waiting" 2>&1) == *'mal has 4 open streams'* ]] && return
     XDG_CONFIG_HOME=$work/home-mal splay logs "$waiting" -f >/dev/null 2>&1 &
     processes+=($!)
-  done
-  has_no_stream() { [[ $(mal logs "$waiting" 2>&1) == *'mal has 4 open streams'* ]]; }
+    return 1
+  }
   until_true 20 "the bound of streams" has_no_stream
   as val splay logs "${honest[0]}" >/dev/null || fail "the streams of one user cost another one"
   mal kill "$waiting" >/dev/null 2>&1
