@@ -179,7 +179,7 @@ local function closed(ring)
   for i, node in ipairs(ring) do
     local after = ring[i % #ring + 1]
     if node.successor ~= after.id or after.predecessor ~= node.id then
-      return nil, ("%d and %d are not neighbours"):format(node.port, after.port)
+      return nil, ("%s and %s are not neighbours"):format(nodes.name(node), nodes.name(after))
     end
   end
   return true

@@ -165,7 +165,9 @@ local function property()
   if answered < #alive then return nil, #alive - answered .. " nodes do not report" end
   local traffic, missed, delays = 0, 0, {}
   for i = 1, #alive do
-    if reports[i].hot > 0 then return nil, alive[i].port .. " is still infective" end
+    if reports[i].hot > 0 then
+      return nil, ("%s:%d is still infective"):format(alive[i].ip, alive[i].port)
+    end
     traffic = traffic + reports[i].sent
     for name, delay in pairs(reports[i].delays) do
       delays[name] = delays[name] or stats.running()

@@ -237,8 +237,9 @@ local function property()
   for n, state in ipairs(states) do
     for i, group in ipairs(state) do
       if group.count ~= (group.member and 1 or 0) then
-        return nil, ("message %d of group %d came %d times to %s %d"):format(
-          attempt, i, group.count, group.member and "member" or "outsider", nodes[n].port)
+        return nil, ("message %d of group %d came %d times to %s %s:%d"):format(
+          attempt, i, group.count, group.member and "member" or "outsider", nodes[n].ip,
+          nodes[n].port)
       end
       members, most = members + (group.member and 1 or 0), math.max(most, group.children)
     end

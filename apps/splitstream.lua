@@ -195,7 +195,7 @@ local function property()
   local inside, most, repaired = 0, 0, 0
   for i, state in ipairs(states) do
     if state.digest ~= M.info.digest then
-      return nil, ("digest of node %d: %s"):format(nodes[i].port, state.digest)
+      return nil, ("digest of node %s:%d: %s"):format(nodes[i].ip, nodes[i].port, state.digest)
     end
     inside, most = inside + state.inside / #nodes, math.max(most, state.inside)
     repaired = repaired + state.repaired
