@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::subject::{Bug, Subject, lua_files, patched, program, subjects};
+use super::subject::{Bug, SILENCE, Subject, lua_files, patched, program, subjects};
 
 const fn application(file: &'static str, bugs: &'static [Bug]) -> Subject {
     Subject { is_judged: true, bugs, ..program(file) }
@@ -11,64 +11,71 @@ const fn application(file: &'static str, bugs: &'static [Bug]) -> Subject {
 const IN_MEMORY: &[&str] = &["crash", "restart"];
 const ONE_ORIGINAL: &[&str] = &["crash:1", "restart:1"];
 
+/// A fault that ends a connection, or keeps it silent for too long.
+const BROKEN_LINK: &str = "reset connections|drop from|pause {|crash {|restart {|partition {";
+
 const RAFT_BUGS: &[Bug] = &[
-    patched("half of the votes", "is_majority(votes)", "votes >= #config / 2").about(&["role = \"leader\""]),
+    patched(
+        "half of the votes",
+        "is_majority(votes)",
+        "votes >= #config / 2",
+        &["timer of", "role = \"leader\""],
+    ),
     patched(
         "a repeated command",
         "is_new_command = entry.sequence > session.sequence",
         "is_new_command = entry.sequence >= session.sequence",
+        &["execute(", "\"add\""],
     ),
 ];
 
 subjects! {
     antientropy: application("apps/antientropy.lua", &[
-        patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20"),
+        patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20", &["shared"]),
     ]),
     chord: application("apps/chord.lua", &[
-        patched("a node that stays alone", "(alone or math.random(total) == 1)", "false"),
-        patched("rings do not merge", "(alone or math.random(total) == 1)", "alone"),
+        patched("a node that stays alone", "(alone or math.random(total) == 1)", "false", &[SILENCE, "successors"]),
+        patched("rings do not merge", "(alone or math.random(total) == 1)", "alone", &[SILENCE]),
     ]),
     cyclon: application("apps/cyclon.lua", &[
-        patched("a silent partner never returns", "  if p.rejoin then suspect(q) end\n", ""),
+        patched("a silent partner never returns", "  if p.rejoin then suspect(q) end\n", "", &[SILENCE]),
     ]),
     epidemic: application("apps/epidemic.lua", &[
-        patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)"),
+        patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)", &["infect("]),
     ]),
     etcd_registry: application("apps/etcd_registry.lua", &[
-        patched("a leader never resigns", "election:resign()", ""),
+        patched("a leader never resigns", "election:resign()", "", &["work("]),
     ]),
     gossipsub: application("apps/gossipsub.lua", &[
-        patched("a lost peer is not dialled again", "  for node in pairs(lost) do dial(node) end\n", ""),
+        patched("a lost peer is not dialled again", "  for node in pairs(lost) do dial(node) end\n", "", &[BROKEN_LINK]),
         patched(
             "a duplicate is delivered",
             "  if seen[message.id] or not",
-            "  if seen[message.id] then deliver(message) end\n  if seen[message.id] or not",
-        ),
+            "  if seen[message.id] then deliver(message) end\n  if seen[message.id] or not", &["publish("]),
     ]),
     // With the default degrees, five nodes form a complete mesh and no heartbeat prunes.
     gossipsub_with_a_small_mesh: Subject {
         arguments: &["d=2", "d_low=2", "d_high=2"],
         ..application("apps/gossipsub.lua", &[
-            patched("a pruned peer gets no PRUNE", "links.send(peer, \"prune\", topic, seconds)", ""),
-            patched("a mesh grows without limit", "#list > p.d_high", "false"),
-            patched("a mesh is not refilled", "#list < p.d_low", "false"),
+            patched("a pruned peer gets no PRUNE", "links.send(peer, \"prune\", topic, seconds)", "", &["graft("]),
+            patched("a mesh grows without limit", "#list > p.d_high", "false", &["graft("]),
+            patched("a mesh is not refilled", "#list < p.d_low", "false", &["prune(|subscriptions("]),
         ])
     },
     hotstuff: Subject {
         limits: IN_MEMORY,
         ..application("apps/hotstuff.lua", &[
-            patched("a commit skips the ancestors", "for i = #new_blocks, 1, -1 do", "for i = 1, 1 do"),
+            patched("a commit skips the ancestors", "for i = #new_blocks, 1, -1 do", "for i = 1, 1 do", &["proposal(|blocks("]),
         ])
     },
     hyparview: application("apps/hyparview.lua", &[
-        patched("a failed node never returns", "  suspect(node)\n", ""),
+        patched("a failed node never returns", "  suspect(node)\n", "", &[BROKEN_LINK]),
     ]),
     kademlia: application("apps/kademlia.lua", &[
         patched(
             "silent contacts are dropped",
             "if not nodes.find(buckets[index], contact) then return end",
-            "if nodes.remove(buckets[index], contact) then return end",
-        ),
+            "if nodes.remove(buckets[index], contact) then return end", &[SILENCE]),
     ]),
     kvstore: Subject {
         limits: IN_MEMORY,
@@ -76,38 +83,36 @@ subjects! {
             patched(
                 "a write replaces what its client has not seen",
                 "number = clock, past = context or {} } })",
-                "number = clock, past = context_of(fetch(key)) } })",
-            ),
+                "number = clock, past = context_of(fetch(key)) } })", &["coordinate(|keep("]),
             patched(
                 "a write is acknowledged by one node less",
                 "quorum(key, p.w, question)",
-                "quorum(key, p.w - 1, question)",
-            ),
+                "quorum(key, p.w - 1, question)", &["coordinate(|keep("]),
         ])
     },
     nbd_replicas: Subject {
         limits: IN_MEMORY,
         ..application("apps/nbd_replicas.lua", &[
-            patched("one answer is enough", "while #answers < majority do", "while #answers < 1 do"),
+            patched("one answer is enough", "while #answers < majority do", "while #answers < 1 do", &["get(|put("]),
         ])
     },
     objstore: Subject {
         limits: IN_MEMORY,
         ..application("apps/objstore.lua", &[
-            patched("a new primary keeps its old copy", "latest, last, version = node, answer[2], answer[3]", ""),
+            patched("a new primary keeps its old copy", "latest, last, version = node, answer[2], answer[3]", "", &["promise"]),
         ])
     },
     pastry: application("apps/pastry.lua", &[
-        patched("rings do not merge", "  suspect(node)\n", ""),
+        patched("rings do not merge", "  suspect(node)\n", "", &[SILENCE]),
     ]),
     pbft: Subject {
         limits: IN_MEMORY,
         ..application("apps/pbft.lua", &[
-            patched("a checkpoint comes without its state", "    service.restore(state)\n", ""),
+            patched("a checkpoint comes without its state", "    service.restore(state)\n", "", &["state("]),
         ])
     },
     peersampling: application("apps/peersampling.lua", &[
-        patched("a silent partner never returns", "rejoin = true", "rejoin = false"),
+        patched("a silent partner never returns", "rejoin = true", "rejoin = false", &[SILENCE]),
     ]),
     raft: Subject { limits: IN_MEMORY, ..application("apps/raft.lua", &[]) },
     raft_with_files: Subject {
@@ -122,8 +127,7 @@ subjects! {
             patched(
                 "a member that misses a write stays",
                 "(misc.size(have) == #others or settle(extent, lead))",
-                "true",
-            ),
+                "true", &[BROKEN_LINK]),
         ])
     },
     // The first node may crash only with the map, and an extent needs one member that lives.
@@ -135,26 +139,26 @@ subjects! {
     rumor: Subject {
         limits: &["partition", "crash", "restart"],
         ..application("apps/rumor.lua", &[
-            patched("a node loses interest at once", "lost = rumor.contacts >= p.k", "lost = true"),
+            patched("a node loses interest at once", "lost = rumor.contacts >= p.k", "lost = true", &["feedback("]),
         ])
     },
     scribe: application("apps/scribe.lua", &[
-        patched("a new parent is not sought", "if groups[id] then events.thread(function() renew(id) end) end", ""),
+        patched("a new parent is not sought", "if groups[id] then events.thread(function() renew(id) end) end", "", &["multicast"]),
     ]),
     splitstream: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/splitstream.lua", &[
-            patched("lost blocks are not repaired", "      repair(open)\n", ""),
+            patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|\"multicast\""]),
         ])
     },
     swarm: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/swarm.lua", &[
-            patched("the tracker is asked once", "ok and answer.interval or 2 * p.period", "1e6"),
+            patched("the tracker is asked once", "ok and answer.interval or 2 * p.period", "1e6", &["/announce"]),
         ])
     },
     tman: application("apps/tman.lua", &[
-        patched("a node ranks one side of the ring", "  return turns\n", "  return upwards\n"),
+        patched("a node ranks one side of the ring", "  return turns\n", "  return upwards\n", &["request(|reply("]),
     ]),
     traffic_matrix: Subject {
         quick_runs: 2,
@@ -162,23 +166,21 @@ subjects! {
             patched(
                 "a node does not take part",
                 "traffic.start { rpc = rpc }",
-                "if job.position ~= 2 then traffic.start { rpc = rpc } end",
-            )
-            .about(&["> 2  splay_traffic.serve("]),
+                "if job.position ~= 2 then traffic.start { rpc = rpc } end", &["> 2  splay_traffic.serve("]),
         ])
     },
     trees: Subject {
         limits: &["crash", "restart", "reset"],
         ..application("apps/trees.lua", &[
-            patched("a node has one child", "2 * rank + 1, receivers", "2 * rank, receivers"),
-            patched("both trees are the same", "(tree - 1) * math.floor(receivers / 2)", "0"),
+            patched("a node has one child", "2 * rank + 1, receivers", "2 * rank, receivers", &["block("]),
+            patched("both trees are the same", "(tree - 1) * math.floor(receivers / 2)", "0", &["block("]),
         ])
     },
     vivaldi: application("apps/vivaldi.lua", &[
-        patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off"),
+        patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off", &["coordinates"]),
     ]),
     webcache: application("apps/webcache.lua", &[
-        patched("copies never become stale", "not copy or copy.expires < misc.time()", "not copy"),
+        patched("copies never become stale", "not copy or copy.expires < misc.time()", "not copy", &["HTTP/1.1 200|expires"]),
     ]),
 }
 

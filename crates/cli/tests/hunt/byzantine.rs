@@ -12,19 +12,31 @@ const fn twinned(file: &'static str, bugs: &'static [Bug]) -> Subject {
 
 const PBFT_VOTES: &[&str] = &["committed[", "commit(|committed("];
 const PBFT_BUGS: &[Bug] = &[
-    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f").about(PBFT_VOTES),
-    patched("a second vote in one view", "if not has_voted then accept(proposal) end", "accept(proposal)")
-        .about(PBFT_VOTES),
-    patched("a view change ignores prepared requests", "ipairs(signed.change.prepared)", "ipairs {}")
-        .about(&["committed[", "new_view("]),
+    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f", PBFT_VOTES),
+    patched(
+        "a second vote in one view",
+        "if not has_voted then accept(proposal) end",
+        "accept(proposal)",
+        PBFT_VOTES,
+    ),
+    patched(
+        "a view change ignores prepared requests",
+        "ipairs(signed.change.prepared)",
+        "ipairs {}",
+        &["committed[", "new_view("],
+    ),
 ];
 const PBFT: Subject = twinned("apps/pbft.lua", PBFT_BUGS);
 
 const HOTSTUFF_VOTES: &[&str] = &["committed[", "vote(|proposal("];
 const HOTSTUFF_BUGS: &[Bug] = &[
-    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f").about(HOTSTUFF_VOTES),
-    patched("a second vote in one view", "block.view > voted_view", "block.view >= voted_view")
-        .about(HOTSTUFF_VOTES),
+    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f", HOTSTUFF_VOTES),
+    patched(
+        "a second vote in one view",
+        "block.view > voted_view",
+        "block.view >= voted_view",
+        HOTSTUFF_VOTES,
+    ),
 ];
 const HOTSTUFF: Subject = twinned("apps/hotstuff.lua", HOTSTUFF_BUGS);
 

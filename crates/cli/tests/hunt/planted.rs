@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::subject::{Bug, Subject, events, lua_files, program, subjects, switched};
+use super::subject::{Bug, SILENCE, Subject, events, lua_files, program, subjects, switched};
 use crate::support::Outcome;
 
 const fn protocol(file: &'static str, words: &'static [&'static str], bugs: &'static [Bug]) -> Subject {
@@ -20,9 +20,6 @@ macro_rules! of_moment {
 
 const CRASH: &str = "crash {|restart {";
 const PAUSE: &str = "pause {";
-
-/// An answer that does not come in time.
-const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";
 
 subjects! {
     twophase: protocol(

@@ -21,6 +21,9 @@ const MAX_EXPLANATION_LINES: usize = 15;
 const MODULES: [&str; 5] =
     ["pastry.lua", "scribe.lua", "raft/experiment.lua", "pbft/experiment.lua", "pbft/service.lua"];
 
+/// An answer that does not come in time.
+pub const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";
+
 /// A program with the options for its hunts.
 pub struct Subject {
     /// Path in the checkout.
@@ -48,15 +51,16 @@ pub const fn switched(name: &'static str, about: &'static [&'static str]) -> Bug
     Bug { name, patch: None, about }
 }
 
-pub const fn patched(name: &'static str, from: &'static str, to: &'static str) -> Bug {
-    Bug { name, patch: Some((from, to)), about: &[] }
+pub const fn patched(
+    name: &'static str,
+    from: &'static str,
+    to: &'static str,
+    about: &'static [&'static str],
+) -> Bug {
+    Bug { name, patch: Some((from, to)), about }
 }
 
 impl Bug {
-    pub const fn about(self, about: &'static [&'static str]) -> Bug {
-        Bug { about, ..self }
-    }
-
     /// Checks the shrunk run and the explanation of a violation.
     pub fn is_explained_by(&self, hit: &Value) {
         let (before, after) = (&hit["before"], &hit["after"]);
@@ -79,6 +83,7 @@ impl Bug {
             self.name
         );
         let has = |text: &str| lines.iter().any(|line| line.contains(text));
+        assert!(!self.about.is_empty(), "{}: the bug names no message or fault", self.name);
         for wanted in self.about {
             assert!(wanted.split('|').any(has), "{}: no `{wanted}` in\n{}", self.name, lines.join("\n"));
         }

@@ -97,6 +97,9 @@ impl Calls {
         if is_framed && (block.starts_with(b"l") || block.starts_with(b"di")) {
             return Some(Meaning::Answer(Some(self.find(&(to, from, Vec::new()))?), block));
         }
+        if is_framed && block == b"t" {
+            return Some(Meaning::Ping);
+        }
         let mut fields = Reader::new(block).ok()?;
         let (mut call, mut reply, mut key): (Option<Value<'a>>, Option<Value<'a>>, _) =
             (None, None, Vec::new());

@@ -248,6 +248,7 @@ native! {
         report(cx, CheckReport::VerdictGiven);
         if !stack.truth(1) {
             let (name, message) = (VERDICT.to_owned(), text(stack, 2)?);
+            cx.trace_violation(&name);
             report(cx, CheckReport::Violated { name, message, within: cx.now().checked_sub(after), global: true });
         }
         Ok(Return::Values(0))

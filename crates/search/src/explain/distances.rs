@@ -11,6 +11,7 @@ use splay_runtime::vm::data_flow::{Point, Read, ReadKind, Trigger};
 use super::lines::{Item, is_single_drop};
 use super::slice::Objection;
 use super::trace::{EventId, Message, Trace, end_of};
+use super::verdict::Verdict;
 use crate::monitor::FoundViolation;
 
 /// The walk ends at this distance, or after this number of events.
@@ -48,6 +49,15 @@ const TO_FIRST_ORIGIN: u32 = 1;
 /// From a missed deadline to the last message that its instance has received.
 const TO_LAST_RECEIPT: u32 = 5;
 
+/// From a verdict to its own event, to the answer that the judge has read before the last one, and to the phases.
+const TO_JUDGE: u32 = 1;
+const TO_EARLIER_ANSWER: u32 = 1;
+const TO_PHASE: u32 = 2;
+
+/// From an answer to a part of it that the judge has not read, and further for a temporary variable.
+const TO_UNREAD: u32 = 7;
+const TO_TEMPORARY: u32 = 1;
+
 /// A fault has interrupted an event if it begins within this time.
 const INTERRUPTION: Duration = Duration::from_millis(10);
 
@@ -69,7 +79,7 @@ pub struct Candidate {
 
 /// The words of the fields and operations to which a check objects. For `log[4] = "a1"` these are `log`, `4` and `a1`.
 #[derive(Default)]
-pub struct Subject {
+struct Subject {
     tables: BTreeSet<String>,
     keys: BTreeSet<String>,
     values: BTreeSet<String>,
@@ -95,7 +105,7 @@ fn values_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Subject {
-    pub fn of(objections: &[Objection]) -> Subject {
+    fn of(objections: &[Objection]) -> Subject {
         let mut subject = Subject::default();
         for text in objections.iter().flat_map(|objection| &objection.texts) {
             let (name, values) = text.split_once(" = ").or_else(|| text.split_once('(')).unwrap_or_default();
@@ -114,27 +124,41 @@ impl Subject {
 struct Walk<'a> {
     trace: &'a Trace,
     subject: &'a Subject,
+    verdict: Option<&'a Verdict<'a>>,
+    /// The events that have answered the judge, and its own.
+    reporters: BTreeSet<EventId>,
     /// The nearest first, and of these the latest. An event counts up to an instruction.
     queue: BinaryHeap<(Reverse<u32>, Duration, Item, u32)>,
     writes: BTreeMap<EventId, Vec<u32>>,
     mentioned: BTreeSet<EventId>,
+    phases: Vec<EventId>,
 }
 
 /// Returns the candidates, in the order in which the walk finds them.
 pub fn candidates(
     trace: &Trace,
     found: &FoundViolation,
-    subject: &Subject,
     objections: &[Objection],
+    verdict: Option<&Verdict<'_>>,
 ) -> Vec<Candidate> {
+    let subject = &Subject::of(objections);
     let mut walk = Walk {
         trace,
         subject,
+        verdict,
+        reporters: BTreeSet::new(),
         queue: BinaryHeap::new(),
         writes: BTreeMap::new(),
         mentioned: BTreeSet::new(),
+        phases: Vec::new(),
     };
-    objections.iter().flat_map(|objection| &objection.points).for_each(|&point| walk.add_point(0, point));
+    match verdict {
+        Some(verdict) => walk.add_verdict(verdict),
+        None => objections
+            .iter()
+            .flat_map(|objection| &objection.points)
+            .for_each(|&point| walk.add_point(0, point)),
+    }
     walk.add_interrupted(found.at);
     walk.add_lost(found.at);
     if let Some(node) = found.instance.filter(|_| found.within.is_some() && found.name != VERDICT) {
@@ -153,6 +177,10 @@ pub fn candidates(
             visited.insert(item, until);
             walk.add_causes(distance, item, until);
         }
+    }
+    for phase in walk.phases.iter().rev().map(|&event| Item::Event(event)) {
+        let before = reached.iter().position(|(item, _)| *item == phase).map(|index| reached.remove(index).1);
+        reached.insert(0, (phase, TO_PHASE.min(before.unwrap_or(TO_PHASE))));
     }
     let origins = origins(trace, subject, reached.iter().map(|(item, _)| *item));
     let candidate = |(item, distance): (Item, u32)| {
@@ -196,6 +224,29 @@ impl Walk<'_> {
 
     fn add_point(&mut self, distance: u32, point: Point) {
         self.add(distance, Item::Event(point.activation as usize), point.instruction);
+    }
+
+    fn add_verdict(&mut self, verdict: &Verdict<'_>) {
+        let trace = self.trace;
+        for (&answer, earlier) in verdict.answers.iter().zip(0..) {
+            let event = answer.activation as usize;
+            let senders = trace.received(event).into_iter().flat_map(|message| trace.senders(message));
+            self.reporters.extend(senders.map(|sender| sender.activation as usize));
+            self.mentioned.insert(event);
+            self.add_point(earlier * TO_EARLIER_ANSWER, answer);
+        }
+        self.reporters.insert(verdict.point.activation as usize);
+        self.add_reads(TO_JUDGE, verdict.point.activation as usize, verdict.point.instruction);
+        if verdict.answers.is_empty() {
+            self.add_point(TO_JUDGE, verdict.point);
+        }
+        for event in verdict.phases() {
+            self.mentioned.insert(event);
+            let is_own = |write: &u32| trace.flow.writes[*write as usize].point.activation as usize == event;
+            (0..trace.flow.writes.len() as u32).filter(is_own).for_each(|write| self.add_write(write));
+            // Its causes are no nearer to the verdict than other events.
+            self.phases.push(event);
+        }
     }
 
     /// Adds the events that faults of nodes have interrupted. Shrinking has left only faults that matter.
@@ -251,13 +302,31 @@ impl Walk<'_> {
                 writes.for_each(|(_, write)| self.add_write(write));
             }
         }
+        if let Item::Event(reader) = item {
+            self.add_reads(distance, reader, until);
+        }
+    }
+
+    fn add_reads(&mut self, distance: u32, reader: EventId, until: u32) {
+        let trace = self.trace;
         // The start has the reads of all code that no step has caused.
-        let Item::Event(reader) = item else { return };
         if matches!(trace.event(reader).trigger, Trigger::Start(_)) {
             return;
         }
-        for read in trace.event(reader).reads.iter().filter(|read| read.instruction <= until) {
-            if let Some(further) = self.distance(reader, read) {
+        let reads = trace.event(reader).reads.iter().filter(|read| read.instruction <= until);
+        let write = |read: &Read| &trace.flow.writes[read.write as usize];
+        let is_judged = |read: &Read| self.verdict.is_some_and(|verdict| verdict.has_read(write(read)));
+        let is_report = self.reporters.contains(&reader) && reads.clone().any(is_judged);
+        let further = |read: &Read| match is_report {
+            true if is_judged(read) => Some(0),
+            true => Some(TO_UNREAD),
+            false if self.verdict.is_some() && !write(read).is_state => {
+                Some(self.distance(reader, read)? + TO_TEMPORARY)
+            }
+            false => self.distance(reader, read),
+        };
+        for (read, further) in reads.map(|read| (read, further(read))).collect::<Vec<_>>() {
+            if let Some(further) = further {
                 self.add_write(read.write);
                 self.add_point(distance + further, trace.writer(read));
             }

@@ -59,7 +59,8 @@ impl Item {
 #[derive(Debug, Clone)]
 pub struct Changes {
     texts: BTreeMap<EventId, Vec<String>>,
-    /// A judge collects the states of all nodes with messages that explain nothing. So only changes have lines, also of tables.
+    /// A judge collects the states of all nodes with messages that explain nothing. So only changes of state have lines, also
+    /// of tables.
     is_of_verdict: bool,
 }
 
@@ -79,6 +80,9 @@ impl Changes {
 
     pub fn add_write(&mut self, write: &Write) {
         let event = write.point.activation as usize;
+        if self.is_of_verdict && !write.is_state {
+            return;
+        }
         let value = value_text(&write.value).or_else(|| self.is_of_verdict.then(|| "{...}".to_owned()));
         if let (Some(variable), Some(value)) = (&write.variable, value) {
             self.add(event, &format!("{variable} = {value}"));
@@ -269,7 +273,9 @@ fn group_of<'a>(
         }
         _ => return None,
     };
-    group.line.changes = texts.cloned().unwrap_or_default();
+    // A start sets all variables of the program.
+    let is_all = changes.is_of_verdict && group.line.kind == LineKind::Start;
+    group.line.changes = texts.filter(|_| !is_all).cloned().unwrap_or_default();
     Some(group)
 }
 

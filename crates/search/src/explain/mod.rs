@@ -1,6 +1,6 @@
 //! Explains a violation. `trace.rs` repeats the run and follows its data. `states.rs` finds the changes that a global check
-//! objects to, `slice.rs` the messages and timers behind them, and `lines.rs` their words. `difference.rs` compares them with
-//! the nearest run that passes, and `diagram.rs` draws them.
+//! objects to, and `verdict.rs` the answers that a judge objects to. `slice.rs` finds the messages and timers behind them, and
+//! `lines.rs` their words. `difference.rs` compares them with the nearest run that passes, and `diagram.rs` draws them.
 
 mod diagram;
 mod difference;
@@ -10,12 +10,14 @@ mod lines;
 mod slice;
 mod states;
 mod trace;
+mod verdict;
 
 use std::sync::Arc;
 
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::report::options::Options;
 use splay_engines::viewer::explanation::Explanation;
+use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;
 
 use crate::monitor::{FoundViolation, Judgement};
@@ -37,7 +39,8 @@ pub fn explain(
     let rerun = Rerun { options, program, judgement };
     let trace = rerun.trace()?;
     let Some(found) = &trace.found else { return Ok(None) };
-    let changes = if found.is_global { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
+    let is_of_states = found.is_global && found.name != VERDICT;
+    let changes = if is_of_states { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
     let lines = slice::select(&trace, found, changes);
     let difference = difference::from_passing_run(&rerun, &trace, &lines)?;
     let explanation = Explanation { lines, difference };

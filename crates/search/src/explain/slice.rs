@@ -8,9 +8,10 @@ use splay_engines::viewer::explanation::ExplanationLine;
 use splay_runtime::host::VERDICT;
 use splay_runtime::vm::data_flow::Point;
 
-use super::distances::{Candidate, Subject, candidates};
+use super::distances::{Candidate, candidates};
 use super::lines::{Changes, Item, lines};
 use super::trace::{Trace, end_of, whole_microseconds};
+use super::verdict::Verdict;
 use crate::monitor::FoundViolation;
 
 /// With the two sentences about a passing run, an explanation has 15 lines.
@@ -32,24 +33,18 @@ pub struct Objection {
 
 /// Returns the lines of the explanation. `objections`: those of a global check.
 pub fn select(trace: &Trace, found: &FoundViolation, mut objections: Vec<Objection>) -> Vec<ExplanationLine> {
-    if objections.is_empty() {
+    let verdict = Verdict::of(trace, found).filter(|_| found.name == VERDICT);
+    if let Some(verdict) = &verdict {
+        let objection = |&answer| Objection { points: vec![answer], texts: verdict.texts(answer) };
+        objections = verdict.answers.iter().map(objection).collect();
+    } else if objections.is_empty() {
         objections = other_objections(trace, found);
     }
-    let lines = nearest_lines(trace, found, &objections, Changes::new(found.name == VERDICT));
-    // Without a change of state, the judge's own messages are all that explains a verdict.
-    if lines.is_empty() { nearest_lines(trace, found, &objections, Changes::new(false)) } else { lines }
-}
-
-fn nearest_lines(
-    trace: &Trace,
-    found: &FoundViolation,
-    objections: &[Objection],
-    mut changes: Changes,
-) -> Vec<ExplanationLine> {
-    for Objection { points, texts } in objections {
+    let mut changes = Changes::new(verdict.is_some());
+    for Objection { points, texts } in &objections {
         points.first().into_iter().for_each(|latest| changes.add_texts(latest.activation as usize, texts));
     }
-    let mut open = candidates(trace, found, &Subject::of(objections), objections);
+    let mut open = candidates(trace, found, &objections, verdict.as_ref());
     let (mut chosen, mut shown) = (Vec::new(), Vec::new());
     while let Some(candidate) = take_nearest(trace, &mut open, &shown) {
         let mut more = changes.clone();
@@ -99,6 +94,6 @@ fn other_objections(trace: &Trace, found: &FoundViolation) -> Vec<Objection> {
     if !found.operations.is_empty() {
         return found.operations.iter().map(operation).collect();
     }
-    let point = trace.check_of(found).or_else(|| last_of(found.instance?, found.at));
+    let point = trace.check_of(found).map(|check| check.point).or_else(|| last_of(found.instance?, found.at));
     vec![Objection { points: point.into_iter().collect(), texts: Vec::new() }]
 }

@@ -150,8 +150,10 @@ impl<'a> Trials<'a> {
 
 /// A check may remember earlier states. The last thing that it has looked up leads to the changes that it saw then.
 fn remembered_changes<'a>(trace: &'a Trace, found: &FoundViolation) -> impl Iterator<Item = &'a Exposure> {
-    let reads =
-        trace.check_of(found).into_iter().flat_map(|check| &trace.event(check.activation as usize).reads);
+    let reads = trace
+        .check_of(found)
+        .into_iter()
+        .flat_map(|check| &trace.event(check.point.activation as usize).reads);
     let mut writers = reads.map(|read| trace.event(trace.writer(read).activation as usize));
     let at = writers.rfind(|writer| writer.trigger == Trigger::Check).map(|writer| writer.at);
     trace.flow.exposures.iter().filter(move |exposure| Some(exposure.at) == at)

@@ -15,7 +15,7 @@ use splay_engines::sim::options;
 use splay_model::script::Script;
 use splay_runtime::driver::{Cause, Step};
 use splay_runtime::program::Program;
-use splay_runtime::vm::data_flow::{self, Activation, DataFlow, Point, Read, Trigger};
+use splay_runtime::vm::data_flow::{self, Activation, DataFlow, Point, Read, Trigger, Violation};
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::hash;
@@ -259,9 +259,9 @@ impl Trace {
         self.flow.writes[read.write as usize].variable.as_deref().unwrap_or_default()
     }
 
-    /// The point at which a program has found a violation.
-    pub fn check_of(&self, found: &FoundViolation) -> Option<Point> {
-        self.flow.violations.iter().find(|(name, _)| *name == found.name).map(|(_, point)| *point)
+    /// The violation as its program has found it.
+    pub fn check_of(&self, found: &FoundViolation) -> Option<&Violation> {
+        self.flow.violations.iter().find(|violation| violation.name == found.name)
     }
 
     pub fn is_timer(&self, id: EventId) -> bool {

@@ -1,21 +1,26 @@
 //! The last writer of each register, upvalue and field of one instance. Native code writes unseen, and the collector reuses
 //! addresses, so a writer counts only while the place still has the value that it wrote.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::LazyLock;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{DataFlow, Point, Read, ReadKind, Trigger, Value, Write};
+use super::{DataFlow, Point, Read, ReadKind, ResultRead, Trigger, Value, Write};
 use crate::driver::Cause;
 use crate::vm::instance::open_heap;
 use crate::vm::layout::{Access, Frame, Function, Slot, Table, Upvalue};
 use crate::vm::libraries::is_library;
 use crate::vm::stack::{LuaType, Stack, State};
 
-/// Longer strings are cut in names and values.
+/// Longer strings lose their middle in names and values. Identifiers often differ only at their ends.
 const MAX_TEXT_BYTES: usize = 24;
+const END_BYTES: usize = 8;
+
+/// Reads of results that are kept.
+const RESULT_READS: usize = 6;
 
 /// A read of a whole table depends on its latest writes, up to this number. Earlier ones mostly lie behind these.
 const WRITES_OF_TABLE: usize = 4;
@@ -42,6 +47,8 @@ pub(super) enum Code {
     Program,
     /// `splay.check`, which calls one condition after the other.
     Checks,
+    /// `splay.parallel`, which collects results for the program.
+    Parallel,
     Library,
 }
 
@@ -59,8 +66,12 @@ struct Writer {
 struct TableRecord {
     /// A variable or field that has it; empty for the globals.
     name: Option<Rc<str>>,
-    /// The name begins with an upvalue or a global, and not with a local variable.
+    /// See [`Write::is_state`].
     has_lasting_name: bool,
+    /// Its fields are results of `splay.parallel`.
+    has_results: bool,
+    /// It is a part of a result: the point at which that was complete, and its path there.
+    result_of: Option<(Point, Rc<str>)>,
     /// By the identity of the key.
     fields: FxHashMap<u64, Writer>,
 }
@@ -80,6 +91,10 @@ pub(super) struct Memory {
     /// By coroutine, and by position in its stack.
     registers: FxHashMap<usize, Vec<Option<Writer>>>,
     upvalues: FxHashMap<usize, Writer>,
+    /// The upvalues that the start has made.
+    file_locals: FxHashSet<usize>,
+    /// Each with the activation of its reader.
+    result_reads: VecDeque<(u32, ResultRead)>,
     tables: FxHashMap<usize, TableRecord>,
 }
 
@@ -104,6 +119,7 @@ impl Reader<'_> {
         writer: &mut Writer,
         kind: ReadKind,
         value: Slot,
+        is_state: bool,
         name: impl FnOnce() -> Option<String>,
     ) {
         let (point, activation) = (writer.point, writer.point.activation);
@@ -114,7 +130,7 @@ impl Reader<'_> {
             return;
         }
         let write = *writer.write.get_or_insert_with(|| {
-            self.flow.writes.push(Write { point, variable: name(), value: value_of(value) });
+            self.flow.writes.push(Write { point, variable: name(), value: value_of(value), is_state });
             self.flow.writes.len() as u32 - 1
         });
         self.flow.add_read(self.point.activation, Read { write, instruction: self.point.instruction, kind });
@@ -135,15 +151,22 @@ impl Memory {
                 String::from_utf8_lossy(file.strip_suffix(b".lua").unwrap_or(file)).replace('/', ".");
             match &module[..] {
                 "splay.check" => Code::Checks,
+                "splay.parallel" => Code::Parallel,
                 _ if module.starts_with("splay.") || is_library(module.as_bytes()) => Code::Library,
                 _ => Code::Program,
             }
         })
     }
 
+    /// See [`super::Violation::results`].
+    pub fn results_read_by(&self, activation: u32) -> Vec<ResultRead> {
+        let own = self.result_reads.iter().filter(|(reader, _)| *reader == activation);
+        own.map(|(_, read)| read.clone()).collect()
+    }
+
     /// Follows one instruction. Of a library, only its uses of the program's tables count.
-    pub fn follow(&mut self, flow: &mut DataFlow, point: Point, at: (State, Frame<'_>), is_program: bool) {
-        let (state, frame) = at;
+    pub fn follow(&mut self, flow: &mut DataFlow, point: Point, at: (State, Frame<'_>), code: Code) {
+        let ((state, frame), is_program) = (at, code == Code::Program);
         let reader = &mut Reader { flow, point, ignored: self.ignored };
         let follows_last = std::mem::replace(&mut self.last_instruction, frame.address()) + size_of::<u32>();
         if let Some(made) = frame.made().filter(|_| follows_last == frame.address()) {
@@ -160,7 +183,17 @@ impl Memory {
             Some(Access::WriteUpvalue(upvalue, value)) if is_program => {
                 self.write_upvalue(reader, upvalue, value)
             }
-            Some(Access::ReadField(table, key)) => self.read_field(reader, frame, table, key),
+            Some(Access::ReadField(table, key)) => {
+                self.read_field(reader, frame, table, key);
+                if is_program {
+                    self.read_result(point, frame, table, key);
+                }
+            }
+            Some(Access::WriteField(table, key, value)) if code == Code::Parallel => {
+                self.write_field(reader, frame, [table, key, value], true);
+                self.record_of(table).into_iter().for_each(|results| results.has_results = true);
+                self.mark_result(value, point, "");
+            }
             Some(Access::WriteField(table, key, value)) => {
                 self.write_field(reader, frame, [table, key, value], is_program);
             }
@@ -193,6 +226,9 @@ impl Memory {
                     if writer.value != new.value {
                         *writer = new;
                     }
+                    if self.steps.get(&0) == Some(&reader.point.activation) {
+                        self.file_locals.insert((&raw const *upvalue).addr());
+                    }
                 }
             }
             Some(_) => {}
@@ -210,7 +246,7 @@ impl Memory {
         for register in frame.reads().into_iter().flatten() {
             if let Some(Some(writer)) = stack.get_mut(offset + register) {
                 let name = || frame.name_of(register).map(text);
-                reader.read(writer, ReadKind::Variable, frame.register(register), name);
+                reader.read(writer, ReadKind::Variable, frame.register(register), false, name);
             }
             let value = frame.register(register);
             if let Some(record) = value.table().and_then(|table| self.tables.get_mut(&table.addr()))
@@ -227,12 +263,13 @@ impl Memory {
     fn read_upvalue(&mut self, reader: &mut Reader<'_>, upvalue: &Upvalue, name: &[u8]) {
         // SAFETY: the running function has the upvalue.
         let value = unsafe { upvalue.value() };
-        let writer = self.upvalues.get_mut(&(&raw const *upvalue).addr());
+        let address = (&raw const *upvalue).addr();
+        let (writer, is_state) = (self.upvalues.get_mut(&address), self.file_locals.contains(&address));
         if let Some(writer) = writer.filter(|writer| writer.value == value.identity()) {
-            reader.read(writer, ReadKind::Variable, value, || Some(text(name)));
+            reader.read(writer, ReadKind::Variable, value, is_state, || Some(text(name)));
         }
         if let Some(record) = self.record_of(value).filter(|record| !record.has_lasting_name) {
-            (record.name, record.has_lasting_name) = (Some(text(name).into()), true);
+            (record.name, record.has_lasting_name) = (Some(text(name).into()), is_state);
         }
     }
 
@@ -262,13 +299,43 @@ impl Memory {
         let value = unsafe { frame.field(contents, key) };
         let is_global = table == frame.function().globals_table();
         self.name_inner(table, key, value);
-        let Some(TableRecord { name, fields, .. }) = self.record_of(table) else { return };
+        let Some(TableRecord { name, fields, has_lasting_name, .. }) = self.record_of(table) else { return };
         if let Some(writer) =
             fields.get_mut(&key.identity()).filter(|writer| writer.value == value.identity())
         {
             let kind = if is_global { ReadKind::Variable } else { ReadKind::Field };
-            reader.read(writer, kind, value, || field_name(name.as_deref(), key));
+            reader.read(writer, kind, value, *has_lasting_name, || field_name(name.as_deref(), key));
         }
+    }
+
+    fn mark_result(&mut self, value: Slot, origin: Point, path: &str) {
+        if value.table().is_some() {
+            self.tables.entry(value.address()).or_default().result_of = Some((origin, path.into()));
+        }
+    }
+
+    /// Native code decodes answers, so their fields have no writers. Each inner table is marked when the program gets it.
+    fn read_result(&mut self, point: Point, frame: Frame<'_>, table: Slot, key: Slot) {
+        let Some(contents) = self.recorded(table) else { return };
+        // SAFETY: both are operands.
+        let (value, record) = (unsafe { frame.field(contents, key) }, &self.tables[&table.address()]);
+        let writer = record.fields.get(&key.identity()).filter(|writer| writer.value == value.identity());
+        let (origin, variable) = match (writer, record.result_of.clone()) {
+            (Some(writer), _) if record.has_results => {
+                (writer.point, field_name(record.name.as_deref(), key))
+            }
+            (None, Some((origin, path))) => {
+                let variable = field_name(Some(&path), key);
+                self.mark_result(value, origin, variable.as_deref().unwrap_or_default());
+                (origin, variable)
+            }
+            _ => return,
+        };
+        if self.result_reads.len() == RESULT_READS {
+            self.result_reads.pop_front();
+        }
+        self.result_reads
+            .push_back((point.activation, ResultRead { origin, variable, value: value_of(value) }));
     }
 
     fn write_field(&mut self, reader: &Reader<'_>, frame: Frame<'_>, operands: [Slot; 3], is_program: bool) {
@@ -338,7 +405,7 @@ impl Memory {
 
     fn read_table(&mut self, reader: &mut Reader<'_>, table: Slot, most: usize) {
         let Some(contents) = self.recorded(table) else { return };
-        let Some(TableRecord { name, fields, .. }) = self.record_of(table) else { return };
+        let Some(TableRecord { name, fields, has_lasting_name, .. }) = self.record_of(table) else { return };
         let written = |(key, value): (Slot, Slot)| {
             let writer = fields.get(&key.identity()).filter(|writer| writer.value == value.identity())?;
             (writer.point.activation != reader.point.activation).then_some((
@@ -351,14 +418,18 @@ impl Memory {
         latest.sort_by_key(|(instruction, ..)| *instruction);
         for &(_, key, value) in &latest[latest.len().saturating_sub(most)..] {
             let writer = fields.get_mut(&key.identity()).expect("it was just found");
-            reader.read(writer, ReadKind::Table, value, || field_name(name.as_deref(), key));
+            reader
+                .read(writer, ReadKind::Table, value, *has_lasting_name, || field_name(name.as_deref(), key));
         }
     }
 }
 
 fn text(bytes: &[u8]) -> String {
-    let shown = bytes[..bytes.len().min(MAX_TEXT_BYTES)].escape_ascii();
-    format!("{shown}{}", if bytes.len() > MAX_TEXT_BYTES { "..." } else { "" })
+    if bytes.len() <= MAX_TEXT_BYTES {
+        return bytes.escape_ascii().to_string();
+    }
+    let (start, end) = (&bytes[..MAX_TEXT_BYTES - END_BYTES], &bytes[bytes.len() - END_BYTES..]);
+    format!("{}...{}", start.escape_ascii(), end.escape_ascii())
 }
 
 /// Describes a value that is alive.

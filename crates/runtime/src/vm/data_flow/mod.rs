@@ -101,6 +101,28 @@ pub struct Write {
     /// Such as `votes` or `log[4].value`; `None`: it has no name.
     pub variable: Option<String>,
     pub value: Value,
+    /// The name begins with a global or with a local variable of a file: it is state, and no temporary.
+    pub is_state: bool,
+}
+
+/// A part of a result of `splay.parallel` that a program has read. Judges collect the states of nodes in this way.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ResultRead {
+    /// The point at which the result was complete.
+    pub origin: Point,
+    /// Its path in the result, such as `mesh.blocks`, or the name of a whole result; `None`: it has no name.
+    pub variable: Option<String>,
+    pub value: Value,
+}
+
+/// A failed check of a program.
+#[derive(Debug, Clone)]
+pub struct Violation {
+    pub name: String,
+    /// The point that has found it.
+    pub point: Point,
+    /// The last reads of results in its activation, the latest last.
+    pub results: Vec<ResultRead>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -130,8 +152,7 @@ pub struct DataFlow {
     pub activations: Vec<Activation>,
     pub writes: Vec<Write>,
     pub exposures: Vec<Exposure>,
-    /// Names of violated checks, each with the point that found it.
-    pub violations: Vec<(String, Point)>,
+    pub violations: Vec<Violation>,
     /// The points at which operations of histories have begun or ended.
     pub operations: Vec<Point>,
 }
@@ -185,8 +206,12 @@ impl Ctx {
     /// Called when the program's code has violated a check.
     pub(crate) fn trace_violation(&self, name: &str) {
         with_tracer(|tracer| {
-            let last = tracer.memories.get(&self.number).and_then(|memory| memory.last);
-            tracer.flow.violations.extend(last.map(|point| (name.to_owned(), point)));
+            if let Some(memory) = tracer.memories.get(&self.number)
+                && let Some(point) = memory.last
+            {
+                let results = memory.results_read_by(point.activation);
+                tracer.flow.violations.push(Violation { name: name.to_owned(), point, results });
+            }
         });
     }
 
@@ -268,7 +293,7 @@ impl Tracer {
             },
         };
         let point = Point { activation, instruction: self.instructions };
-        memory.follow(&mut self.flow, point, (state, frame), code == Code::Program);
+        memory.follow(&mut self.flow, point, (state, frame), code);
         true
     }
 }
