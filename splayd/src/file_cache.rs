@@ -10,8 +10,9 @@ use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 use splay_protocol::session::{FilePart, ShippedFile};
+use splay_runtime::disk_share::DiskSpace;
 
-use crate::status::Disk;
+use crate::status::has_room_for;
 
 /// The cache keeps no file while less space is free, or less than this part of a small disk. Instances need the space more.
 const AMPLE_FREE_BYTES: (u64, u64) = (1 << 30, 2);
@@ -131,7 +132,12 @@ impl FileCache {
 
     /// Makes room for the files of a new job; false: the disk has none. The files take space in the cache and in the job's
     /// folder. So when the cache has given way, as much as they take stays free for other jobs.
-    pub fn make_room(&mut self, files: &[ShippedFile], waiting: &[&ShippedFile]) -> io::Result<bool> {
+    pub fn make_room(
+        &mut self,
+        files: &[ShippedFile],
+        waiting: &[&ShippedFile],
+        seat_fraction: f64,
+    ) -> io::Result<bool> {
         let all = || files.iter().chain(waiting.iter().copied());
         let bytes = all().fold(0_u64, |sum, file| sum.saturating_add(file.bytes.saturating_mul(2)));
         self.trim(&all().map(|file| file.sha256.clone()).collect(), bytes)?;
@@ -141,7 +147,9 @@ impl FileCache {
             .map(|file| (&file.sha256, file.bytes))
             .collect();
         let missing = bytes.saturating_sub(cached.values().sum());
-        Ok(Disk::of(&self.folder).is_none_or(|disk| disk.has_room_for(missing)))
+        let own = files.iter().fold(0_u64, |sum, file| sum.saturating_add(file.bytes));
+        let has_room = |disk: DiskSpace| has_room_for(disk, missing) && disk.admits(own, own, seat_fraction);
+        Ok(DiskSpace::of(&self.folder).is_none_or(has_room))
     }
 
     /// True if [`FileCache::trim`] has work although no file has arrived.
@@ -151,7 +159,7 @@ impl FileCache {
 
     /// Bytes that the disk lacks to have ample space beside `more` bytes.
     fn lacking_bytes(&self, more: u64) -> u64 {
-        Disk::of(&self.folder).map_or(0, |disk| {
+        DiskSpace::of(&self.folder).map_or(0, |disk| {
             let ample = AMPLE_FREE_BYTES.0.min(disk.total / AMPLE_FREE_BYTES.1);
             ample.saturating_add(more).saturating_sub(disk.free)
         })

@@ -328,6 +328,11 @@ impl JobHost {
         self.config.max_instances.saturating_sub(taken as u32)
     }
 
+    /// A job with these seats gets this fraction of the last room in the spool and on the disk.
+    fn seat_fraction(&self, seats: usize) -> f64 {
+        seats as f64 / f64::from(self.config.max_instances)
+    }
+
     /// Reports the work of a job's instances, if the controller wants it.
     fn report_counters(&self, id: &str, rows: Vec<CounterRow>) {
         if self.wants_counters && !rows.is_empty() {

@@ -22,6 +22,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use splay_model::topology::placement;
 use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
+use splay_runtime::disk_share::JobDisk;
 use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
 use splay_runtime::host::{InstanceConfig, InstanceMode, NativeLibrary, SentFiles, WorkerConfig};
 use splay_runtime::perimeter::{Perimeter, PerimeterConfig};
@@ -51,8 +52,7 @@ pub(crate) struct JobContext {
     pub seed: u64,
     /// Files of the job, which the program can read.
     pub sent: Arc<SentFiles>,
-    /// Bytes in the files of all instances.
-    pub disk_bytes: Arc<AtomicU64>,
+    pub disk: Arc<JobDisk>,
     /// Native libraries that the program can load.
     pub native: Arc<[NativeLibrary]>,
     /// Rate limits and the emulated network, if there are any.
@@ -244,6 +244,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         Some(NativeLibrary { name, path: setup.files.join(&file.path), sha256: file.sha256.clone() })
     };
     let native = setup.native.iter().filter_map(library).collect();
+    let seat_fraction = f64::from(setup.seats) / f64::from(setup.machine_seats);
     let (program, loading) = (Arc::new(program), AtomicUsize::new(0));
     Ok(JobContext {
         program,
@@ -251,7 +252,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         blacklist,
         seed,
         sent: Arc::new(sent),
-        disk_bytes: Arc::default(),
+        disk: Arc::new(JobDisk { bytes: AtomicU64::new(0), seat_fraction }),
         native,
         traffic,
         perimeter: Arc::new(build_perimeter(&setup, nodes)),

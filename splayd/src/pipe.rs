@@ -81,6 +81,8 @@ pub struct JobSetup {
     pub threads: u32,
     /// Seats on this splayd, including those in reserve.
     pub seats: u32,
+    /// Seats of all jobs that this splayd can host.
+    pub machine_seats: u32,
     /// Native libraries that splayd allows; the paths are below `files`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub native: Vec<ShippedFile>,

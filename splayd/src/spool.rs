@@ -24,10 +24,14 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use reserve::Reserve;
-use splay_protocol::session::{Event, LogsDropped, Report, ToController, decode, encode};
+use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
 const SEGMENT_BYTES: u64 = 4 << 20;
+
+/// Any job adds result files and log lines until the spool is filled to these fractions. The rest is divided among the seats.
+const COMMON_FOR_RESULTS: f64 = 0.5;
+const COMMON_FOR_LINES: f64 = 0.75;
 
 const HEADER_BYTES: u64 = 16;
 
@@ -44,6 +48,8 @@ struct Segment {
     next: u64,
     bytes: u64,
     path: PathBuf,
+    /// Size of the log lines and result files that this process has added, by job.
+    job_bytes: BTreeMap<String, u64>,
 }
 
 /// Reports that wait for the controller.
@@ -113,7 +119,7 @@ impl Spool {
                 tracing::warn!(?path, bytes, "an incomplete report is removed from the spool");
                 file.set_len(bytes)?;
             }
-            segments.push_back(Segment { first, next, bytes, path });
+            segments.push_back(Segment { first, next, bytes, path, job_bytes: BTreeMap::new() });
         }
         let last = segments.back().expect("one at least");
         let file = open_segment(&last.path)?;
@@ -171,29 +177,49 @@ impl Spool {
         self.acknowledged + 1 >= self.next_number()
     }
 
-    /// True if result files may be added. They can wait in the instance's folder.
-    pub fn has_room(&self) -> bool {
+    /// True if a job may add result files. They can wait in the instance's folder.
+    pub fn has_room_for_results(&self, job: &str, seat_fraction: f64) -> bool {
         // On a full disk, one part at a time goes through memory.
-        self.bytes() < self.max_bytes / 2 && self.waiting.is_empty()
+        self.admits(job, seat_fraction, COMMON_FOR_RESULTS) && self.waiting.is_empty()
     }
 
-    /// Adds a report. Drops and counts log lines that do not fit; other reports are always kept.
+    /// True if the spool is filled to less than `common`, or the job has less than the part of its seats.
+    fn admits(&self, job: &str, seat_fraction: f64, common: f64) -> bool {
+        let own: u64 = self.segments.iter().filter_map(|segment| segment.job_bytes.get(job)).sum();
+        let fraction = |bytes: u64| bytes as f64 / self.max_bytes as f64;
+        fraction(self.bytes()) < common || fraction(own) < seat_fraction * (1.0 - COMMON_FOR_LINES)
+    }
+
+    fn count_for_job(&mut self, job: String, bytes: u64) {
+        *self.segments.back_mut().expect("one at least").job_bytes.entry(job).or_default() += bytes;
+    }
+
+    /// Adds log lines of a job with this fraction of the machine's seats. Drops and counts them if they do not fit.
+    pub fn add_lines(&mut self, at_us: u64, batch: LogBatch, seat_fraction: f64) {
+        let (job, lines, bytes) = (batch.job.clone(), batch.lines, batch.data.len() as u64);
+        let fits =
+            self.bytes() + bytes <= self.max_bytes && self.admits(&job, seat_fraction, COMMON_FOR_LINES);
+        if fits && !self.is_disk_full() {
+            self.report_dropped(at_us, &job);
+            let before = self.bytes();
+            if !self.is_disk_full() && self.write(at_us, Event::Logs(batch)).is_ok() {
+                return self.count_for_job(job, self.bytes() - before);
+            }
+        }
+        let dropped = self.dropped.entry(job.clone());
+        let dropped = dropped.or_insert(LogsDropped { job, lines: 0, bytes: 0, disk_full: 0 });
+        dropped.lines += u64::from(lines);
+        dropped.bytes += bytes;
+        dropped.disk_full |= u8::from(fits);
+    }
+
+    /// Adds a report that has no log lines.
     pub fn add(&mut self, at_us: u64, event: Event) {
         match event {
-            Event::Logs(batch) => {
-                let spool_full = self.bytes() + batch.data.len() as u64 > self.max_bytes;
-                let (job, lines, bytes) = (batch.job.clone(), batch.lines, batch.data.len() as u64);
-                if !spool_full && !self.is_disk_full() {
-                    self.report_dropped(at_us, &job);
-                    if !self.is_disk_full() && self.write(at_us, Event::Logs(batch)).is_ok() {
-                        return;
-                    }
-                }
-                let dropped = self.dropped.entry(job.clone());
-                let dropped = dropped.or_insert(LogsDropped { job, lines: 0, bytes: 0, disk_full: 0 });
-                dropped.lines += u64::from(lines);
-                dropped.bytes += bytes;
-                dropped.disk_full |= u8::from(!spool_full);
+            Event::Result(part) => {
+                let (job, before) = (part.job.clone(), self.bytes());
+                self.append(at_us, Event::Result(part));
+                self.count_for_job(job, self.bytes() - before);
             }
             // They are nice to have.
             Event::Counters(_) | Event::Views(_) if self.is_disk_full() => {}
@@ -295,7 +321,7 @@ impl Spool {
         }
         self.file = open_segment(&path)?;
         File::open(&self.folder)?.sync_all()?;
-        self.segments.push_back(Segment { first, next: first, bytes: 0, path });
+        self.segments.push_back(Segment { first, next: first, bytes: 0, path, job_bytes: BTreeMap::new() });
         Ok(())
     }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use splay_protocol::session::Status;
+use splay_runtime::disk_share::DiskSpace;
 
 /// Reads load, memory, disk and uptime. `data` is a folder on the disk that counts.
 pub fn read_status(data: &Path) -> Status {
@@ -17,7 +18,7 @@ pub fn read_status(data: &Path) -> Status {
         load_milli: parse_load(&fs::read_to_string("/proc/loadavg").unwrap_or_default()),
         free_memory_bytes: bytes("MemAvailable:"),
         memory_bytes: bytes("MemTotal:"),
-        free_disk_bytes: Disk::of(data).map_or(0, |disk| disk.free),
+        free_disk_bytes: DiskSpace::of(data).map_or(0, |disk| disk.free),
         uptime_seconds: uptime.split('.').next().and_then(|text| text.parse().ok()).unwrap_or(0),
         ..Status::default()
     }
@@ -26,29 +27,14 @@ pub fn read_status(data: &Path) -> Status {
 /// Free space that a job needs at least, and its part of a small disk.
 const LEAST_FREE_BYTES: (u64, u64) = (64 << 20, 20);
 
-/// Size and free space of a disk, in bytes.
-#[derive(Debug, Clone, Copy)]
-pub struct Disk {
-    pub free: u64,
-    pub total: u64,
-}
-
-impl Disk {
-    /// Measures the disk of a folder; `None`: the system does not tell.
-    pub fn of(folder: &Path) -> Option<Disk> {
-        let disk = rustix::fs::statvfs(folder).ok()?;
-        Some(Disk { free: disk.f_bavail * disk.f_frsize, total: disk.f_blocks * disk.f_frsize })
-    }
-
-    /// True if there is room for a job beside this many bytes.
-    pub fn has_room_for(self, bytes: u64) -> bool {
-        self.free >= LEAST_FREE_BYTES.0.min(self.total / LEAST_FREE_BYTES.1).saturating_add(bytes)
-    }
-}
-
 /// True if a folder's disk has no room for a job.
 pub fn is_disk_full(folder: &Path) -> bool {
-    Disk::of(folder).is_some_and(|disk| !disk.has_room_for(0))
+    DiskSpace::of(folder).is_some_and(|disk| !has_room_for(disk, 0))
+}
+
+/// True if there is room for a job beside this many bytes.
+pub fn has_room_for(disk: DiskSpace, bytes: u64) -> bool {
+    disk.free >= LEAST_FREE_BYTES.0.min(disk.total / LEAST_FREE_BYTES.1).saturating_add(bytes)
 }
 
 fn parse_load(text: &str) -> (u64, u64, u64) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::fake::{FakeController, SplaydProcess, digest, job};
+use crate::fake::{FakeController, Session, SplaydProcess, digest, job};
 use splay_protocol::session::*;
 
 const CONFIG: &str = "name = \"n1\"\nports = \"32700-32799\"\nmax_instances = 20\nstatus_seconds = 1\n";
@@ -127,11 +127,39 @@ async fn a_job_leaves_as_much_disk_space_as_it_holds() {
     let free = disk.f_bavail * disk.f_frsize;
     assert!(held > 6 << 20 && held.abs_diff(free) < 1 << 20, "{blocks:?}, {free} bytes free");
 
-    let modest = r#"local file = io.open("data", "w") assert(file:write(("x"):rep(2^20)) and file:close())"#;
-    controller.start(&mut session, &job("modest", 2, modest), modest, Duration::ZERO).await;
-    controller.done(&mut session, "modest").await;
+    finishes_writing(&mut controller, &mut session, 1 << 20).await;
+}
+
+/// Runs a job of two instances, each of which writes a file.
+async fn finishes_writing(controller: &mut FakeController, session: &mut Session, bytes: u32) {
+    let code = format!(
+        r#"local file = io.open("data", "w") assert(file:write(("x"):rep({bytes})) and file:close())"#
+    );
+    controller.start(session, &job("modest", 2, &code), &code, Duration::ZERO).await;
+    controller.done(session, "modest").await;
     let ends = controller.ends();
     assert!(ends.len() == 2 && ends.values().all(|end| end.ending == Ending::Finished), "{ends:#?}");
+}
+
+#[tokio::test]
+async fn many_jobs_leave_each_seat_its_part_of_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(_disk) = SmallDisk::mount(folder.path().join("data")) else { return };
+    let mut controller = FakeController::new().await;
+    let config = CONFIG.replace("32700-32799", "32300-32399");
+    let _splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    // Six times a half leaves 250 kB.
+    for number in 1..=6 {
+        controller
+            .start(&mut session, &job(&format!("greedy{number}"), 2, GREEDY), GREEDY, Duration::ZERO)
+            .await;
+        while controller.lines().len() < 2 * number {
+            controller.next_message(&mut session).await;
+        }
+    }
+    // Two of 20 seats have a tenth of 2 MiB.
+    finishes_writing(&mut controller, &mut session, 90_000).await;
 }
 
 #[tokio::test]

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use splay_model::Job;
 pub use splay_model::message_kind::MessageCounts;
 
+use crate::disk_share::JobDisk;
 use crate::perimeter::Perimeter;
 use crate::program::Program;
 use splay_model::view::View;
@@ -36,8 +36,8 @@ pub struct SandboxConfig {
     pub directory: PathBuf,
     /// Total bytes of all files.
     pub max_disk_bytes: u64,
-    /// Bytes of all instances of the job on this machine. They may not exceed the space that stays free.
-    pub job_disk_bytes: Option<Arc<AtomicU64>>,
+    /// Shared by all instances of the job on this machine.
+    pub job_disk: Option<Arc<JobDisk>>,
     /// Number of files.
     pub max_files: u32,
     /// Open files.
@@ -139,7 +139,7 @@ impl SandboxConfig {
         SandboxConfig {
             directory,
             max_disk_bytes: limits.max_disk_bytes,
-            job_disk_bytes: None,
+            job_disk: None,
             max_files: limits.max_files,
             max_file_descriptors: limits.max_file_descriptors,
             max_send_bytes: limits.max_send_bytes,

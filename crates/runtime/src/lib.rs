@@ -5,6 +5,7 @@ pub mod codec;
 pub mod compat;
 pub mod core;
 pub mod disk;
+pub mod disk_share;
 pub mod driver;
 pub mod emulation;
 pub mod fork;

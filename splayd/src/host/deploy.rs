@@ -85,7 +85,8 @@ impl JobHost {
             return Err("the job's identifier is not made of letters, digits, - and _".to_owned());
         }
         file_cache::check_files(&order.files)?;
-        let room = self.files.make_room(&order.files, &awaited_files(&self.jobs));
+        let seat_fraction = self.seat_fraction(order.seats.len());
+        let room = self.files.make_room(&order.files, &awaited_files(&self.jobs), seat_fraction);
         if self.is_disk_full() {
             return Err("its disk is full".to_owned());
         }
@@ -276,6 +277,7 @@ impl JobHost {
             blacklist: self.blacklist(),
             threads: worker_count(),
             seats: job.seats.len() as u32,
+            machine_seats: self.config.max_instances,
             native: order.files.iter().filter(|file| file.native.is_some()).cloned().collect(),
             topology: order.topology.clone(),
             etcd: job.gateway.as_ref().map(|gateway| gateway.url.clone()).unwrap_or_default(),
@@ -343,7 +345,7 @@ impl JobHost {
                 self.report(limit.at_us, Event::Limit(event));
             }
             FromJobd::Lines(lines) => match self.compress_lines(id, lines) {
-                Ok(batch) => self.report(local_us(), Event::Logs(batch)),
+                Ok(batch) => self.report_lines(job, batch),
                 Err(error) => tracing::warn!(job = id, %error, "a block of lines is dropped"),
             },
             FromJobd::Work(work) => {
@@ -380,7 +382,9 @@ impl JobHost {
         job.instance_ended(position);
         job.collecting += 1;
         let max_bytes = if ran { job.order.limits.max_disk_bytes } else { 0 };
-        let instance = results::EndedInstance { job: id.to_owned(), position, folder, max_bytes };
+        let seat_fraction = self.seat_fraction(job.seats.len());
+        let instance =
+            results::EndedInstance { job: id.to_owned(), position, folder, max_bytes, seat_fraction };
         tokio::spawn(results::collect_results(
             instance,
             Arc::clone(&self.shared),
@@ -393,6 +397,12 @@ impl JobHost {
         for position in job.positions() {
             self.report(local_us(), end_without_usage(id, position, Ending::Error, message));
         }
+    }
+
+    fn report_lines(&self, job: &LocalJob, batch: LogBatch) {
+        let at_us = self.shared.clock().to_controller(local_us());
+        self.shared.spool().add_lines(at_us, batch, self.seat_fraction(job.seats.len()));
+        self.shared.spooled.notify_waiters();
     }
 
     /// Converts the times of the lines to the controller's clock and compresses them.

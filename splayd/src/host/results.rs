@@ -1,5 +1,5 @@
 //! Sends the files that instances leave under `results/`. The files are read after an instance has
-//! ended, and then deleted. They stay on disk while the spool is more than half full.
+//! ended, and then deleted. They stay on disk while the spool has no room for them.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -39,6 +39,8 @@ pub struct EndedInstance {
     pub folder: PathBuf,
     /// Limit for the files together; larger files are skipped.
     pub max_bytes: u64,
+    /// The job's fraction of the machine's seats.
+    pub seat_fraction: f64,
 }
 
 /// Puts an instance's results into the spool, deletes its folder, and reports to the host.
@@ -93,7 +95,7 @@ async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Re
                 total_bytes: size,
                 data: ByteBuf::from(data),
             };
-            spool_part(shared, part).await?;
+            spool_part(shared, part, instance.seat_fraction).await?;
             offset += length;
             if offset >= size {
                 break;
@@ -103,10 +105,10 @@ async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Re
     Ok(())
 }
 
-async fn spool_part(shared: &SharedState, part: ResultPart) -> io::Result<()> {
+async fn spool_part(shared: &SharedState, part: ResultPart, seat_fraction: f64) -> io::Result<()> {
     loop {
         let acknowledged = shared.acknowledged.notified();
-        if shared.spool().has_room() {
+        if shared.spool().has_room_for_results(&part.job, seat_fraction) {
             break;
         }
         let _ = tokio::time::timeout(Duration::from_secs(5), acknowledged).await;

@@ -213,7 +213,7 @@ impl JobWorker {
         let first = job.me().port;
         let sandbox = SandboxConfig {
             max_disk_bytes: limits.max_disk_bytes,
-            job_disk_bytes: Some(self.context.disk_bytes.clone()),
+            job_disk: Some(self.context.disk.clone()),
             max_files: limits.max_files,
             max_file_descriptors: limits.max_file_descriptors,
             max_send_bytes: limits.max_send_bytes,

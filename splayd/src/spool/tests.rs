@@ -9,9 +9,9 @@ fn ready(job: &str) -> Event {
     Event::Ready(JobReady { job: job.into() })
 }
 
-fn logs(lines: u32, bytes: usize) -> Event {
+fn logs(lines: u32, bytes: usize) -> LogBatch {
     let data = ByteBuf::from(vec![0; bytes]);
-    Event::Logs(LogBatch { job: "j".into(), lines, first_us: 0, last_us: 0, data })
+    LogBatch { job: "j".into(), lines, first_us: 0, last_us: 0, data }
 }
 
 fn all(spool: &Spool, from: u64) -> Vec<Report> {
@@ -92,22 +92,38 @@ fn reports_are_synchronised_together_unless_they_have_arrived() {
 fn log_lines_that_do_not_fit_are_counted() {
     let folder = tempfile::tempdir().unwrap();
     let mut spool = Spool::with_segments(folder.path(), 1000, 100).unwrap();
-    spool.add(1, logs(10, 700));
-    spool.add(2, logs(20, 700));
-    spool.add(3, logs(5, 600));
+    spool.add_lines(1, logs(10, 700), 1.0);
+    spool.add_lines(2, logs(20, 700), 1.0);
+    spool.add_lines(3, logs(5, 600), 1.0);
     spool.add(4, ready("j"));
     spool.acknowledge(1).unwrap();
-    spool.add(5, logs(1, 10));
+    spool.add_lines(5, logs(1, 10), 1.0);
     let events: Vec<Event> = all(&spool, 2).into_iter().map(|report| report.event).collect();
     let dropped = Event::LogsDropped(LogsDropped { job: "j".into(), lines: 25, bytes: 1300, disk_full: 0 });
-    assert_eq!(events, [ready("j"), dropped, logs(1, 10)]);
+    assert_eq!(events, [ready("j"), dropped, Event::Logs(logs(1, 10))]);
+}
+
+#[test]
+fn jobs_that_flood_the_spool_leave_each_seat_its_part() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut spool = Spool::open(folder.path(), 1 << 20).unwrap();
+    let mut write = |job: &str, batches: u32| {
+        (0..batches).for_each(|_| spool.add_lines(1, LogBatch { job: job.into(), ..logs(1, 1000) }, 0.1));
+    };
+    (0..9).for_each(|job| write(&format!("greedy{job}"), 2000));
+    // A tenth of the last quarter has 26 kB.
+    write("modest", 20);
+    let is_modest = |report: &&Report| matches!(&report.event, Event::Logs(batch) if batch.job == "modest");
+    assert_eq!(all(&spool, 1).iter().filter(is_modest).count(), 20);
+    assert!(spool.has_room_for_results("modest", 0.1) && !spool.has_room_for_results("greedy8", 0.1));
+    assert!((900_000..=1 << 20).contains(&spool.bytes()), "{}", spool.bytes());
 }
 
 #[test]
 fn dropped_lines_are_reported_before_the_job_is_done() {
     let folder = tempfile::tempdir().unwrap();
     let mut spool = Spool::with_segments(folder.path(), 100, 100).unwrap();
-    spool.add(1, logs(10, 700));
+    spool.add_lines(1, logs(10, 700), 1.0);
     spool.add(2, Event::Done(JobReady { job: "j".into() }));
     assert!(matches!(all(&spool, 1)[0].event, Event::LogsDropped(_)));
     assert_eq!(numbers(&spool, 1), [1, 2]);
@@ -190,7 +206,7 @@ fn on_a_full_disk_only_log_lines_are_lost() {
     let mut spool = Spool::with_segments(&folder, 1 << 30, 1 << 20).unwrap();
     let filler = disk.0.path().join("filler");
     std::fs::write(&filler, vec![1; 2 << 20]).unwrap_err();
-    spool.add(1, logs(10, 5000));
+    spool.add_lines(1, logs(10, 5000), 1.0);
     // More than the reserve holds, so the last ones wait in memory.
     (0..200).for_each(|n| spool.add(n, ready(&"j".repeat(400))));
     assert!(spool.is_disk_full() && !spool.waiting.is_empty());
@@ -203,18 +219,18 @@ fn on_a_full_disk_only_log_lines_are_lost() {
         data: ByteBuf::from(vec![7]),
     };
     spool.add(5, Event::Result(file));
-    assert!(!spool.has_room(), "one part at a time");
+    assert!(!spool.has_room_for_results("j", 1.0), "one part at a time");
     assert_eq!(numbers(&spool, 1), (1..=201).collect::<Vec<_>>());
     spool.acknowledge(201).unwrap();
-    assert!(spool.has_room());
+    assert!(spool.has_room_for_results("j", 1.0));
 
     std::fs::remove_file(filler).unwrap();
     spool.retry_disk();
     assert!(!spool.is_disk_full());
-    spool.add(6, logs(1, 10));
+    spool.add_lines(6, logs(1, 10), 1.0);
     let events: Vec<Event> = all(&spool, 202).into_iter().map(|report| report.event).collect();
     let dropped = Event::LogsDropped(LogsDropped { job: "j".into(), lines: 10, bytes: 5000, disk_full: 1 });
-    assert_eq!(events, [dropped, logs(1, 10)]);
+    assert_eq!(events, [dropped, Event::Logs(logs(1, 10))]);
     drop(spool);
     assert_eq!(Spool::open(&folder, 1 << 30).unwrap().next_number(), 204);
 }

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
+use crate::disk_share::{DiskSpace, JobDisk};
 use crate::host::{InstanceMode, SandboxConfig};
 use crate::vm::Ctx;
 
@@ -32,27 +33,30 @@ pub struct DiskUsage {
 /// The free space is measured whenever a job has grown by another step of this size.
 const JOB_STEP_BYTES: u64 = 64 << 10;
 
+/// A file counts this much more for its job, because it takes whole blocks of the disk.
+const BLOCK_BYTES: u64 = 4 << 10;
+
 /// An instance's part of the bytes of its job.
 #[derive(Debug)]
 struct JobShare {
-    job_bytes: Arc<AtomicU64>,
+    job: Arc<JobDisk>,
     own_bytes: Cell<u64>,
     directory: PathBuf,
 }
 
 impl JobShare {
-    /// Sets the instance's bytes. False: the job would then hold more than stays free, and its count is unchanged.
+    /// Sets the instance's bytes. False: the job may not hold so much, and its count is unchanged.
     fn resize(&self, bytes: u64) -> bool {
         let growth = bytes.saturating_sub(self.own_bytes.get());
-        let before = self.job_bytes.load(Ordering::Relaxed);
+        let before = self.job.bytes.load(Ordering::Relaxed);
         let after = before.saturating_add(growth);
         if after / JOB_STEP_BYTES > before / JOB_STEP_BYTES
-            && let Ok(disk) = rustix::fs::statvfs(&self.directory)
-            && after > (disk.f_bavail * disk.f_frsize).saturating_sub(growth)
+            && let Some(disk) = DiskSpace::of(&self.directory)
+            && !disk.admits(after, growth, self.job.seat_fraction)
         {
             return false;
         }
-        self.job_bytes.fetch_add(bytes.wrapping_sub(self.own_bytes.replace(bytes)), Ordering::Relaxed);
+        self.job.bytes.fetch_add(bytes.wrapping_sub(self.own_bytes.replace(bytes)), Ordering::Relaxed);
         true
     }
 }
@@ -80,9 +84,9 @@ impl DiskUsage {
                 let name = entry.file_name().to_string_lossy().into_owned();
                 disk.closed.borrow_mut().insert(name, folder_bytes(&entry.path()));
             }
-            if let Some(job_bytes) = sandbox.job_disk_bytes.clone() {
+            if let Some(job) = sandbox.job_disk.clone() {
                 let directory = sandbox.directory.clone();
-                disk.job.get_or_init(|| JobShare { job_bytes, own_bytes: Cell::new(0), directory });
+                disk.job.get_or_init(|| JobShare { job, own_bytes: Cell::new(0), directory });
             }
         }
         disk
@@ -103,7 +107,8 @@ impl DiskUsage {
 
     /// Counts the instance's bytes and `more` for its job. False: the machine has no room for them.
     pub fn count_for_job(&self, more: u64) -> bool {
-        self.job.get().is_none_or(|share| share.resize(self.used_bytes().saturating_add(more)))
+        let bytes = || self.used_bytes() + BLOCK_BYTES * u64::from(self.io.get().1);
+        self.job.get().is_none_or(|share| share.resize(bytes().saturating_add(more)))
     }
 
     /// Counts bytes of a native module.
