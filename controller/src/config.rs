@@ -40,6 +40,8 @@ pub struct Config {
     pub max_user_tokens: u32,
     /// Most streams of logs, events and results that one user has open.
     pub max_user_streams: u32,
+    /// Most connections of one address that have shown neither a token nor the key of a splayd.
+    pub max_address_connections: u32,
     /// Entries of one user that the audit log keeps.
     pub max_user_audit_entries: u32,
     /// Free space of the disk below which logs and results are not stored; `None`: 256 MiB, or a tenth of a smaller disk.
@@ -66,6 +68,8 @@ pub struct Config {
     /// Largest size of a job's key store, in bytes: keys, values and the last thousand changes.
     #[serde(deserialize_with = "fields::bytes")]
     pub max_etcd_bytes: usize,
+    /// Most connections to the key stores of one user's jobs. An instance needs one, and another for each key that it watches.
+    pub max_etcd_connections: u32,
     /// Fraction of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
     pub max_exclusive_share: f64,
     /// Jobs are private unless their submission says otherwise.
@@ -183,6 +187,7 @@ impl Default for Config {
             max_user_submission_bytes: None,
             max_user_tokens: 1000,
             max_user_streams: 2000,
+            max_address_connections: 1000,
             max_user_audit_entries: 100_000,
             min_free_disk_bytes: None,
             max_total_log_bytes: None,
@@ -192,6 +197,7 @@ impl Default for Config {
             max_total_result_bytes: None,
             max_user_result_bytes: None,
             max_etcd_bytes: 16 << 20,
+            max_etcd_connections: 20_000,
             max_exclusive_share: 0.5,
             private_jobs: false,
             max_queued_jobs: 10_000,
@@ -269,6 +275,8 @@ impl Config {
         for (name, value) in [
             ("max_user_tokens", self.max_user_tokens),
             ("max_user_streams", self.max_user_streams),
+            ("max_address_connections", self.max_address_connections),
+            ("max_etcd_connections", self.max_etcd_connections),
             ("max_user_audit_entries", self.max_user_audit_entries),
             ("max_queued_jobs", self.max_queued_jobs),
         ] {

@@ -14,15 +14,12 @@ use splay_etcd::store::View;
 use splay_protocol::api::JobEventKind;
 use splay_protocol::session::EtcdAccess;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Mutex, Semaphore, broadcast, watch};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, broadcast, watch};
 
 use crate::disk::DataDisk;
 use crate::hub::{Hub, JobFeed};
 use crate::state::JobSpec;
 use crate::store::{Store, StoreError};
-
-/// Connections per job. An instance needs one, and another for each key that it watches.
-const MAX_CONNECTIONS: usize = 20_000;
 
 /// A new snapshot is written when the changes since the last one are larger than it, and than this
 /// size.
@@ -35,7 +32,6 @@ const DISK_PART: u64 = 8;
 /// A key store in memory.
 struct OpenStore {
     site: Arc<Site>,
-    connections: Arc<Semaphore>,
     /// True if all connections must close: the job has ended, or the database has failed.
     closed: watch::Receiver<bool>,
 }
@@ -58,12 +54,17 @@ impl KeyStores {
         KeyStores { hub, store, disk, max_bytes, open: OpenStores::default() }
     }
 
-    /// Serves a connection of one of the job's instances until the job ends.
-    pub async fn serve(&self, spec: &JobSpec, upgrade: OnUpgrade) -> Result<(), StoreError> {
+    /// Serves a connection of one of the job's instances until the job ends, and holds the slot meanwhile.
+    pub async fn serve(
+        &self,
+        spec: &JobSpec,
+        upgrade: OnUpgrade,
+        slot: OwnedSemaphorePermit,
+    ) -> Result<(), StoreError> {
         let open = self.open(spec).await?;
         let mut closed = open.closed.clone();
         tokio::spawn(async move {
-            let Ok(_permit) = open.connections.clone().try_acquire_owned() else { return };
+            let _slot = slot;
             let Ok(connection) = upgrade.await else { return };
             tokio::select! {
                 () = open.site.clone().serve(connection) => {}
@@ -105,11 +106,7 @@ impl KeyStores {
         };
         let (site, changes) = Site::logged(service, limits);
         let (close, closed) = watch::channel(false);
-        let open = Arc::new(OpenStore {
-            site: site.clone(),
-            connections: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
-            closed,
-        });
+        let open = Arc::new(OpenStore { site: site.clone(), closed });
         all.insert(spec.id.clone(), open.clone());
         let (job, hub, store, map) =
             (spec.id.clone(), self.hub.clone(), self.store.clone(), self.open.clone());

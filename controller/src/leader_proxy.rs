@@ -14,15 +14,18 @@ use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use rustls::pki_types::ServerName;
 use splay_protocol::api::ErrorCode;
 use splay_protocol::join::controller_address;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::api::ApiError;
+use crate::connections::Connection;
 use crate::peer::{PeerAddress, SeenCertificate};
 use crate::secrets::constant_time_eq;
 use crate::store::{Leader, Store};
@@ -34,6 +37,8 @@ const FORWARDED_SECRET: HeaderName = HeaderName::from_static("x-splay-passed-on"
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-splay-for");
 /// Header with the fingerprint of the certificate that the client has seen.
 const SEEN_CERTIFICATE: HeaderName = HeaderName::from_static("x-splay-shown");
+/// Header of an answer to another controller, with the user for whom the connection counts.
+const CONNECTION_USER: HeaderName = HeaderName::from_static("x-splay-user");
 
 /// Timeout for a connection to the leader.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,7 +85,12 @@ impl LeaderProxy {
     }
 
     /// Answers a request, or forwards it to the leader.
-    pub async fn serve(&self, request: Request<Incoming>, peer: PeerAddress) -> Response<Body> {
+    pub async fn serve(
+        &self,
+        request: Request<Incoming>,
+        peer: PeerAddress,
+        connection: Arc<Connection>,
+    ) -> Response<Body> {
         let started = Instant::now();
         let mut request = request.map(Body::new);
         let forwarded = take_forwarded_headers(request.headers_mut());
@@ -90,23 +100,32 @@ impl LeaderProxy {
                 // The sender takes this controller for the leader, which it may become soon.
                 // Forwarding could loop.
                 Some(_) => unavailable("no controller leads at the moment"),
-                None => self.forward(request, peer).await.unwrap_or_else(|why| unavailable(&why)),
+                None => {
+                    self.forward(request, peer, &connection).await.unwrap_or_else(|why| unavailable(&why))
+                }
             };
         };
         let trusted = forwarded
             .secret
             .is_some_and(|secret| constant_time_eq(secret.as_bytes(), leading.secret.as_bytes()));
         let peer = forwarded.from.filter(|_| trusted).map_or(peer, PeerAddress);
+        if trusted {
+            connection.count_for_address(peer.0);
+        }
         request.extensions_mut().insert(peer);
+        request.extensions_mut().insert(connection.clone());
         if let Some(seen) = forwarded.seen.filter(|_| trusted) {
             request.extensions_mut().insert(SeenCertificate(seen));
         }
         let (request, unread) = unread_body::split_request(request);
         let service = TowerToHyperService::new(leading.router.clone());
-        let response = match hyper::service::Service::call(&service, request).await {
+        let mut response = match hyper::service::Service::call(&service, request).await {
             Ok(response) => response,
             Err(never) => match never {},
         };
+        if let Some(Ok(user)) = connection.user().filter(|_| trusted).map(HeaderValue::try_from) {
+            response.headers_mut().insert(CONNECTION_USER, user);
+        }
         unread.discard(leading.limit.saturating_sub(started.elapsed())).await;
         response
     }
@@ -128,7 +147,12 @@ impl LeaderProxy {
         Ok(leader)
     }
 
-    async fn forward(&self, mut request: Request<Body>, peer: PeerAddress) -> Result<Response<Body>, String> {
+    async fn forward(
+        &self,
+        mut request: Request<Body>,
+        peer: PeerAddress,
+        connection: &Connection,
+    ) -> Result<Response<Body>, String> {
         let leader = self.leader().await?;
         let failed = |what: String| {
             tracing::warn!(leader = leader.url, "a request cannot be forwarded: {what}");
@@ -159,14 +183,16 @@ impl LeaderProxy {
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, sender.send_request(forwarded_request)).await;
         let answer = answer.map_err(|_| failed("no answer in time".to_owned()))?;
         let mut answer = answer.map_err(|error| failed(error.to_string()))?;
+        if let Some(user) = answer.headers_mut().remove(CONNECTION_USER) {
+            connection.count_for_user(&String::from_utf8_lossy(user.as_bytes()));
+        }
         if answer.status() == StatusCode::SWITCHING_PROTOCOLS
             && let Some(near) = upgraded
         {
             let far = hyper::upgrade::on(&mut answer);
             tokio::spawn(async move {
                 if let (Ok(near), Ok(far)) = tokio::join!(near, far) {
-                    let (mut near, mut far) = (TokioIo::new(near), TokioIo::new(far));
-                    let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                    relay(near, far).await;
                 }
             });
         } else {
@@ -174,6 +200,25 @@ impl LeaderProxy {
         }
         Ok(answer.map(Body::new))
     }
+}
+
+/// Copies both ways until the leader closes. The leader bounds these connections, so a client must not be able to keep its side.
+async fn relay(client: Upgraded, leader: Upgraded) {
+    let (mut from_client, mut to_client) = tokio::io::split(TokioIo::new(client));
+    let (mut from_leader, mut to_leader) = tokio::io::split(TokioIo::new(leader));
+    let requests = async {
+        tokio::io::copy(&mut from_client, &mut to_leader).await?;
+        to_leader.shutdown().await?;
+        std::future::pending().await
+    };
+    let answers = async {
+        tokio::io::copy(&mut from_leader, &mut to_client).await?;
+        to_client.shutdown().await
+    };
+    let _: std::io::Result<()> = tokio::select! {
+        ended = requests => ended,
+        ended = answers => ended,
+    };
 }
 
 async fn connect(leader: &Leader) -> Result<http1::SendRequest<Body>, String> {

@@ -22,6 +22,7 @@ use crate::api::{self, ApiConfig, ApiState};
 use crate::cleanup::remove_expired;
 use crate::clock::now_us;
 use crate::config::Config;
+use crate::connections::{Connection, Connections};
 use crate::disk::{DataDisk, DiskWatch};
 use crate::hub::Hub;
 use crate::leader_proxy::LeaderProxy;
@@ -39,6 +40,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for the headers of a request.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Connections of a user for each stream that the user may have. A command that follows a stream also sends requests.
+const CONNECTIONS_PER_STREAM: usize = 2;
 
 /// Interval at which the configured certificate files are checked for changes.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -129,6 +133,10 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     let request = Duration::from_secs(config.request_seconds.into());
     let fingerprint = certificate.current().fingerprint;
     let proxy = Arc::new(LeaderProxy::new(store.clone(), certificate.clone()));
+    let connections = Connections::new(
+        config.max_address_connections as usize,
+        CONNECTIONS_PER_STREAM * config.max_user_streams as usize,
+    );
     let node = ControllerNode {
         proxy: proxy.clone(),
         store,
@@ -150,7 +158,7 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     let leading = tokio::spawn(node.run(tasks, stopping.clone()));
     tokio::spawn(renew_certificate(certificate.clone(), stopping.clone()));
     let context = ConnectionContext { certificate, proxy, headers: HEADERS_TIMEOUT.min(request) };
-    let accepting = tokio::spawn(accept(listener, context, stopping));
+    let accepting = tokio::spawn(accept(listener, connections, context, stopping));
     Ok(RunningController {
         address,
         url,
@@ -327,6 +335,7 @@ impl ControllerNode {
         let limits = ApiConfig {
             upload_bytes: config.max_upload_bytes,
             etcd_bytes: config.max_etcd_bytes,
+            etcd_connections: config.max_etcd_connections,
             private_jobs: config.private_jobs,
             user_tokens: config.max_user_tokens,
             user_streams: config.max_user_streams,
@@ -384,7 +393,12 @@ struct ConnectionContext {
     headers: Duration,
 }
 
-async fn accept(listener: TcpListener, context: ConnectionContext, mut stopping: watch::Receiver<bool>) {
+async fn accept(
+    listener: TcpListener,
+    connections: Arc<Connections>,
+    context: ConnectionContext,
+    mut stopping: watch::Receiver<bool>,
+) {
     let stopped = stopping.clone();
     loop {
         let accepted = tokio::select! {
@@ -393,7 +407,15 @@ async fn accept(listener: TcpListener, context: ConnectionContext, mut stopping:
         };
         match accepted {
             Ok((stream, peer)) => {
-                tokio::spawn(serve_connection(stream, peer, context.clone(), stopped.clone()));
+                let counted = connections.open(peer.ip());
+                let served =
+                    serve_connection(stream, peer, counted.clone(), context.clone(), stopped.clone());
+                tokio::spawn(async move {
+                    tokio::select! {
+                        () = served => {}
+                        () = counted.displaced() => tracing::debug!(%peer, "the address has too many connections"),
+                    }
+                });
             }
             Err(error) => {
                 // The process may be out of descriptors until other connections close.
@@ -445,6 +467,7 @@ async fn wait_for_stop(stopping: &mut watch::Receiver<bool>) {
 async fn serve_connection(
     stream: TcpStream,
     peer: SocketAddr,
+    counted: Arc<Connection>,
     context: ConnectionContext,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -455,8 +478,8 @@ async fn serve_connection(
     };
     let peer = PeerAddress(peer.ip().to_canonical());
     let service = service_fn(move |request| {
-        let proxy = context.proxy.clone();
-        async move { Ok::<_, Infallible>(proxy.serve(request, peer).await) }
+        let (proxy, counted) = (context.proxy.clone(), counted.clone());
+        async move { Ok::<_, Infallible>(proxy.serve(request, peer, counted).await) }
     });
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())

@@ -13,13 +13,14 @@ use ring::signature::{ED25519, UnparsedPublicKey};
 use serde::Deserialize;
 use serde_bytes::ByteBuf;
 use splay_protocol::session::{
-    Challenge, DecodeError, Enrol, FilePart, Hello, Notice, ProbeReply, RefusedCode, ToController, ToSplayd,
-    VERSION, decode, encode, signed_text,
+    Challenge, DecodeError, Enrol, FilePart, Hello, MAX_MESSAGE_BYTES, Notice, ProbeReply, RefusedCode,
+    ToController, ToSplayd, VERSION, decode, encode, signed_text,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::clock::now_us;
+use crate::connections::Connection;
 use crate::hub::{Hub, SESSION_QUEUE, SessionMessage, refused_message};
 use crate::secrets::random_id;
 use crate::state::{CheckedReport, Event, Rejected, SharedNodeList, SplaydRecord};
@@ -100,8 +101,14 @@ impl From<Rejected> for SessionError {
 impl Sessions {
     /// Serves one connection until it ends. `seen` is the fingerprint of another controller's
     /// certificate, if that controller forwards the connection.
-    pub async fn serve(self, mut socket: WebSocket, peer: IpAddr, seen: Option<Vec<u8>>) {
-        let result = match self.authenticate(&mut socket, peer, seen.as_deref()).await {
+    pub async fn serve(
+        self,
+        mut socket: WebSocket,
+        peer: IpAddr,
+        connection: Arc<Connection>,
+        seen: Option<Vec<u8>>,
+    ) {
+        let result = match self.authenticate(&mut socket, peer, connection, seen.as_deref()).await {
             Ok((splayd, number, queue)) => {
                 let result = self.exchange_messages(&mut socket, &splayd, queue).await;
                 self.hub.session_closed(splayd.clone(), number).await;
@@ -128,16 +135,23 @@ impl Sessions {
         let _ = timeout(Duration::from_secs(1), socket.send(Message::Close(None))).await;
     }
 
+    /// The connection counts for its address until this returns. After that, a machine has one session.
     async fn authenticate(
         &self,
         socket: &mut WebSocket,
         peer: IpAddr,
+        connection: Arc<Connection>,
         seen: Option<&[u8]>,
     ) -> Result<(String, u64, mpsc::Receiver<SessionMessage>), SessionError> {
         let nonce: [u8; 32] = rand::random();
         let challenge = Challenge { version: VERSION, nonce: ByteBuf::from(nonce.to_vec()) };
         send(socket, encode(&ToSplayd::Challenge(challenge))).await?;
-        let first = timeout(HELLO_TIMEOUT, receive(socket)).await;
+        let first = tokio::select! {
+            first = timeout(HELLO_TIMEOUT, receive(socket)) => first,
+            () = connection.displaced() => {
+                return Err(refused(RefusedCode::Busy, "this address has too many connections"));
+            }
+        };
         let first = first.map_err(|_| refused(RefusedCode::Protocol, "no hello within 15 s"))??;
         let (token, hello) = match decode(&first)? {
             ToController::Hello(hello) => (None, hello),
@@ -437,6 +451,11 @@ fn check_info(hello: &Hello) -> Result<(), SessionError> {
 }
 
 async fn send(socket: &mut WebSocket, bytes: Vec<u8>) -> Result<(), SessionError> {
+    if bytes.len() > MAX_MESSAGE_BYTES {
+        // The splayd would close the session, and with it that of all other jobs. The message's own job runs into a timeout.
+        tracing::error!(bytes = bytes.len(), "a message is too long for a splayd, and is not sent");
+        return Ok(());
+    }
     let sent = timeout(SEND_TIMEOUT, socket.send(Message::Binary(bytes.into()))).await;
     sent.map_err(|_| SessionError::Gone)?.map_err(|_| SessionError::Gone)
 }

@@ -4,6 +4,7 @@ mod accounts;
 mod bounds;
 mod certificate;
 mod command;
+mod connections;
 mod full_disk;
 mod harness;
 mod hostile;

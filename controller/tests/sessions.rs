@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::harness::identity::Socket;
+use crate::harness::scripted::ScriptedSplayd;
 use crate::harness::splayd::{Identity, receive, send_message};
 use crate::harness::{Controller, FakeSplayd, InstanceBehaviour, config, job, until};
 use hyper::Method;
@@ -253,5 +254,16 @@ async fn a_job_is_killed_and_its_events_are_followed() {
     let headers = [("last-event-id", last.as_str())];
     let path = format!("/jobs/{id}/events");
     assert_eq!(controller.client.send_bytes(Method::GET, &path, &headers, vec![]).await.status, 204);
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_that_is_too_long_costs_no_other_job() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let mut splayd = ScriptedSplayd::enrol(&controller, "one", 4).await;
+    controller.client.submit(job(1, json!({ "arguments": vec![""; MAX_MESSAGE_BYTES / 2] }))).await;
+    let id = controller.client.submit(job(1, json!({}))).await;
+    assert_eq!(splayd.host().await.0.job, id);
     controller.stop().await;
 }

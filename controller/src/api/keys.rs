@@ -54,6 +54,14 @@ pub async fn connect(
     let asked = request.headers().get(UPGRADE).is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"etcd"));
     let upgrade = request.extensions_mut().remove::<OnUpgrade>().filter(|_| asked);
     let upgrade = upgrade.ok_or_else(|| ApiError::bad("ask for an upgrade to `etcd`"))?;
-    app.key_stores.serve(&spec, upgrade).await?;
+    let slot = app.key_connections.try_take(&spec.owner).ok_or_else(|| {
+        let (owner, most) = (&spec.owner, app.config.etcd_connections);
+        let text = format!(
+            "the jobs of {owner} have {most} connections to key stores, and may have no more \
+             (the controller's option max_etcd_connections)"
+        );
+        ApiError::new(ErrorCode::TooMany, text)
+    })?;
+    app.key_stores.serve(&spec, upgrade, slot).await?;
     Ok((StatusCode::SWITCHING_PROTOCOLS, [(CONNECTION, "upgrade"), (UPGRADE, "etcd")]).into_response())
 }

@@ -38,6 +38,7 @@ use tokio::sync::Semaphore;
 
 use self::user_slots::{Slot, UserSlots};
 use crate::clock::now_us;
+use crate::connections::Connection;
 use crate::disk::DataDisk;
 use crate::hub::Hub;
 use crate::key_stores::KeyStores;
@@ -64,6 +65,8 @@ pub struct ApiConfig {
     pub upload_bytes: usize,
     /// Largest size of a job's key store, in bytes.
     pub etcd_bytes: usize,
+    /// Most connections to the key stores of one user's jobs.
+    pub etcd_connections: u32,
     /// Jobs are private unless their submission says otherwise.
     pub private_jobs: bool,
     /// Most API tokens of one user, and most logins.
@@ -100,6 +103,7 @@ pub struct ApiState {
     hashing: Semaphore,
     uploads: UserSlots,
     streams: UserSlots,
+    key_connections: UserSlots,
     token_requests: UserSlots,
     /// Entries that each user has added to the audit log since the controller's start.
     audited: Mutex<HashMap<String, u32>>,
@@ -117,6 +121,7 @@ impl ApiState {
         let failures = Mutex::new(HashMap::new());
         let key_stores = KeyStores::new(hub.clone(), store.clone(), config.disk.clone(), config.etcd_bytes);
         let streams = UserSlots::new(config.user_streams);
+        let key_connections = UserSlots::new(config.etcd_connections);
         ApiState {
             hub,
             store,
@@ -129,6 +134,7 @@ impl ApiState {
             hashing: Semaphore::new(2),
             uploads: UserSlots::new(MAX_USER_UPLOADS),
             streams,
+            key_connections,
             token_requests: UserSlots::new(1),
             audited: Mutex::default(),
         }
@@ -235,6 +241,9 @@ impl FromRequestParts<Arc<ApiState>> for Caller {
         let unknown =
             || ApiError::new(ErrorCode::Unauthorized, "the token is not known or has expired: log in again");
         let (user, token) = found.ok_or_else(unknown)?;
+        if let Some(connection) = parts.extensions.get::<Arc<Connection>>() {
+            connection.count_for_user(&user.name);
+        }
         Ok(Caller { user, token, address })
     }
 }
@@ -320,6 +329,7 @@ const READ_BUFFER_BYTES: usize = 8 << 10;
 async fn session(
     State(app): State<Arc<ApiState>>,
     Extension(PeerAddress(peer)): Extension<PeerAddress>,
+    Extension(connection): Extension<Arc<Connection>>,
     seen: Option<Extension<SeenCertificate>>,
     upgrade: WebSocketUpgrade,
 ) -> Response {
@@ -329,7 +339,7 @@ async fn session(
         .max_frame_size(MAX_MESSAGE_BYTES)
         .read_buffer_size(READ_BUFFER_BYTES)
         .on_upgrade(move |socket| {
-            sessions.serve(socket, peer, seen.map(|Extension(SeenCertificate(digest))| digest))
+            sessions.serve(socket, peer, connection, seen.map(|Extension(SeenCertificate(digest))| digest))
         })
 }
 

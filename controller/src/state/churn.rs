@@ -18,6 +18,11 @@ use super::*;
 /// Low bits of a step number that count extra starts.
 const EXTRA_START_BITS: u32 = 10;
 
+/// A message gets no further step beyond this size. A step and each of its live positions take at most the other two.
+const AGENDA_BYTES: usize = 1 << 20;
+const STEP_BYTES: usize = 100;
+const POSITION_BYTES: usize = 8;
+
 /// Interval between searches for a spare seat.
 const SPARE_SEARCH_INTERVAL: Micros = 10_000_000;
 
@@ -99,7 +104,22 @@ impl State {
             None => {}
         }
         for (splayd, steps) in steps {
-            self.send(&splayd, ToSplayd::Agenda(Agenda { job: id.to_owned(), steps }));
+            self.send_steps(id, &splayd, steps);
+        }
+    }
+
+    /// Sends steps in as many messages as they need.
+    fn send_steps(&mut self, id: &str, splayd: &str, mut steps: Vec<AgendaStep>) {
+        while !steps.is_empty() {
+            let mut bytes = 0;
+            let has_room = |step: &&AgendaStep| {
+                let before = bytes;
+                bytes += STEP_BYTES + POSITION_BYTES * step.live.len();
+                before < AGENDA_BYTES
+            };
+            let later = steps.split_off(steps.iter().take_while(has_room).count());
+            let steps = std::mem::replace(&mut steps, later);
+            self.send(splayd, ToSplayd::Agenda(Agenda { job: id.to_owned(), steps }));
         }
     }
 
@@ -141,9 +161,7 @@ impl State {
             });
         }
         steps.sort_by_key(|step| step.number);
-        if !steps.is_empty() {
-            self.send(splayd, ToSplayd::Agenda(Agenda { job: id.to_owned(), steps }));
-        }
+        self.send_steps(id, splayd, steps);
     }
 
     /// With churn, marks the positions of a lost splayd as vacant.

@@ -19,6 +19,7 @@ pub(super) fn stored_job(job: &Job, log_bytes: u64, result_bytes: u64) -> Stored
         ended_us: job.progress.ended_us.filter(|_| job.progress.state.is_final()),
         log_bytes,
         result_bytes,
+        result_files: 0,
     }
 }
 
@@ -38,7 +39,8 @@ impl State {
     pub(super) fn add_loaded_job(&mut self, job: &Job) {
         let progress = &job.progress;
         if progress.removed_us.is_none() {
-            self.storage.add(stored_job(job, progress.kept_log_bytes(), progress.result_bytes));
+            let stored = stored_job(job, progress.kept_log_bytes(), progress.result_bytes);
+            self.storage.add(StoredJob { result_files: progress.result_files, ..stored });
         }
     }
 

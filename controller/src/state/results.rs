@@ -6,7 +6,7 @@ use splay_protocol::api::{JobEventKind, MissingResult};
 use splay_protocol::session::ResultPart;
 
 use super::job_data::{is_power_of_ten, stored_job};
-use super::{Action, Job, Micros, State};
+use super::{Action, Job, Micros, State, StoredJob};
 use crate::result_files::is_safe_path;
 
 /// Most missing files of a job whose names are stored.
@@ -14,9 +14,6 @@ pub const MAX_NAMED_MISSING: u64 = 1000;
 
 /// Most result files of a job.
 const MAX_FILES: u64 = 1_000_000;
-
-/// Space that even an empty file takes: its entry in a folder, and its row.
-const FILE_OVERHEAD: u64 = 4 << 10;
 
 /// The earlier version of a result file. An instance that churn starts again leaves its files again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +47,7 @@ impl State {
             job.progress.result_files += 1;
             job.progress.result_bytes = job.progress.result_bytes.saturating_add(bytes);
             self.storage.take_result_room(bytes);
-            self.storage.add(stored_job(job, 0, bytes));
+            self.storage.add(StoredJob { result_files: 1, ..stored_job(job, 0, bytes) });
             self.changed.progress.insert(id.to_owned());
         }
         self.actions.push(Action::Result(part));
@@ -66,8 +63,8 @@ impl State {
             return Some(format!("it has {}, more than `max_result_bytes`", size_text(bytes)));
         }
         self.storage.result_shortage(&job.spec.owner, bytes).or_else(|| {
-            let too_many = files >= MAX_FILES || files * FILE_OVERHEAD > self.storage.disk.results;
-            too_many.then(|| format!("the job has {files} result files, and the controller takes no more"))
+            (files >= MAX_FILES)
+                .then(|| format!("the job has {files} result files, and the controller takes no more"))
         })
     }
 
@@ -78,7 +75,7 @@ impl State {
             ReplacedResult::Stored { bytes } => {
                 progress.result_files = progress.result_files.saturating_sub(1);
                 progress.result_bytes = progress.result_bytes.saturating_sub(bytes);
-                self.storage.shrink_results(id, bytes);
+                self.storage.remove_result(id, bytes);
             }
             ReplacedResult::Missing => {
                 progress.left_out_results = progress.left_out_results.saturating_sub(1);

@@ -11,6 +11,9 @@ use super::Micros;
 /// Space that the database takes for a block of log lines beside the lines.
 const BLOCK_OVERHEAD: u64 = 16 << 10;
 
+/// Space that even an empty result file takes: its entry in a folder, and its row.
+const FILE_OVERHEAD: u64 = 4 << 10;
+
 /// Bytes on the disk: data go to the write-ahead log, then to the database.
 fn disk_bytes(data: u64) -> u64 {
     data.saturating_mul(2)
@@ -70,13 +73,16 @@ pub struct StoredJob {
     pub log_bytes: u64,
     /// Result files in bytes.
     pub result_bytes: u64,
+    /// Number of result files.
+    pub result_files: u64,
 }
 
-/// Bytes of several jobs.
+/// Bytes and result files of several jobs.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sizes {
     logs: u64,
     results: u64,
+    files: u64,
 }
 
 /// Reason why there is no room for log lines.
@@ -120,10 +126,13 @@ impl Storage {
         for sizes in [&mut self.total, self.users.entry(more.owner.clone()).or_default()] {
             sizes.logs = sizes.logs.saturating_add(more.log_bytes);
             sizes.results = sizes.results.saturating_add(more.result_bytes);
+            sizes.files += more.result_files;
         }
         let job = self.jobs.entry(more.job.clone());
-        let (logs, results, ended) = (more.log_bytes, more.result_bytes, more.ended_us);
-        let job = job.or_insert(StoredJob { log_bytes: 0, result_bytes: 0, ..more });
+        let (logs, results, files, ended) =
+            (more.log_bytes, more.result_bytes, more.result_files, more.ended_us);
+        let job = job.or_insert(StoredJob { log_bytes: 0, result_bytes: 0, result_files: 0, ..more });
+        job.result_files += files;
         job.log_bytes = job.log_bytes.saturating_add(logs);
         job.result_bytes = job.result_bytes.saturating_add(results);
         job.ended_us = job.ended_us.or(ended);
@@ -134,10 +143,11 @@ impl Storage {
         for job in self.jobs.values_mut().filter(|job| job.owner == from) {
             job.owner = to.to_owned();
         }
-        let Sizes { logs, results } = self.users.remove(from).unwrap_or_default();
+        let Sizes { logs, results, files } = self.users.remove(from).unwrap_or_default();
         let sizes = self.users.entry(to.to_owned()).or_default();
         sizes.logs = sizes.logs.saturating_add(logs);
         sizes.results = sizes.results.saturating_add(results);
+        sizes.files += files;
     }
 
     /// Records the end of a job, after which its logs can make room for newer ones.
@@ -153,25 +163,29 @@ impl Storage {
         let Some(stored) = self.jobs.get_mut(job) else { return 0 };
         let logs = std::mem::take(&mut stored.log_bytes);
         let results = if keep_results { 0 } else { std::mem::take(&mut stored.result_bytes) };
+        let files = if keep_results { 0 } else { std::mem::take(&mut stored.result_files) };
         for sizes in [Some(&mut self.total), self.users.get_mut(&stored.owner)].into_iter().flatten() {
             sizes.logs = sizes.logs.saturating_sub(logs);
             sizes.results = sizes.results.saturating_sub(results);
+            sizes.files = sizes.files.saturating_sub(files);
         }
         if let Some(at) = stored.ended_us {
             self.ended.remove(&(at, job.to_owned()));
         }
-        if stored.result_bytes == 0 {
+        if stored.result_bytes == 0 && stored.result_files == 0 {
             self.jobs.remove(job);
         }
         logs
     }
 
-    /// Corrects the size of a job's results.
-    pub(super) fn shrink_results(&mut self, job: &str, bytes: u64) {
+    /// Forgets one result file of a job.
+    pub(super) fn remove_result(&mut self, job: &str, bytes: u64) {
         let Some(stored) = self.jobs.get_mut(job) else { return };
         stored.result_bytes = stored.result_bytes.saturating_sub(bytes);
+        stored.result_files = stored.result_files.saturating_sub(1);
         for sizes in [Some(&mut self.total), self.users.get_mut(&stored.owner)].into_iter().flatten() {
             sizes.results = sizes.results.saturating_sub(bytes);
+            sizes.files = sizes.files.saturating_sub(1);
         }
     }
 
@@ -276,7 +290,11 @@ impl Storage {
         if self.total.results.saturating_add(bytes) > self.limits.total_results {
             return Some("the results of all jobs have reached `max_total_result_bytes`".to_owned());
         }
-        let (own, share) = (self.of_user(owner).results, self.result_share());
+        let Sizes { results: own, files, .. } = self.of_user(owner);
+        if files * FILE_OVERHEAD > self.disk.results {
+            return Some(format!("{owner} has {files} result files; `splay delete JOB` makes room"));
+        }
+        let share = self.result_share();
         (own.saturating_add(bytes) > share).then(|| {
             let (own, share) = (size_text(own), size_text(share));
             format!("the results of {owner} take {own} of {share}; `splay delete JOB` makes room")
@@ -296,7 +314,14 @@ mod tests {
     use super::*;
 
     fn stored(job: &str, owner: &str, ended_us: Option<Micros>, log_bytes: u64) -> StoredJob {
-        StoredJob { job: job.into(), owner: owner.into(), ended_us, log_bytes, result_bytes: 0 }
+        StoredJob {
+            job: job.into(),
+            owner: owner.into(),
+            ended_us,
+            log_bytes,
+            result_bytes: 0,
+            result_files: 0,
+        }
     }
 
     #[test]
@@ -374,5 +399,20 @@ mod tests {
         assert_eq!(storage.result_shortage("eve", 101), None);
         storage.rename_user("bob", "bob (removed)");
         assert_eq!(storage.result_shortage("bob", 500), None, "a new user of the same name");
+    }
+
+    #[test]
+    fn the_empty_files_of_all_jobs_of_a_user_count_together() {
+        let mut storage = Storage::new(StorageLimits::default());
+        storage.disk.results = 10 * FILE_OVERHEAD;
+        for job in ["j", "k"] {
+            assert_eq!(storage.result_shortage("ann", 0), None);
+            storage.add(StoredJob { result_files: 6, ..stored(job, "ann", Some(1), 0) });
+            storage.remove(job, true);
+        }
+        assert!(storage.result_shortage("ann", 0).unwrap().starts_with("ann has 12 result files"));
+        assert_eq!(storage.result_shortage("bob", 0), None);
+        storage.remove("j", false);
+        assert_eq!(storage.result_shortage("ann", 0), None);
     }
 }

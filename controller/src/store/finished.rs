@@ -78,8 +78,9 @@ impl Store {
 
     /// Returns the ended jobs that have logs or results.
     pub async fn stored_jobs(&self) -> Result<Vec<StoredJob>> {
-        let text = "SELECT job, owner, ended_us, log_bytes, result_bytes FROM finished_jobs \
-                    WHERE removed_us = 0 AND log_bytes + result_bytes > 0";
+        let text = "SELECT job, owner, ended_us, log_bytes, result_bytes, files FROM \
+                    (SELECT *, (SELECT COUNT(*) FROM results WHERE results.job = finished_jobs.job AND missing = '') AS files \
+                    FROM finished_jobs WHERE removed_us = 0) AS kept WHERE log_bytes + result_bytes + files > 0";
         let job = |row: &AnyRow| {
             Ok(StoredJob {
                 job: row.try_get(0)?,
@@ -87,6 +88,7 @@ impl Store {
                 ended_us: Some(row.try_get::<i64, _>(2)? as u64),
                 log_bytes: row.try_get::<i64, _>(3)? as u64,
                 result_bytes: row.try_get::<i64, _>(4)? as u64,
+                result_files: row.try_get::<i64, _>(5)? as u64,
             })
         };
         sqlx::query(text).fetch_all(&self.read).await?.iter().map(job).collect()

@@ -1,5 +1,7 @@
 //! Tests the churn report: number of steps, lateness by kind, and skew of the first starts.
 
+use splay_protocol::session::{MAX_MESSAGE_BYTES, encode};
+
 use super::*;
 
 fn started(position: u32, planned_us: Micros, step: u64) -> Event {
@@ -112,4 +114,19 @@ fn a_replacement_is_no_event_of_the_schedule() {
     reporter.report_at(2, reporter.start + 13_000_000, Event::Ended(ended("j", 2, Ending::Finished, 0, 0)));
     let (_, churn) = reporter.report();
     assert_eq!((churn.done, churn.lateness.unwrap().count), (3, 1));
+}
+
+#[test]
+fn many_steps_of_churn_go_in_several_messages() {
+    let mut sim = Simulation::new(1, 2000);
+    // Each of the thousand late nodes gets a list of two thousand.
+    let churn = Some("0\n".repeat(1000) + &"1\n".repeat(1000));
+    sim.submit("j", Submission { churn, factor: 1.0, ..ask(1) });
+    sim.sleep(3.0);
+    let mut steps = 0;
+    for (_, message) in &sim.messages {
+        assert!(encode(message).len() <= MAX_MESSAGE_BYTES);
+        steps += if let ToSplayd::Agenda(agenda) = message { agenda.steps.len() } else { 0 };
+    }
+    assert_eq!(steps, 1000);
 }
