@@ -1,168 +1,134 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2317,SC2329 # `until_true` and a trap call the inner functions.
-# A part of check-lab: the user mal tries each bound of docs/reference/upkeep.md that a user can reach, on a controller with
-# small limits. Meanwhile the jobs of the user val all finish, with their lines and results.
+# shellcheck disable=SC2317,SC2329 # `until_true`, a trap and the list call the functions.
+# A part of check-lab: the user mal tries each row of the list of bounds in docs/reference/upkeep.md, on a testbed with small
+# limits. Meanwhile the jobs of the user val all finish, with their lines and results.
+# The row "submitted files (...)" is tried by `try_submitted_files` in the folder `bounds`. A row without its function fails.
 # The part runs in a subshell, which has a controller, users and a `work` folder of its own.
 
 play_bounds() (
-  # shellcheck disable=SC2030,SC2154 # check-lab has the variable, and keeps its value.
-  work=$work/bounds
-  mkdir -p "$work/one"
+  # shellcheck disable=SC2030,SC2154 # check-lab has the variables, and keeps their values.
+  work=$work/bounds parts=$root/scripts/lab/bounds
+  mkdir -p "$work"/{data,one}
   cd "$work" || exit
-  processes=() small_disk=false
-  leave() {
-    kill "${processes[@]}" 2>/dev/null || true
-    wait || true
-    if $small_disk; then umount --lazy "$work/one"; fi
-  }
-  trap leave EXIT
-  if [ "$(id -u)" = 0 ] && mount -t tmpfs -o size=12m,mode=711 none one 2>/dev/null; then small_disk=true; fi
+  cp "$parts"/*.lua "$parts"/*.toml .
+  # shellcheck source=/dev/null
+  for part in "$parts"/*.sh; do . "$part"; done
+  small_disks=() honest=() tried=0 submitted_at=-1
+  trap bounds_leave EXIT
+  make_disk 64m "$work/data"
+  make_disk 12m "$work/one"
+  bounds_start_testbed
 
-  cat >controller.toml <<'TOML'
-max_upload_bytes = "8MB"
-max_user_submission_bytes = "10MB"
-max_user_log_bytes = "300kB"
-max_user_result_bytes = "2500kB"
-max_etcd_bytes = "100kB"
-max_queued_jobs = 2
-max_user_tokens = 3
-max_user_streams = 4
-max_user_audit_entries = 20
-timing.start_margin = 0.2
-TOML
-  splay-controller serve --config controller.toml --data data --listen 127.0.0.1:0 >controller.out 2>controller.log &
-  processes+=($!)
-  until_true 20 "the controller with small limits" grep -qs '^user admin' controller.out
+  while read -r -u 3 row; do
+    try=try_${row//[^a-zA-Z]/_}
+    declare -F "$try" >/dev/null || fail "nothing tries the bound of \"$row\": write $try in scripts/lab/bounds"
+    [ -z "${SPLAY_LAB_ROWS:-}" ] || [[ $row =~ $SPLAY_LAB_ROWS ]] || continue
+    val_submits
+    "$try"
+    [ -z "${SPLAY_LAB_ROWS:-}" ] || step "$row"
+    tried=$((tried + 1))
+  done 3< <(bounds_rows)
+
+  bounds_check_val
+  step "one user has tried $tried bounds; ${#honest[@]} jobs of another are complete"
+)
+
+# Prints the first cell of each row, without the names of tables.
+bounds_rows() { sed -n '/^## Bounds/,/^## A/s/^| \([^|(]*\) [|(].*/\1/p' "$root/docs/reference/upkeep.md" | grep -vx resource; }
+
+bounds_leave() {
+  # shellcheck disable=SC2046 # One word for each process.
+  { kill $(jobs -p); kill -CONT $(jobs -p); wait; } 2>/dev/null || true
+  for disk in "${small_disks[@]}"; do umount --lazy "$disk"; done
+}
+
+bounds_serve() { # address
+  : >controller.out
+  splay-controller serve --config controller.toml --data data --listen "$1" >controller.out 2>>controller.log &
+  controller=$!
+  until_true 20 "the controller with small limits" grep -qs '^listening' controller.out
+}
+
+bounds_restart() {
+  kill "$controller"
+  wait "$controller"
+  bounds_serve "${url#https://}"
+  until_true 20 "the splayds after a restart" online 2
+}
+
+bounds_start_splayd() { # name, first port
+  splayd run --config splayd.toml --join @join-token --name "$1" --data-directory "$1" --ports "$2-$(($2 + 499))" 2>>"$1.log" &
+  splayd_pid[$1]=$!
+}
+
+# Both users work on the machine `one`. The machine `two` is for attempts that end a splayd.
+bounds_start_testbed() {
+  bounds_serve 127.0.0.1:0
+  until_true 20 "the first password" grep -q '^user admin' controller.out
   # shellcheck disable=SC2034 # `log_in` reads both.
   url=$(sed -n 's/^listening on .* reached at \([^,]*\), .*/\1/p' controller.out) \
     fingerprint=$(sed -n 's/^listening on .* sha256 //p' controller.out)
   sed -n 's/^user admin, password \([^ ]*\) .*/\1/p' controller.out | log_in admin
-  admin join-tokens add >join-token 2>/dev/null
-  splayd run --join @join-token --name one --data-directory one --address 127.0.0.1 --ports 24000-24199 2>one.log &
-  processes+=($!)
+  admin join-tokens add --uses 2 >join-token 2>/dev/null
+  bounds_start_splayd one 24000
+  bounds_start_splayd two 24500
   for user in mal val; do
     admin users add $user <<<"password-of-$user" >/dev/null 2>&1
     log_in $user <<<"password-of-$user"
   done
-  is_online() { admin nodes | grep -q ' online'; }
-  until_true 20 "the splayd of the small controller" is_online
-
-  cat >honest.lua <<'LUA'
-require "splay.base"
-events.run(function()
-  for n = 1, 10 do
-    print("line " .. n)
-    events.sleep(0.2)
-  end
-  local file = assert(io.open("results/done.txt", "w"))
-  file:write(("v"):rep(10000))
-  file:close()
-end)
-LUA
-  honest=()
-  # One more job of val runs during what follows.
-  val_submits() { honest+=("$(as val splay submit honest.lua --detach -n 2 --factor 1)"); }
-  mal() { as mal splay "$@"; }
-  refused() { # text of the refusal, words of the command
-    local text=$1
-    shift
-    if mal "$@" >refused 2>&1; then fail "splay $* is not refused"; fi
-    grep -q "$text" refused || fail "splay $* does not say \"$text\": $(tail -n 3 refused)"
-  }
+  mal_token=$(mal tokens add curl 2>/dev/null)
   echo 'print("hi")' >hi.lua
+  until_true 20 "the splayds of the small controller" online 2
+}
 
-  # Submitted files: jobs that wait keep theirs, and ended ones give them up. Together they have more than the machine's disk.
-  val_submits
-  input() { head -c "$1" /dev/urandom >input.bin; }
-  truncate -s 3G huge.bin
-  refused 'largest file is huge.bin' submit hi.lua --file huge.bin
-  input 7000000
-  waiting=$(mal submit hi.lua --file input.bin --at 2100-01-01 --detach)
-  if $small_disk; then refused "no room for the job's files" submit hi.lua --file input.bin --wait --strict; fi
-  input 4000000
-  refused 'the submissions of mal take' submit hi.lua --file input.bin
-  mal kill "$waiting" >/dev/null 2>&1
-  for _ in 1 2 3 4; do
-    val_submits
-    input 3000000
-    mal submit hi.lua --file input.bin --wait -q >/dev/null 2>&1 || fail "ended jobs do not give up their files"
-  done
-  refused 'was deleted' resubmit "$waiting"
+# A job of val lasts two seconds, so one a second keeps the user busy.
+val_submits() {
+  [ $submitted_at != $SECONDS ] || return 0
+  submitted_at=$SECONDS
+  honest+=("$(as val splay submit honest.lua --detach -n 2 --factor 1 --splayd one)")
+}
 
-  # Records: a long script of churn.
-  { echo 'at 0s join 1'; for _ in $(seq 6000); do printf '#%999s\n' ''; done; } >long.churn
-  record=$(mal submit hi.lua --churn long.churn --label absent --detach)
-  refused 'the submissions of mal take' submit hi.lua --churn long.churn --label absent
-  mal delete "$record" >/dev/null
-  mal submit hi.lua --churn long.churn --label absent --detach >/dev/null || fail "a deleted job does not make room"
+val_is_done() { as val splay jobs --json | jq -e 'all(.ended_at != null)' >/dev/null; }
 
-  # Log lines, samples, views, keys and results in one job.
-  val_submits
-  cat >greedy.lua <<'LUA'
-require "splay.base"
-local etcd, measure = require "splay.etcd", require "splay.measure"
-local function noise(length)
-  local letters = {}
-  for n = 1, length do letters[n] = string.char(math.random(97, 122)) end
-  return table.concat(letters)
-end
-view = { label = noise(100000) }
-events.run(function()
-  local store, kept = etcd.new(), 0
-  while kept < 50 and store:set("/" .. job.position .. "/" .. kept, noise(10000)).status == 201 do
-    kept = kept + 1
-  end
-  assert(kept < 50, "the keys have no bound")
-  for n = 1, 300 do
-    print(noise(1000))
-    measure("sample", n)
-  end
-  local file = assert(io.open("results/large", "w"))
-  file:write(("m"):rep(1000000))
-  file:close()
-end)
-LUA
-  refused '2 result files are missing' submit greedy.lua -n 4 --factor 1 --etcd --wait -q
-  grep -q '4 finished' refused || fail "instances at a bound do not finish: $(tail -n 3 refused)"
-  greedy=$(mal jobs --last 1 --json | jq -r '.[0].id')
-  mal job "$greedy" | grep -q 'the logs of mal have reached' || fail "the bound of logs is not told"
-  refused 'is missing: the results of mal take' results "$greedy" -o got
-  [ "$(find got -type f -printf '%s\n' | xargs)" = "1000000 1000000" ] || fail "result files are cut"
-
-  # Queued jobs.
-  queued=("$(mal submit hi.lua --at 2100-01-01 --detach)" "$(mal submit hi.lua --at 2100-01-01 --detach)")
-  refused 'mal has 2 queued jobs' submit hi.lua --at 2100-01-01 --detach
-  val_submits
-  for id in "${queued[@]}"; do mal kill "$id" >/dev/null 2>&1; done
-
-  # Streams, tokens, logins and the audit log.
-  val_submits
-  waiting=$(mal submit hi.lua --at 2100-01-01 --detach)
-  # The probe takes a stream too, and can cost a follower its place. So each probe adds a follower.
-  has_no_stream() {
-    [[ $(mal logs "$waiting" 2>&1) == *'mal has 4 open streams'* ]] && return
-    XDG_CONFIG_HOME=$work/home-mal splay logs "$waiting" -f >/dev/null 2>&1 &
-    processes+=($!)
-    return 1
-  }
-  until_true 20 "the bound of streams" has_no_stream
-  as val splay logs "${honest[0]}" >/dev/null || fail "the streams of one user cost another one"
-  mal kill "$waiting" >/dev/null 2>&1
-  for _ in 1 2 3; do mal tokens add bot >/dev/null 2>&1; done
-  refused 'mal has 3 API tokens' tokens add bot
-  cp -r home-mal home-early
-  for _ in 1 2 3; do log_in mal <<<"password-of-mal"; done
-  if as early splay jobs >/dev/null 2>&1; then fail "logins have no bound"; fi
-  [ "$(admin audit --last 1000 --json | jq '[.[] | select(.user == "mal")] | length')" = 20 ] || fail "the audit log has no bound"
-
-  val_is_done() { as val splay jobs --json | jq -e 'all(.ended_at != null)' >/dev/null; }
-  until_true 30 "the jobs of val" val_is_done
-  as val splay jobs --json | jq -e 'all(.finished == 2)' >/dev/null || fail "a job of val has not finished"
+bounds_check_val() {
+  local id
+  until_true 60 "the jobs of val" val_is_done
   for id in "${honest[@]}"; do
-    [ "$(as val splay logs "$id" --kind out | wc -l)" = 20 ] || fail "job $id of val lacks lines"
-    as val splay results "$id" -o "$id" 2>/dev/null || fail "job $id of val lacks results"
+    job_has "$id" '.finished == 2' || fail "job $id of val has not finished: $(admin job "$id")"
+    [ "$(as val splay logs "$id" --kind out | wc -l)" = 20 ] || fail "job $id of val lacks lines: $(admin job "$id")"
+    as val splay results "$id" -o "$id" 2>/dev/null || fail "job $id of val lacks results: $(admin job "$id")"
     [ "$(cat "$id"/*/done.txt | wc -c)" = 20000 ] || fail "job $id of val has cut results"
   done
-  $small_disk || echo "NOTICE: the file cache on a small disk is left out: it needs root"
-  step "one user has met each bound; ${#honest[@]} jobs of another are complete"
-)
+}
+
+mal() { as mal splay "$@"; }
+
+# Submits a job to the machine of val, and prints its identifier.
+mal_submits() { mal submit --detach --factor 1 --splayd one "$@"; }
+
+# Runs a function of greedy.lua to its end, and sets `id`.
+mal_runs() { # function, options
+  id=$(mal_submits greedy.lua "${@:2}" -- "$1")
+  until_true 60 "mal's job $1" job_has "$id" '.ended_at != null'
+}
+
+mal_kills() { for id in "$@"; do mal kill "$id" >/dev/null 2>&1 || true; done; }
+
+mal_curl() { # path, options
+  curl --silent --cacert data/tls/cert.pem -H "Authorization: Bearer $mal_token" "${@:2}" "$url/api/v1$1"
+}
+
+job_has() { admin job "$1" --json | jq -e "$2" >/dev/null; } # job, condition
+
+must_say() { # text, command
+  says "$@" || fail "${*:2} does not say \"$1\": $("${@:2}" 2>&1 | tail -n 20 | cut -c -300)"
+}
+
+refused() { # text of the refusal, words of the command
+  if mal "${@:2}" >refused 2>&1; then fail "splay ${*:2} is not refused"; fi
+  must_say "$1" cat refused
+}
+
+has_small_disks() {
+  [ ${#small_disks[@]} = 2 ] || { echo "NOTICE: the bound of \"$row\" is left out: it needs root"; return 1; }
+}

@@ -34,7 +34,7 @@ closed_attack() { # public job, private job
   local found machine ports
   until_true 30 "ann's public job" closed_serves "$1"
   until_true 30 "ann's private job" closed_serves "$2"
-  admin job "$2" | grep -q '^private ' || fail "the job does not show that it is private"
+  says '^private ' admin job "$2" || fail "the job does not show that it is private"
   found=$(closed_try "$1" 20)
   [ "$(closed_count 'sum 3, key nil, own all, others none$' <<<"$found")" = 3 ] || fail "bob reaches this of a public job: $found"
   found=$(closed_try "$2" 0.4)

@@ -1,0 +1,169 @@
+# shellcheck shell=bash disable=SC2154,SC2034 # bounds.sh has the variables.
+# Attempts at the rows of the table "Disk of the controller".
+
+make_input() { head -c "$1" /dev/urandom >input.bin; } # bytes
+
+# Another program takes the controller's disk, up to this much beyond `min_free_disk_bytes`. The controller looks once a second.
+leave_room() { # MiB
+  rm -f data/filler
+  fallocate --length $(($(df --output=avail -B1 data | tail -n 1) - (8 + $1) * 2 ** 20)) data/filler
+  sleep 1.2
+}
+
+# Jobs that wait keep their files, and ended ones give them up.
+try_submitted_files() {
+  local waiting
+  truncate -s 3G huge.bin
+  refused 'largest file is huge.bin' submit hi.lua --file huge.bin
+  make_input 7000000
+  waiting=$(mal_submits hi.lua --file input.bin --at 2100-01-01)
+  make_input 4000000
+  refused 'the submissions of mal take' submit hi.lua --file input.bin
+  mal_kills "$waiting"
+  mal_kills "$(mal_submits hi.lua --file input.bin --at 2100-01-01)"
+  refused 'was deleted' resubmit "$waiting"
+}
+
+try_job_records_with_churn_and_topology() {
+  { echo 'at 0s join 1'; printf '#%999s\n' $(seq 6000); } >long.churn
+  id=$(mal submit hi.lua --churn long.churn --label absent --detach)
+  refused 'the submissions of mal take' submit hi.lua --churn long.churn --label absent
+  mal delete "$id" >/dev/null
+  id=$(mal submit hi.lua --churn long.churn --label absent --detach) || fail "a deleted job does not make room"
+  mal delete "$id" >/dev/null
+}
+
+mal_uploads() { # options of curl
+  mal_curl /jobs -F 'job={"app":"hi.lua","submission":{"filters":{"labels":["absent"]}}}' -F file=@hi.lua -F file=@input.bin "$@"
+}
+
+# The requests end at times before, while and after the controller stores their files. They have twice the user's quota.
+try_files_of_a_submission_whose_request_was_cut() {
+  local before milliseconds
+  before=$(du --summarize --bytes data | cut -f 1)
+  for milliseconds in $(seq 20 20 400); do
+    make_input 1000000
+    mal_uploads --max-time "${milliseconds}e-3" >/dev/null || true
+  done
+  (($(du --summarize --bytes data | cut -f 1) - before < 10000000)) || fail "cut requests take more than the quota"
+}
+
+try_history() {
+  has_small_disks || return 0
+  leave_room 2
+  for _ in $(seq 12); do seq -s ' ' 0 0.02 4; done >failing.trace
+  mal_runs history --churn failing.trace
+  must_say 'the history is full' mal job "$id"
+  mal delete "$id" >/dev/null
+  rm data/filler
+}
+
+try_log_lines_and_the_samples_among_them() {
+  mal_runs logs -n 2
+  must_say 'the logs of mal have reached' mal job "$id"
+  mal delete "$id" >/dev/null
+}
+
+try_result_files() {
+  mal_runs results -n 3
+  refused 'is missing: the results of mal take' results "$id" -o got
+  [ "$(find got -type f -printf '%s\n' | xargs)" = "1000000 1000000" ] || fail "result files are cut"
+}
+
+try_number_of_result_files() {
+  has_small_disks || return 0
+  leave_room 2
+  mal_runs names -n 2
+  refused 'mal has [0-9]* result files' results "$id"
+  mal delete "$id" >/dev/null
+  rm data/filler
+}
+
+try_keys() {
+  mal_runs keys --etcd
+  must_say ' [1-9] keys$' mal logs "$id"
+}
+
+try_counters() {
+  mal_runs kinds -n 4
+  mal_curl "/jobs/$id/counters" >counters.json
+  job_has "$id" "$(jq length counters.json) as \$rows | \$rows > 0 and \$rows < .ended_at - .started_at + 2" ||
+    fail "a job has more than a row of counters a second"
+}
+
+try_views() {
+  mal_runs view -n 2
+  must_say 'view.links' mal logs "$id"
+  (($(mal_curl "/jobs/$id/overlay" | wc -c) < 2 * 32768)) || fail "views have no bound"
+}
+
+try_kinds_of_messages() {
+  mal_runs kinds -n 8
+  job_has "$id" '.messages | length <= 257 and has("(unknown)")' || fail "kinds of messages have no bound"
+}
+
+# The controller cleans up at its start.
+try_ended_jobs_with_logs_and_results() {
+  local first
+  first=$(mal_submits hi.lua)
+  until_true 20 "the first job" job_has "$first" '.ended_at != null'
+  : >input.bin
+  for _ in $(seq 71); do mal_uploads --fail >/dev/null; done
+  sleep 1 # Retention counts the jobs that have left memory.
+  bounds_restart
+  until_true 20 "the removal of mal's oldest job" job_has "$first" '.removed_at != null'
+}
+
+try_API_tokens_and_logins() {
+  for _ in 1 2; do mal tokens add bot >/dev/null 2>&1; done
+  refused 'mal has 3 API tokens' tokens add bot
+  cp -r home-mal home-early
+  for _ in 1 2 3; do log_in mal <<<"password-of-mal"; done
+  if as early splay jobs >/dev/null 2>&1; then fail "logins have no bound"; fi
+}
+
+try_audit_log() {
+  : >input.bin
+  for _ in $(seq 21); do mal_uploads --fail >/dev/null; done
+  admin audit --last 1000 --json | jq -e 'map(.user) | (indices("mal") | length == 20) and index("val") != null' >/dev/null ||
+    fail "the audit log has no bound for each user"
+}
+
+# Only administrators and machines make these grow.
+try_changes_of_a_machine_s_state() { refused 'only an admin' node one --drain; }
+try_join_tokens() { refused 'only an admin' join-tokens add; }
+try_native_libraries() { refused 'only an admin' libs add "$(type -P true)" --name mine; }
+try_users__their_limits_and_the_blacklist() {
+  refused 'only an admin' users add sybil <<<"password-of-sybil"
+  refused 'only an admin' users limit val --seats 1
+  refused 'only an admin' blacklist add 127.0.0.1
+}
+
+try_machines() {
+  timeout 20 splayd run --join @join-token --data-directory three 2>three.log && fail "a used-up token adds a machine"
+  must_say 'token' cat three.log
+  online 2 || fail "a used-up token adds a machine"
+}
+
+# The user writes more than the disk has.
+try_write_ahead_log_of_SQLite() {
+  for _ in $(seq 10); do
+    make_input 7000000
+    mal_uploads --fail >/dev/null || fail "the write-ahead log takes the room of submissions"
+    val_submits
+  done
+  (($(stat --format %s data/controller.db-wal) <= 64 * 2 ** 20)) || fail "the write-ahead log has no bound"
+}
+
+try_the_whole_disk() {
+  has_small_disks || return 0
+  leave_room 2
+  make_input 7000000
+  mal_uploads >/dev/null
+  val_submits
+  mal_runs results -n 8
+  refused 'is missing' results "$id"
+  (($(df --output=avail -B1 data | tail -n 1) > 7 * 2 ** 20)) || fail "a user takes the space that must stay free"
+  mal delete "$id" >/dev/null
+  rm data/filler
+}
