@@ -25,9 +25,13 @@ function take.logs()
   end
 end
 
+-- The first instance fills the spool, and the others its last gaps, with blocks of all sizes.
 function take.spool()
-  events.sleep(1) -- the lab stops the controller
-  for _ = 1, 2000 do print(noise(1000)) end
+  local text = noise(2 ^ 16)
+  for round = 1, 1e4 do
+    print(job.position == 1 and text or text:sub(1, 2 ^ (3 * job.position - 3 - round % 3)))
+    events.sleep(job.position == 1 and 0.01 or 0.06)
+  end
 end
 
 function take.results() write("results/large", ("m"):rep(1000000)) end

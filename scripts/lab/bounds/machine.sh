@@ -65,12 +65,14 @@ try_seats_and_ports() {
 
 # The controller stands still while both users write lines.
 try_reports_that_the_controller_does_not_have() {
+  id=$(mal_submits greedy.lua -n 6 -- spool)
+  until_true 20 "mal's job" job_has "$id" '.running == 6'
   submitted_at=-1 val_submits
-  id=$(mal_submits greedy.lua -n 2 -- spool)
-  until_true 20 "mal's job" job_has "$id" '.running == 2'
+  until_true 20 "val's job" job_has "${honest[-1]}" '.started_at != null'
   kill -STOP "$controller"
   sleep 3
   kill -CONT "$controller"
+  mal_kills "$id"
   until_true 30 "the end of mal's job" job_has "$id" '.ended_at != null'
   must_say 'spool' mal job "$id"
 }
