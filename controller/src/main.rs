@@ -263,7 +263,8 @@ fn serve(options: &CommonOptions, url: Option<String>) -> anyhow::Result<()> {
             running = server::start(config) => running?,
             _ = term.recv() => return Ok(()),
         };
-        let mut out = io::stdout().lock();
+        // Scripts that wait for the first line also find the second.
+        let mut out = io::BufWriter::new(io::stdout().lock());
         let role = if running.is_standby { "; another controller leads" } else { "" };
         let fingerprint = hex::encode(running.fingerprint);
         writeln!(

@@ -60,6 +60,11 @@ subjects! {
         &["-n", "4", "--for", "5s"],
         &[switched("true", &["propose(4, \"a4\")", "propose(4, \"other\")", "vote(4, \"a4\"", "vote(4, \"other\""])],
     ) },
+    ledger: Subject { is_judged: true, limits: &["crash", "restart"], ..protocol(
+        "crates/cli/tests/hunt/ledger.lua",
+        &["-n", "4", "--latency", "20ms"],
+        &[switched("true", &["1 > 2  pay(", "2 > 1  report -> "])],
+    ) },
     commit: of_moment!("commit": CRASH, "decide(", "outcome_of -> \"abort\""),
     vote: of_moment!("vote": CRASH, "1 > 2  \"vote", "1 > 3  \"vote"),
     sequencer: of_moment!("sequencer": CRASH, "learn(", "slots["),
@@ -141,6 +146,22 @@ fn the_explanation_of_a_slot_has_no_other_slot() {
     bug.is_explained_by(hit);
     let mut lines = hit["messages"].as_array().unwrap().iter().map(|line| line.as_str().unwrap());
     assert!(lines.all(|line| line.contains("(4, ") || line.contains("log[4]")), "{hit:#}");
+}
+
+#[test]
+fn the_explanation_of_a_verdict_has_the_wrong_answer_and_the_repeated_message() {
+    let workspace = ledger::SUBJECT.workspace(None);
+    // The acknowledgement of the fourth payment.
+    workspace.write("lost.faults", "from 2.01s to 2.03s drop from {2} to {1}");
+    let words =
+        ["hunt", "app.lua", "--json", "-n4", "--latency=20ms", "--faults=lost.faults", "--", "bug=true"];
+    let report: Value = serde_json::from_str(&Outcome::of(workspace.splay(&words)).ended(1).out).unwrap();
+    ledger::SUBJECT.bugs[0].is_explained_by(&report["violation"]);
+    let lines = report["violation"]["messages"].as_array().unwrap();
+    let count = |text| lines.iter().filter(|line| line.as_str().unwrap().contains(text)).count();
+    // The payments sum up to 2,210.
+    let counts = ["1 > 2  pay(4, 104)", "read total = 2210", "read total = 2314"].map(count);
+    assert_eq!(counts, [2, 1, 1], "{lines:#?}");
 }
 
 /// Each bug is found within 200 runs, and as many runs find nothing in the correct program.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_engines::viewer::explanation::ExplanationLine;
 use splay_model::faults::Fault;
 use splay_plot::svg::shortened;
 
@@ -16,14 +15,15 @@ const MAX_RUNS: usize = 8;
 /// A message of the passing run stands for one of the failing run if it is sent within this time of it.
 const NEAR: Duration = Duration::from_millis(500);
 
-/// Longer rules are cut.
-const MAX_RULE_CHARS: usize = 100;
+/// Longer rules and messages are cut. A message keeps its start, and the text before its difference.
+const MAX_TEXT_CHARS: usize = 100;
+const CONTEXT_CHARS: usize = 20;
 
 /// Returns sentences about the passing run; none if the run fails without each single fault.
-pub fn from_passing_run(
+pub fn from_passing_run<'a>(
     rerun: &Rerun<'_>,
     failing: &Trace,
-    lines: &[ExplanationLine],
+    messages: impl Iterator<Item = &'a Message>,
 ) -> Result<Vec<String>, Failure> {
     let script = rerun.script()?;
     let begin = |index: &usize| script.faults[*index].times().next().map(|(from, _)| from);
@@ -33,11 +33,10 @@ pub fn from_passing_run(
     rules.sort_by_key(begin);
     for index in rules.into_iter().rev().take(MAX_RUNS) {
         let mut fewer = script.clone();
-        let rule = shortened(&fewer.faults.remove(index).to_string(), MAX_RULE_CHARS);
+        let rule = shortened(&fewer.faults.remove(index).to_string(), MAX_TEXT_CHARS);
         let (config, _files) = rerun.configure(Some(fewer))?;
         let passing = rerun.follow(config)?;
         if passing.found.is_none() {
-            let messages = lines.iter().flat_map(|line| &line.packets).map(|&packet| failing.message(packet));
             let difference = first_difference(messages, failing, &passing);
             return Ok([format!("without `{rule}` the run passes")].into_iter().chain(difference).collect());
         }
@@ -68,7 +67,8 @@ fn first_difference<'a>(
         };
         match (other.arrives, message.arrives) {
             _ if other.content.text != message.content.text => {
-                return Some(format!("there, {way}  {} is sent instead of {text}", message_text(other)));
+                let [there, here] = around_difference([other, message].map(|one| one.content.to_string()));
+                return Some(format!("there, {way}  {there} is sent instead of {here}"));
             }
             (Some(at), None) => return Some(format!("there, {way}  {text} arrives at {}", seconds(at))),
             (Some(at), Some(here)) if at != here => {
@@ -82,6 +82,20 @@ fn first_difference<'a>(
         }
     }
     later
+}
+
+/// Cuts two long texts so that their first difference shows.
+fn around_difference(texts: [String; 2]) -> [String; 2] {
+    let common = texts[0].chars().zip(texts[1].chars()).take_while(|(one, other)| one == other).count();
+    texts.map(|text| {
+        let part = |from, count| text.chars().skip(from).take(count).collect::<String>();
+        match common.checked_sub(CONTEXT_CHARS).filter(|from| *from > 2 * CONTEXT_CHARS) {
+            Some(from) => {
+                shortened(&format!("{}…{}", part(0, CONTEXT_CHARS), part(from, usize::MAX)), MAX_TEXT_CHARS)
+            }
+            None => shortened(&text, MAX_TEXT_CHARS),
+        }
+    })
 }
 
 /// The message of the passing run that stands for one of the failing run: one of its kind at about its time. A message that
@@ -102,4 +116,15 @@ fn is_of_kind(one: &Message, other: &Message) -> bool {
 
 fn is_equal(one: &Message, other: &Message) -> bool {
     is_of_kind(one, other) && one.content.text == other.content.text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_difference_is_not_cut_off() {
+        let [one, other] = around_difference([1, 2].map(|last| format!("sync({}{last})", "0, ".repeat(99))));
+        assert!(one.starts_with("sync(0, ") && one.ends_with("0, 1)") && other.ends_with("0, 2)"), "{one}");
+    }
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use splay_runtime::host::VERDICT;
 use splay_runtime::vm::data_flow::{Point, Read, ReadKind, Trigger};
 
-use super::lines::{Item, is_single_drop};
+use super::lines::{Item, is_single_drop, is_telling};
 use super::slice::Objection;
 use super::trace::{EventId, Message, Trace, end_of};
-use super::verdict::Verdict;
+use super::verdict::{Landmarks, Verdict};
 use crate::monitor::FoundViolation;
 
 /// The walk ends at this distance, or after this number of events.
@@ -49,9 +49,10 @@ const TO_FIRST_ORIGIN: u32 = 1;
 /// From a missed deadline to the last message that its instance has received.
 const TO_LAST_RECEIPT: u32 = 5;
 
-/// From a verdict to its own event, to the answer that the judge has read before the last one, and to the phases.
+/// From a verdict to its own event, to the answer that the judge has read before the last one, and to the landmarks.
 const TO_JUDGE: u32 = 1;
 const TO_EARLIER_ANSWER: u32 = 1;
+const TO_SUSPECT: u32 = 1;
 const TO_PHASE: u32 = 2;
 
 /// From an answer to a part of it that the judge has not read, and further for a temporary variable.
@@ -63,9 +64,6 @@ const INTERRUPTION: Duration = Duration::from_millis(10);
 
 /// Kinds of lost messages that are candidates, at most.
 const MAX_LOST_KINDS: usize = 3;
-
-/// A shorter value, such as a small number, is in many messages by chance.
-const MIN_VALUE_CHARS: usize = 3;
 
 /// An event or a lost message that may get a line.
 pub struct Candidate {
@@ -97,11 +95,10 @@ fn table_in(name: &str) -> &str {
 
 /// The strings and numbers in a text of values.
 fn values_in(text: &str) -> impl Iterator<Item = &str> {
-    let values =
-        text.split([',', '(', ')', '{', '}', '"']).map(|part| part.rsplit(['=', '>']).next().unwrap_or(part));
-    let is_telling =
-        |value: &&str| value.len() >= MIN_VALUE_CHARS && !["true", "false", "nil"].contains(value);
-    values.map(str::trim).filter(is_telling)
+    let strings = text.split('"').skip(1).step_by(2).filter(|string| !string.is_empty());
+    let parts = text.split('"').step_by(2).flat_map(|between| between.split([',', '(', ')', '{', '}']));
+    let others = parts.map(|part| part.rsplit(['=', '>']).next().unwrap_or(part).trim());
+    strings.chain(others.filter(|value| is_telling(value)))
 }
 
 impl Subject {
@@ -131,7 +128,8 @@ struct Walk<'a> {
     queue: BinaryHeap<(Reverse<u32>, Duration, Item, u32)>,
     writes: BTreeMap<EventId, Vec<u32>>,
     mentioned: BTreeSet<EventId>,
-    phases: Vec<EventId>,
+    /// Each with its distance.
+    landmarks: Vec<(EventId, u32)>,
 }
 
 /// Returns the candidates, in the order in which the walk finds them.
@@ -150,7 +148,7 @@ pub fn candidates(
         queue: BinaryHeap::new(),
         writes: BTreeMap::new(),
         mentioned: BTreeSet::new(),
-        phases: Vec::new(),
+        landmarks: Vec::new(),
     };
     match verdict {
         Some(verdict) => walk.add_verdict(verdict),
@@ -178,9 +176,11 @@ pub fn candidates(
             walk.add_causes(distance, item, until);
         }
     }
-    for phase in walk.phases.iter().rev().map(|&event| Item::Event(event)) {
-        let before = reached.iter().position(|(item, _)| *item == phase).map(|index| reached.remove(index).1);
-        reached.insert(0, (phase, TO_PHASE.min(before.unwrap_or(TO_PHASE))));
+    for &(event, distance) in walk.landmarks.iter().rev() {
+        let landmark = Item::Event(event);
+        let before =
+            reached.iter().position(|(item, _)| *item == landmark).map(|index| reached.remove(index).1);
+        reached.insert(0, (landmark, distance.min(before.unwrap_or(distance))));
     }
     let origins = origins(trace, subject, reached.iter().map(|(item, _)| *item));
     let candidate = |(item, distance): (Item, u32)| {
@@ -240,12 +240,14 @@ impl Walk<'_> {
         if verdict.answers.is_empty() {
             self.add_point(TO_JUDGE, verdict.point);
         }
-        for event in verdict.phases() {
+        let Landmarks { suspects, phases } = verdict.landmarks();
+        let suspects = suspects.into_iter().map(|event| (event, TO_SUSPECT));
+        for (event, distance) in suspects.chain(phases.into_iter().map(|event| (event, TO_PHASE))) {
             self.mentioned.insert(event);
             let is_own = |write: &u32| trace.flow.writes[*write as usize].point.activation as usize == event;
             (0..trace.flow.writes.len() as u32).filter(is_own).for_each(|write| self.add_write(write));
             // Its causes are no nearer to the verdict than other events.
-            self.phases.push(event);
+            self.landmarks.push((event, distance));
         }
     }
 

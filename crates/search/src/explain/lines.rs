@@ -12,6 +12,9 @@ use splay_simulator::causes::PacketNumber;
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::{FaultPeriod, FoundViolation};
 
+/// It stands before a value that a judge has read in an answer.
+pub const READ: &str = "read ";
+
 /// Further faults share one line.
 const MAX_FAULTS: usize = 5;
 
@@ -30,6 +33,9 @@ const SINGLE_DROP: Duration = Duration::from_micros(2);
 
 /// A fraction within this number of seconds after [`EPOCH`] is a time of `misc.time`.
 const MAX_RUN_SECONDS: f64 = 1e6;
+
+/// A shorter value, such as a small number, is in many messages by chance.
+const MIN_VALUE_CHARS: usize = 3;
 
 /// A candidate for a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,6 +113,11 @@ pub fn value_text(value: &Value) -> Option<String> {
     }
 }
 
+/// Whether two equal values with this text probably have one origin.
+pub fn is_telling(value: &str) -> bool {
+    value.len() >= MIN_VALUE_CHARS && !["true", "false", "nil"].contains(&value)
+}
+
 fn number_text(number: f64) -> String {
     let since_start = number - EPOCH.as_secs_f64();
     match number.fract() {
@@ -145,8 +156,10 @@ impl<'a> Group<'a> {
     /// Adds the message of a later group, if it belongs here.
     fn take(&mut self, later: &Group<'a>, trace: &Trace) -> bool {
         let (Some(first), &[message]) = (self.messages.first(), &later.messages[..]) else { return false };
-        let is_equal =
-            self.line.kind == later.line.kind && whole_text(first, trace) == whole_text(message, trace);
+        // Lines cut their texts, also those of a call.
+        let is_equal = self.line.kind == later.line.kind
+            && first.content.text == message.content.text
+            && whole_text(first, trace) == whole_text(message, trace);
         let is_of_broadcast = |other: &&Message| {
             (other.from, other.sent) == (message.from, message.sent) && other.to != message.to
         };
@@ -154,7 +167,12 @@ impl<'a> Group<'a> {
         let is_broadcast =
             self.messages.iter().all(is_of_broadcast) && self.line.changes == later.line.changes;
         let is_round = self.messages.iter().all(is_of_round) && later.last - self.first <= ROUND;
-        if !is_equal || !(is_broadcast || is_round) {
+        // Even a message's own text is cut, and a judge may have read beyond it.
+        let is_read = |group: &Group<'_>| group.line.changes.iter().any(|change| change.starts_with(READ));
+        if !is_equal
+            || is_read(self) && self.line.changes != later.line.changes
+            || !(is_broadcast || is_round)
+        {
             return false;
         }
         self.messages.push(message);
@@ -262,13 +280,13 @@ fn group_of<'a>(
     let at = item.at(trace);
     let Item::Event(event) = item else { return Some(Group::of_message(at, item.message(trace)?)) };
     let (node, texts) = (trace.event(event).instance, changes.texts.get(&event));
-    let is_telling = |by_itself: bool| texts.is_some() || by_itself && !changes.is_of_verdict;
+    let has_line = |by_itself: bool| texts.is_some() || by_itself && !changes.is_of_verdict;
     let mut group = match (trace.received(event), trace.event(event).trigger) {
-        (Some(message), _) if is_telling(!message.content.is_upkeep()) => Group::of_message(at, message),
+        (Some(message), _) if has_line(!message.content.is_upkeep()) => Group::of_message(at, message),
         (_, Trigger::Start(true)) => {
             Group::new(at, LineKind::Start, vec![node], format!("{node} starts again"))
         }
-        _ if trace.is_timer(event) && is_telling(at + SINGLE_DROP > found.at) => {
+        _ if trace.is_timer(event) && has_line(at + SINGLE_DROP > found.at) => {
             Group::new(at, LineKind::Timer, vec![node], format!("timer of {node}"))
         }
         _ => return None,

@@ -22,6 +22,7 @@ use splay_runtime::program::Program;
 
 use crate::monitor::{FoundViolation, Judgement};
 use trace::Rerun;
+use verdict::Verdict;
 
 /// A violation in words, and as SVG.
 pub struct Explained {
@@ -41,8 +42,13 @@ pub fn explain(
     let Some(found) = &trace.found else { return Ok(None) };
     let is_of_states = found.is_global && found.name != VERDICT;
     let changes = if is_of_states { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
-    let lines = slice::select(&trace, found, changes);
-    let difference = difference::from_passing_run(&rerun, &trace, &lines)?;
+    let verdict = Verdict::of(&trace, found).filter(|_| found.name == VERDICT);
+    let lines = slice::select(&trace, found, changes, verdict.as_ref());
+    let messages = lines.iter().flat_map(|line| &line.packets).map(|&packet| trace.message(packet));
+    // A passing run has its verdict earlier, so the judge's messages always differ.
+    let messages =
+        messages.filter(|message| verdict.as_ref().is_none_or(|verdict| !verdict.is_of_judge(message)));
+    let difference = difference::from_passing_run(&rerun, &trace, messages)?;
     let explanation = Explanation { lines, difference };
     let picture = diagram::draw(&options.name, found, &explanation, &trace);
     Ok(Some(Explained { found: found.clone(), explanation, picture }))

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use splay_engines::viewer::explanation::ExplanationLine;
-use splay_runtime::host::VERDICT;
 use splay_runtime::vm::data_flow::Point;
 
 use super::distances::{Candidate, candidates};
@@ -32,9 +31,13 @@ pub struct Objection {
 }
 
 /// Returns the lines of the explanation. `objections`: those of a global check.
-pub fn select(trace: &Trace, found: &FoundViolation, mut objections: Vec<Objection>) -> Vec<ExplanationLine> {
-    let verdict = Verdict::of(trace, found).filter(|_| found.name == VERDICT);
-    if let Some(verdict) = &verdict {
+pub fn select(
+    trace: &Trace,
+    found: &FoundViolation,
+    mut objections: Vec<Objection>,
+    verdict: Option<&Verdict<'_>>,
+) -> Vec<ExplanationLine> {
+    if let Some(verdict) = verdict {
         let objection = |&answer| Objection { points: vec![answer], texts: verdict.texts(answer) };
         objections = verdict.answers.iter().map(objection).collect();
     } else if objections.is_empty() {
@@ -44,7 +47,7 @@ pub fn select(trace: &Trace, found: &FoundViolation, mut objections: Vec<Objecti
     for Objection { points, texts } in &objections {
         points.first().into_iter().for_each(|latest| changes.add_texts(latest.activation as usize, texts));
     }
-    let mut open = candidates(trace, found, &objections, verdict.as_ref());
+    let mut open = candidates(trace, found, &objections, verdict);
     let (mut chosen, mut shown) = (Vec::new(), Vec::new());
     while let Some(candidate) = take_nearest(trace, &mut open, &shown) {
         let mut more = changes.clone();

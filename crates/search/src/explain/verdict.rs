@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_engines::report::calls::Content;
-use splay_runtime::vm::data_flow::{Point, ResultRead, Value, Write};
+use splay_runtime::vm::data_flow::{Point, ResultRead, Write};
 
-use super::lines::value_text;
+use super::lines::{READ, is_telling, value_text};
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::FoundViolation;
 
@@ -17,6 +17,9 @@ const MAX_ANSWERS: usize = 2;
 /// Kinds of messages whose first one has a line.
 const MAX_PHASES: usize = 4;
 
+/// Further lines for repeated messages, and for those that name the field which the judge has read last.
+const MAX_SUSPECTS: usize = 2;
+
 /// The end of a judge's last attempt.
 pub struct Verdict<'a> {
     trace: &'a Trace,
@@ -25,6 +28,19 @@ pub struct Verdict<'a> {
     reads: &'a [ResultRead],
     /// The points at which the answers with these reads have arrived, the one that was read last first.
     pub answers: Vec<Point>,
+}
+
+/// Receipts that are candidates for a line although the flow of data may not lead to them.
+pub struct Landmarks {
+    pub suspects: Vec<EventId>,
+    pub phases: Vec<EventId>,
+}
+
+/// A message of the protocol to or from a node that has answered.
+struct Receipt<'a> {
+    event: EventId,
+    message: &'a Message,
+    kind: Vec<&'a str>,
 }
 
 /// The last field or variable in a name, and the key after it: `sum` for `reports[2].sum`, `got` and `[7]` for `one.got[7]`.
@@ -50,8 +66,9 @@ impl<'a> Verdict<'a> {
 
     /// The values that the judge has read in an answer, the last one first.
     pub fn texts(&self, answer: Point) -> Vec<String> {
-        let text =
-            |read: &ResultRead| Some(format!("{} = {}", read.variable.as_ref()?, value_text(&read.value)?));
+        let text = |read: &ResultRead| {
+            Some(format!("{READ}{} = {}", read.variable.as_ref()?, value_text(&read.value)?))
+        };
         self.reads.iter().rev().filter(|read| read.origin == answer).filter_map(text).collect()
     }
 
@@ -59,10 +76,11 @@ impl<'a> Verdict<'a> {
     pub fn has_read(&self, write: &Write) -> bool {
         let parts: Vec<&str> = write.variable.iter().flat_map(|name| last_parts(name)).collect();
         self.reads.iter().any(|read| {
-            let is_telling = matches!(&read.value, Value::Text(text) if text.starts_with('"'));
+            let is_equal =
+                read.value == write.value && value_text(&read.value).is_some_and(|text| is_telling(&text));
             let is_named_alike =
                 read.variable.iter().flat_map(|name| last_parts(name)).any(|part| parts.contains(&part));
-            is_named_alike || is_telling && read.value == write.value
+            is_named_alike || is_equal
         })
     }
 
@@ -70,11 +88,17 @@ impl<'a> Verdict<'a> {
         self.answers.iter().filter_map(|answer| self.trace.received(answer.activation as usize))
     }
 
+    /// Whether a message belongs to the judging, and not to the protocol.
+    pub fn is_of_judge(&self, message: &Message) -> bool {
+        let Content { function, .. } = &message.content;
+        let is_question = self.messages().any(|answer| answer.content.function == *function);
+        is_question || function == "job.judges" || message.content.is_upkeep()
+    }
+
     /// The kind of a message of the protocol; `None`: an answer, a question of the judge, or binary data.
     fn phase_of<'m>(&self, message: &'m Message) -> Option<Vec<&'m str>> {
         let Content { function, text, is_answer, is_known, .. } = &message.content;
-        let is_question = self.messages().any(|answer| answer.content.function == *function);
-        if *is_answer || is_question || message.content.is_upkeep() {
+        if *is_answer || self.is_of_judge(message) {
             return None;
         }
         if *is_known {
@@ -85,31 +109,64 @@ impl<'a> Verdict<'a> {
         text.trim_start_matches('"').starts_with(function).then(|| words.take(2).collect())
     }
 
-    /// The first messages of the rarest kinds to and from the nodes that have answered, after the first fault.
-    ///
     /// A verdict comes long after its cause, which has often left no trace in the data: later messages overwrite its values, or
-    /// a message is missing. The rare messages show how the protocol has reacted.
-    pub fn phases(&self) -> Vec<EventId> {
+    /// a message is missing.
+    pub fn landmarks(&self) -> Landmarks {
         let trace = self.trace;
         let nodes: BTreeSet<u32> = self.messages().map(|answer| answer.from).collect();
-        let fault = trace.faults.iter().map(|fault| fault.from).min().unwrap_or(Duration::ZERO);
-        let is_of_nodes = |message: &&Message| {
-            nodes.is_empty() || nodes.contains(&message.from) || nodes.contains(&message.to)
-        };
         let end = trace.event(self.point.activation as usize).at;
-        let mut kinds: BTreeMap<Vec<&str>, Vec<EventId>> = BTreeMap::new();
-        for event in (0..trace.flow.activations.len()).filter(|&event| trace.event(event).at < end) {
-            if let Some(kind) =
-                trace.received(event).filter(is_of_nodes).and_then(|message| self.phase_of(message))
-            {
-                kinds.entry(kind).or_default().push(event);
-            }
+        let receipt = |event: EventId| {
+            let message = trace.received(event).filter(|_| trace.event(event).at < end)?;
+            let is_of_nodes =
+                nodes.is_empty() || nodes.contains(&message.from) || nodes.contains(&message.to);
+            Some(Receipt { event, message, kind: self.phase_of(message).filter(|_| is_of_nodes)? })
+        };
+        let mut receipts: Vec<Receipt<'_>> = (0..trace.flow.activations.len()).filter_map(receipt).collect();
+        receipts.sort_by_key(|receipt| trace.order(receipt.event));
+        let suspects = [self.naming_the_field(&receipts), self.repeated(&receipts)].concat();
+        Landmarks { suspects, phases: self.phases(&receipts) }
+    }
+
+    /// The first different messages that have the key of the judge's last read as a value.
+    fn naming_the_field(&self, receipts: &[Receipt<'_>]) -> Vec<EventId> {
+        let Some(key) = self.reads.last().and_then(|read| last_parts(read.variable.as_ref()?).last()) else {
+            return Vec::new();
+        };
+        let (value, mut seen) = (format!("\"{}\"", key.trim_matches(['[', '"', ']'])), BTreeSet::new());
+        let is_first = |receipt: &&Receipt<'_>| {
+            let text = &receipt.message.content.text;
+            text.contains(&value) && seen.insert(text.clone())
+        };
+        receipts.iter().filter(is_first).take(MAX_SUSPECTS).map(|receipt| receipt.event).collect()
+    }
+
+    /// Second arrivals of messages that have changed the state of their receiver again, of a kind that mostly arrives once.
+    fn repeated(&self, receipts: &[Receipt<'_>]) -> Vec<EventId> {
+        let changes = self.trace.flow.writes.iter().filter(|write| write.is_state);
+        let writers: BTreeSet<EventId> = changes.map(|write| write.point.activation as usize).collect();
+        let (mut seen, mut balances, mut again) = (BTreeSet::new(), BTreeMap::<_, i64>::new(), Vec::new());
+        for Receipt { event, message, kind } in receipts {
+            let is_new = seen.insert((message.from, message.to, kind, &message.content.text));
+            *balances.entry(kind).or_default() += if is_new { 1 } else { -1 };
+            again.extend((!is_new && writers.contains(event)).then_some((kind, *event)));
         }
-        // A kind that only occurs before the fault comes last.
-        let rank = |event: &EventId| (trace.event(*event).at < fault, trace.order(*event));
-        let first = |events: Vec<EventId>| Some((events.len(), events.into_iter().min_by_key(rank)?));
+        again
+            .into_iter()
+            .filter(|(kind, _)| balances[kind] > 0)
+            .take(MAX_SUSPECTS)
+            .map(|(_, event)| event)
+            .collect()
+    }
+
+    /// The first message of each of the rarest kinds after the first fault. They show how the protocol has reacted.
+    fn phases(&self, receipts: &[Receipt<'_>]) -> Vec<EventId> {
+        let fault = self.trace.faults.iter().map(|fault| fault.from).min().unwrap_or(Duration::ZERO);
+        let is_early = |event: &EventId| self.trace.event(*event).at < fault;
+        let mut kinds: BTreeMap<&[&str], Vec<EventId>> = BTreeMap::new();
+        receipts.iter().for_each(|receipt| kinds.entry(&receipt.kind).or_default().push(receipt.event));
+        let first = |events: Vec<EventId>| Some((events.len(), events.into_iter().min_by_key(is_early)?));
         let mut firsts: Vec<(usize, EventId)> = kinds.into_values().filter_map(first).collect();
-        firsts.sort_by_key(|(count, event)| (rank(event).0, *count));
+        firsts.sort_by_key(|(count, event)| (is_early(event), *count));
         firsts.into_iter().take(MAX_PHASES).map(|(_, event)| event).collect()
     }
 }
