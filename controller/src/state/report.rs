@@ -34,6 +34,7 @@ impl State {
         known.sequence = known.sequence.max(report.sequence);
         let acknowledged = known.sequence;
         if fresh {
+            known.reported_us = now;
             self.changed.sequences.insert(splayd.to_owned());
             self.apply_report(now, splayd, report);
             if let Some(Fault { job, text }) = fault {

@@ -147,8 +147,28 @@ impl State {
             self.set_timer(deadline, Timer::Job(id.to_owned()));
         } else if ended && job.progress.deadline_us.is_some_and(|deadline| now >= deadline) {
             let Outcome(state, why) = job.progress.outcome.clone().expect("set when all had ended");
-            self.set_job_state(now, id, state, why, None);
+            let awaited: Vec<String> =
+                job.active_hosts().map(|(splayd, _)| self.splayd_name(splayd)).collect();
+            if !self.extend_drain(now, id) {
+                let text = format!(
+                    "{}: no report within `timing.drain`, so lines and results may be missing",
+                    awaited.join(", ")
+                );
+                self.add_event(now, id, JobEventKind::Note { text });
+                self.set_job_state(now, id, state, why, None);
+            }
         }
+    }
+
+    /// Waits longer for the last reports of a job while one of its splayds still delivers. They can stand after many others.
+    fn extend_drain(&mut self, now: Micros, id: &str) -> bool {
+        let splayds = self.jobs[id].active_hosts().filter_map(|(splayd, _)| self.splayds.get(splayd));
+        let deadline = splayds.map(|splayd| splayd.reported_us + self.timing.drain).max();
+        let Some(deadline) = deadline.filter(|deadline| *deadline > now) else { return false };
+        self.jobs.get_mut(id).expect("it was there above").progress.deadline_us = Some(deadline);
+        self.changed.progress.insert(id.to_owned());
+        self.set_timer(deadline, Timer::Job(id.to_owned()));
+        true
     }
 
     /// Returns the final state and a summary of how the instances ended.
@@ -227,9 +247,12 @@ impl State {
         let job = &self.jobs[id];
         let left = job.active_hosts().count();
         let late = job.progress.deadline_us.is_some_and(|deadline| now >= deadline);
-        if left > 0 && !late {
+        // A user's kill does not wait for a backlog.
+        let is_regular = matches!(job.progress.outcome, Some(Outcome(JobState::Ended, _)));
+        if left > 0 && (!late || is_regular && self.extend_drain(now, id)) {
             return;
         }
+        let job = &self.jobs[id];
         let known = job.progress.outcome.clone();
         let Outcome(state, mut why) = known.unwrap_or(Outcome(JobState::Killed, job.progress.why.clone()));
         if left > 0 {

@@ -52,6 +52,8 @@ pub struct Splayd {
     pub state: SplaydState,
     /// Number of the last report whose effects are stored.
     pub sequence: u64,
+    /// Time of its last new report.
+    pub reported_us: Micros,
     /// Last status message, and its time.
     pub status: Option<(Micros, Status)>,
     /// Seats in use.
@@ -64,7 +66,7 @@ impl Splayd {
     /// Creates a splayd that is offline or revoked.
     pub fn new(record: SplaydRecord, sequence: u64) -> Splayd {
         let state = if record.revoked { SplaydState::Revoked } else { SplaydState::Offline };
-        Splayd { record, state, sequence, status: None, used: 0, kept_for: None }
+        Splayd { record, state, sequence, reported_us: 0, status: None, used: 0, kept_for: None }
     }
 
     /// Address at which other hosts reach its instances.

@@ -295,6 +295,13 @@ impl Storage {
             return Some(format!("{owner} has {files} result files; `splay delete JOB` makes room"));
         }
         let share = self.result_share();
+        if bytes > share {
+            return Some(format!(
+                "it has {}, and all results of a user may have {}",
+                size_text(bytes),
+                size_text(share)
+            ));
+        }
         (own.saturating_add(bytes) > share).then(|| {
             let (own, share) = (size_text(own), size_text(share));
             format!("the results of {owner} take {own} of {share}; `splay delete JOB` makes room")

@@ -281,3 +281,21 @@ proptest! {
         sim.sleep(100.0);
     }
 }
+
+#[test]
+fn a_job_waits_for_its_results_while_its_splayd_delivers() {
+    let mut sim = running();
+    for position in [1, 2] {
+        sim.report("s1", sim.now, Event::Ended(ended("j", position, Ending::Finished, 0, 0)));
+    }
+    // `timing.drain` has 30 s.
+    for _ in 0..5 {
+        sim.sleep(20.0);
+        assert_eq!(sim.job("j").0, JobState::Running);
+        let dropped = LogsDropped { job: "other".into(), lines: 1, bytes: 1, disk_full: 0 };
+        sim.report("s1", sim.now, Event::LogsDropped(dropped));
+    }
+    sim.sleep(31.0);
+    assert_eq!(sim.job("j").0, JobState::Ended);
+    assert!(notes(&sim).last().unwrap().ends_with("lines and results may be missing"));
+}
