@@ -66,7 +66,7 @@ end
 
 local function refuse_job()
   stores(0, 0, 0)
-  return nil, "No disk space: the job holds as much as is free on this machine"
+  return nil, "No disk space: the job has used up its part of the free space on this machine"
 end
 
 -- Returns the reason and code of a disk fault that an experiment injects, or nothing.

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
 use splay_protocol::session::{FilePart, ShippedFile};
-use splay_runtime::disk_share::DiskSpace;
+use splay_runtime::disk_share::{BLOCK_BYTES, DiskSpace};
 
 use crate::status::has_room_for;
 
@@ -139,7 +139,7 @@ impl FileCache {
         seat_fraction: f64,
     ) -> io::Result<bool> {
         let all = || files.iter().chain(waiting.iter().copied());
-        let bytes = all().fold(0_u64, |sum, file| sum.saturating_add(file.bytes.saturating_mul(2)));
+        let bytes = disk_bytes(all()).saturating_mul(2);
         self.trim(&all().map(|file| file.sha256.clone()).collect(), bytes)?;
         let cached: BTreeMap<&String, u64> = files
             .iter()
@@ -147,7 +147,7 @@ impl FileCache {
             .map(|file| (&file.sha256, file.bytes))
             .collect();
         let missing = bytes.saturating_sub(cached.values().sum());
-        let own = files.iter().fold(0_u64, |sum, file| sum.saturating_add(file.bytes));
+        let own = disk_bytes(files);
         let has_room = |disk: DiskSpace| has_room_for(disk, missing) && disk.admits(own, own, seat_fraction);
         Ok(DiskSpace::of(&self.folder).is_none_or(has_room))
     }
@@ -197,6 +197,13 @@ impl FileCache {
     fn path(&self, sha256: &str) -> PathBuf {
         self.folder.join(sha256)
     }
+}
+
+/// Space that files take in whole blocks.
+pub fn disk_bytes<'a>(files: impl IntoIterator<Item = &'a ShippedFile>) -> u64 {
+    let blocks =
+        files.into_iter().fold(0_u64, |sum, file| sum.saturating_add(file.bytes.div_ceil(BLOCK_BYTES)));
+    blocks.saturating_mul(BLOCK_BYTES)
 }
 
 /// Checks that a job's files fit in its folder: relative paths that stay inside, no path twice,

@@ -328,9 +328,10 @@ impl JobHost {
         self.config.max_instances.saturating_sub(taken as u32)
     }
 
-    /// A job with these seats gets this fraction of the last room in the spool and on the disk.
-    fn seat_fraction(&self, seats: usize) -> f64 {
-        seats as f64 / f64::from(self.config.max_instances)
+    /// A job with these instances gets this fraction of the last room in the spool and on the disk. Spare seats do not count,
+    /// because other jobs get them.
+    fn seat_fraction(&self, instances: usize) -> f64 {
+        instances as f64 / f64::from(self.config.max_instances)
     }
 
     /// Reports the work of a job's instances, if the controller wants it.

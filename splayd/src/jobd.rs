@@ -244,7 +244,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         Some(NativeLibrary { name, path: setup.files.join(&file.path), sha256: file.sha256.clone() })
     };
     let native = setup.native.iter().filter_map(library).collect();
-    let seat_fraction = f64::from(setup.seats) / f64::from(setup.machine_seats);
+    let seat_fraction = nodes.positions.len().max(1) as f64 / f64::from(setup.machine_seats);
     let (program, loading) = (Arc::new(program), AtomicUsize::new(0));
     Ok(JobContext {
         program,
@@ -252,7 +252,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         blacklist,
         seed,
         sent: Arc::new(sent),
-        disk: Arc::new(JobDisk { bytes: AtomicU64::new(0), seat_fraction }),
+        disk: Arc::new(JobDisk::new(setup.file_bytes, seat_fraction)),
         native,
         traffic,
         perimeter: Arc::new(build_perimeter(&setup, nodes)),

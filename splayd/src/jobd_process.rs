@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 
 use crate::pipe::{self, FromJobd, ToJobd};
 
-/// Orders that can wait until jobd reads them.
-const MAX_WAITING_ORDERS: usize = 4096;
+/// Orders that can wait until jobd reads them. The steps of churn for some seconds arrive at once.
+const MAX_WAITING_ORDERS: usize = 1 << 18;
 
 /// Lines of jobd's standard error that splayd logs.
 const MAX_ERROR_LINES: usize = 200;

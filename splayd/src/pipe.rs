@@ -83,6 +83,8 @@ pub struct JobSetup {
     pub seats: u32,
     /// Seats of all jobs that this splayd can host.
     pub machine_seats: u32,
+    /// Space that the files below `files` take.
+    pub file_bytes: u64,
     /// Native libraries that splayd allows; the paths are below `files`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub native: Vec<ShippedFile>,

@@ -77,7 +77,7 @@ async fn the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused
     }
     session.send(ToSplayd::Deploy(with_input("large", &"x".repeat(9 << 20)))).await;
     let refused = controller.event(&mut session, answer).await;
-    assert_eq!(refused, Err("its disk has no room for the job's files".to_owned()));
+    assert_eq!(refused, Err("its disk has no room for the job's files, which take 9.4 MB".to_owned()));
     controller.deploy(&mut session, &job("small", 1, PROGRAM), PROGRAM).await;
 
     // Another program takes space while no job arrives.
@@ -159,7 +159,7 @@ async fn many_jobs_leave_each_seat_its_part_of_the_disk() {
         }
     }
     // Two of 20 seats have a tenth of 2 MiB.
-    finishes_writing(&mut controller, &mut session, 90_000).await;
+    finishes_writing(&mut controller, &mut session, 80_000).await;
 }
 
 #[tokio::test]

@@ -14,6 +14,9 @@ try_files_of_a_job() {
   has_small_disks || return 0
   make_input 7000000
   refused "no room for the job's files" submit hi.lua --file input.bin --splayd one --wait --strict
+  mkdir tiny
+  head -c 10000 /dev/urandom | split --bytes 5 --suffix-length 3 - tiny/
+  refused "no room for the job's files" submit hi.lua --file tiny --splayd one --wait --strict
 }
 
 has_no_leftovers() { [ -z "$(find two/jobs two/cache -mindepth 1 '(' -type d -o -name '*.part' ')')" ]; }
@@ -45,12 +48,12 @@ try_files_of_all_instances_of_a_job() {
   mal_kills "$id"
 }
 
-# Each job would take half of what the others have left.
+# Each job would take half of what the others have left. Its spare seats give it no larger part.
 try_last_free_space_of_the_disk() {
   local holding=()
   has_small_disks || return 0
   for _ in $(seq 7); do
-    holding+=("$(mal_submits greedy.lua -- disk keep)")
+    holding+=("$(mal submit greedy.lua --detach --factor 4 --splayd one -- disk keep)")
     until_true 30 "the disk of mal's job" says 'No disk space' mal logs "${holding[-1]}"
   done
   submitted_at=-1 val_submits

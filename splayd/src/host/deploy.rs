@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use serde_bytes::ByteBuf;
+use splay_model::quantity::size_text;
 use splay_protocol::log_lines;
 use splay_protocol::session::{
     DeployRefused, Deployed, Ending, Event, FilePart, InstanceEnded, InstanceStarted, JobOrder, JobReady,
@@ -85,13 +86,16 @@ impl JobHost {
             return Err("the job's identifier is not made of letters, digits, - and _".to_owned());
         }
         file_cache::check_files(&order.files)?;
-        let seat_fraction = self.seat_fraction(order.seats.len());
-        let room = self.files.make_room(&order.files, &awaited_files(&self.jobs), seat_fraction);
+        // The job may keep only one of its seats.
+        let room = self.files.make_room(&order.files, &awaited_files(&self.jobs), self.seat_fraction(1));
         if self.is_disk_full() {
             return Err("its disk is full".to_owned());
         }
         if !room.map_err(|error| format!("the cache of files: {error}"))? {
-            return Err("its disk has no room for the job's files".to_owned());
+            return Err(format!(
+                "its disk has no room for the job's files, which take {}",
+                size_text(file_cache::disk_bytes(&order.files))
+            ));
         }
         if !order.files.iter().any(|file| file.path == order.app) {
             return Err(format!("app `{}` is not among the job's files", order.app));
@@ -191,11 +195,13 @@ impl JobHost {
         };
         let waiting = self.jobs.iter().filter(|(_, job)| job.missing.contains(&part.sha256));
         let waiting: Vec<String> = waiting.map(|(id, _)| id.clone()).collect();
+        let mut is_trim_due = waiting.is_empty() || damage.is_some();
         for id in waiting {
             let Some(mut job) = self.jobs.remove(&id) else { continue };
             match &damage {
                 None => {
                     job.missing.remove(&part.sha256);
+                    is_trim_due |= job.missing.is_empty();
                     self.report_deployed(&mut job);
                 }
                 Some(reason) => {
@@ -212,7 +218,10 @@ impl JobHost {
             }
             self.jobs.insert(id, job);
         }
-        self.trim_cache();
+        // It reads the whole folder, so after each of a job's thousands of files it would hold up all other jobs.
+        if is_trim_due {
+            self.trim_cache();
+        }
     }
 
     /// Starts a job's jobd.
@@ -278,6 +287,7 @@ impl JobHost {
             threads: worker_count(),
             seats: job.seats.len() as u32,
             machine_seats: self.config.max_instances,
+            file_bytes: file_cache::disk_bytes(&order.files),
             native: order.files.iter().filter(|file| file.native.is_some()).cloned().collect(),
             topology: order.topology.clone(),
             etcd: job.gateway.as_ref().map(|gateway| gateway.url.clone()).unwrap_or_default(),
@@ -382,7 +392,7 @@ impl JobHost {
         job.instance_ended(position);
         job.collecting += 1;
         let max_bytes = if ran { job.order.limits.max_disk_bytes } else { 0 };
-        let seat_fraction = self.seat_fraction(job.seats.len());
+        let seat_fraction = self.seat_fraction(job.positions().count());
         let instance =
             results::EndedInstance { job: id.to_owned(), position, folder, max_bytes, seat_fraction };
         tokio::spawn(results::collect_results(
@@ -401,7 +411,7 @@ impl JobHost {
 
     fn report_lines(&self, job: &LocalJob, batch: LogBatch) {
         let at_us = self.shared.clock().to_controller(local_us());
-        self.shared.spool().add_lines(at_us, batch, self.seat_fraction(job.seats.len()));
+        self.shared.spool().add_lines(at_us, batch, self.seat_fraction(job.positions().count()));
         self.shared.spooled.notify_waiters();
     }
 

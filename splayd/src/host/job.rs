@@ -390,7 +390,8 @@ impl LocalJob {
         // After its last order, jobd may still deliver data of the emulated network.
         let Some(jobd) = self.jobd.as_ref().filter(|_| !self.input_closed) else { return };
         if !jobd.send(order) {
-            // It no longer reads: `jobd_exited` reports its end.
+            // `jobd_exited` reports its end.
+            tracing::warn!(job = self.order.job, "jobd does not read its orders, and is killed");
             jobd.kill();
         }
     }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use crate::disk_share::{DiskSpace, JobDisk};
+use crate::disk_share::{BLOCK_BYTES, JobDisk};
 use crate::host::{InstanceMode, SandboxConfig};
 use crate::vm::Ctx;
 
@@ -30,12 +29,6 @@ pub struct DiskUsage {
     job: OnceCell<JobShare>,
 }
 
-/// The free space is measured whenever a job has grown by another step of this size.
-const JOB_STEP_BYTES: u64 = 64 << 10;
-
-/// A file counts this much more for its job, because it takes whole blocks of the disk.
-const BLOCK_BYTES: u64 = 4 << 10;
-
 /// An instance's part of the bytes of its job.
 #[derive(Debug)]
 struct JobShare {
@@ -45,25 +38,18 @@ struct JobShare {
 }
 
 impl JobShare {
-    /// Sets the instance's bytes. False: the job may not hold so much, and its count is unchanged.
     fn resize(&self, bytes: u64) -> bool {
-        let growth = bytes.saturating_sub(self.own_bytes.get());
-        let before = self.job.bytes.load(Ordering::Relaxed);
-        let after = before.saturating_add(growth);
-        if after / JOB_STEP_BYTES > before / JOB_STEP_BYTES
-            && let Some(disk) = DiskSpace::of(&self.directory)
-            && !disk.admits(after, growth, self.job.seat_fraction)
-        {
-            return false;
+        let fits = self.job.resize(&self.directory, self.own_bytes.get(), bytes);
+        if fits {
+            self.own_bytes.set(bytes);
         }
-        self.job.bytes.fetch_add(bytes.wrapping_sub(self.own_bytes.replace(bytes)), Ordering::Relaxed);
-        true
+        fits
     }
 }
 
 impl Drop for JobShare {
     fn drop(&mut self) {
-        self.resize(0);
+        self.job.leave(std::mem::take(&mut self.directory), self.own_bytes.get());
     }
 }
 
