@@ -29,14 +29,14 @@ try_submissions_in_transfer() {
   local slow=() status=0
   make_input 1000000
   for _ in $(seq 8); do
-    mal_uploads --limit-rate 1k --max-time 3 >/dev/null &
+    mal_uploads --limit-rate 1k --max-time 3 >/dev/null || true &
     slow+=($!)
   done
   sleep 1
   timeout 1 env XDG_CONFIG_HOME="$work/home-mal" splay submit hi.lua --detach >/dev/null 2>&1 || status=$?
   [ $status = 124 ] || fail "a ninth submission does not wait"
   submitted_at=-1 val_submits
-  wait "${slow[@]}" || true
+  wait "${slow[@]}"
 }
 
 try_streams_of_logs__events_and_results() {
@@ -44,7 +44,7 @@ try_streams_of_logs__events_and_results() {
   # The probe takes a stream too, and can cost a follower its place. So each probe adds a follower.
   has_no_stream() {
     says 'mal has 4 open streams' mal logs "$id" && return
-    mal_curl "/jobs/$id/events" >/dev/null &
+    mal_curl "/jobs/$id/events" >/dev/null || true &
     return 1
   }
   until_true 20 "the bound of streams" has_no_stream
