@@ -109,7 +109,7 @@ pub const fn program(file: &'static str) -> Subject {
     Subject { file, words, arguments: &[], is_judged: false, limits: &[], bugs: &[], quick_runs: 4 }
 }
 
-/// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT`, a quick test and a long one.
+/// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT`, a quick test and two long ones.
 macro_rules! subjects {
     ($($name:ident: $subject:expr,)*) => {
         pub const SUBJECTS: &[Subject] = &[$($name::SUBJECT),*];
@@ -127,8 +127,13 @@ macro_rules! subjects {
 
             #[test]
             #[ignore = "long"]
-            fn long() {
+            fn planted_bugs() {
                 SUBJECT.bugs.iter().for_each(|bug| SUBJECT.shows_bug(bug));
+            }
+
+            #[test]
+            #[ignore = "long"]
+            fn long() {
                 SUBJECT.limits.iter().for_each(|fault| SUBJECT.shows_limit(fault));
                 SUBJECT.passes($crate::hunt::subject::LONG_RUNS);
             }
@@ -230,5 +235,10 @@ impl Subject {
         let (run, seconds) = (&hit["run"], cpu_seconds() - begun);
         println!("| {} | {what} | {run} | {seconds:.1} s | {instances} | {events} |", self.file);
         println!("{}: {}\n{}", hit["name"], hit["message"], hit["faults"].as_str().unwrap());
+        hit["messages"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .for_each(|line| println!("{}", line.as_str().unwrap()));
     }
 }
