@@ -1,12 +1,11 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2317,SC2329 # `until_true`, a trap and the list call the functions.
+# shellcheck disable=SC2030,SC2031,SC2034,SC2154,SC2317,SC2329 # The subshell calls all functions, with the variables of check-lab.
 # A part of check-lab: the user mal tries each row of the list of bounds in docs/reference/upkeep.md, on a testbed with small
 # limits. Meanwhile the jobs of the user val all finish, with their lines and results.
 # The row "submitted files (...)" is tried by `try_submitted_files` in the folder `bounds`. A row without its function fails.
 # The part runs in a subshell, which has a controller, users and a `work` folder of its own.
 
 play_bounds() (
-  # shellcheck disable=SC2030,SC2154 # check-lab has the variables, and keeps their values.
   work=$work/bounds parts=$root/scripts/lab/bounds
   mkdir -p "$work"/{data,one}
   cd "$work" || exit
@@ -65,7 +64,6 @@ bounds_start_splayd() { # name, first port
 bounds_start_testbed() {
   bounds_serve 127.0.0.1:0
   until_true 20 "the first password" grep -q '^user admin' controller.out
-  # shellcheck disable=SC2034 # `log_in` reads both.
   url=$(sed -n 's/^listening on .* reached at \([^,]*\), .*/\1/p' controller.out) \
     fingerprint=$(sed -n 's/^listening on .* sha256 //p' controller.out)
   sed -n 's/^user admin, password \([^ ]*\) .*/\1/p' controller.out | log_in admin
@@ -83,7 +81,7 @@ bounds_start_testbed() {
 
 # A job of val lasts two seconds, so one a second keeps the user busy.
 val_submits() {
-  [ $submitted_at != $SECONDS ] || return 0
+  [ "$submitted_at" != $SECONDS ] || return 0
   submitted_at=$SECONDS
   honest+=("$(as val splay submit honest.lua --detach -n 2 --factor 1 --splayd one)")
 }

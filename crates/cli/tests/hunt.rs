@@ -95,6 +95,22 @@ fn following_the_data_does_not_change_the_run() {
     assert!(picture.contains("keys.key"), "the data were followed: {picture}");
 }
 
+/// Fewer instances need longer.
+const SHARED_WORK: &str = r#"
+require "splay.base"
+events.run(function()
+  events.sleep(20 / #job.nodes)
+  require "splay.check".unreachable("the end")
+end)"#;
+
+#[test]
+fn shrinking_takes_no_longer_run() {
+    let workspace = Workspace::with(SHARED_WORK);
+    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "4", "--json"])).ended(1);
+    let after = &serde_json::from_str::<Value>(&outcome.out).unwrap()["violation"]["after"];
+    assert!(after["instances"] == 4 && after["virtual_seconds"].as_f64() < Some(6.0), "{after}");
+}
+
 /// The check remembers the first leader, who has resigned before the second one comes.
 const FORGETFUL: &str = r#"
 require "splay.base"

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154,SC2034 # bounds.sh has the variables.
+# shellcheck shell=bash disable=SC2154,SC2034,SC2329 # bounds.sh has the variables.
 # Attempts at the rows of the table "Memory of the controller".
 
 try_queued_jobs() {
