@@ -4,6 +4,7 @@ local etcd, measure = require "splay.etcd", require "splay.measure"
 local messages, parallel = require "splay.messages", require "splay.parallel"
 
 local take = {}
+view = {}
 
 -- Text that hardly compresses.
 local function noise(length)
@@ -64,7 +65,7 @@ end
 function take.view()
   local links = {}
   for port = 1, 5000 do links[port] = { ip = "192.0.2.1", port = port } end
-  view = { label = noise(100000), links = links }
+  view.label, view.links = noise(100000), links
 end
 
 function take.memory()
