@@ -159,7 +159,7 @@ async fn many_jobs_leave_each_seat_its_part_of_the_disk() {
         }
     }
     // Two of 20 seats have a tenth of 2 MiB.
-    finishes_writing(&mut controller, &mut session, 80_000).await;
+    finishes_writing(&mut controller, &mut session, 90_000).await;
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ try_files_in_transfer() {
 }
 
 try_memory__files__sockets__traffic_and_log_of_an_instance() {
-  local limit ids=()
+  local limit
   for limit in memory:max_memory_bytes files:max_files disk:max_disk_bytes sockets:max_sockets traffic:max_send_bytes logs:max_log_bytes; do
     mal_runs "${limit%:*}" --max-files 20 --max-disk 100kB --max-sockets 20 --max-send 100kB --max-log 10kB
     must_say "${limit#*:}" mal job "$id"
