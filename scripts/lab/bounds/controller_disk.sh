@@ -48,12 +48,15 @@ try_files_of_a_submission_whose_request_was_cut() {
   (($(du --summarize --bytes data | cut -f 1) - before < 10000000)) || fail "cut requests take more than the quota"
 }
 
+# Each instance fails with a long text, unless a busy machine lets it leave first. So the trace goes on until the history is full.
 try_history() {
   has_small_disks || return 0
   leave_room 2
-  for _ in $(seq 12); do seq -s ' ' 0 0.02 4; done >failing.trace
-  mal_runs history --churn failing.trace
-  must_say 'the history is full' mal job "$id"
+  for _ in $(seq 12); do seq -s ' ' 0 0.1 60; done >failing.trace
+  id=$(mal_submits greedy.lua --churn failing.trace -- history)
+  until_true 60 "the bound of the history" says 'the history is full' mal job "$id"
+  mal_kills "$id"
+  until_true 30 "the end of mal's job" job_has "$id" '.ended_at != null'
   mal delete "$id" >/dev/null
   rm data/filler
 }
