@@ -14,13 +14,12 @@ use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use rustls::pki_types::ServerName;
 use splay_protocol::api::ErrorCode;
 use splay_protocol::join::controller_address;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -192,7 +191,7 @@ impl LeaderProxy {
             let far = hyper::upgrade::on(&mut answer);
             tokio::spawn(async move {
                 if let (Ok(near), Ok(far)) = tokio::join!(near, far) {
-                    relay(near, far).await;
+                    relay(TokioIo::new(near), TokioIo::new(far)).await;
                 }
             });
         } else {
@@ -203,9 +202,9 @@ impl LeaderProxy {
 }
 
 /// Copies both ways until the leader closes. The leader bounds these connections, so a client must not be able to keep its side.
-async fn relay(client: Upgraded, leader: Upgraded) {
-    let (mut from_client, mut to_client) = tokio::io::split(TokioIo::new(client));
-    let (mut from_leader, mut to_leader) = tokio::io::split(TokioIo::new(leader));
+async fn relay(client: impl AsyncRead + AsyncWrite, leader: impl AsyncRead + AsyncWrite) {
+    let (mut from_client, mut to_client) = tokio::io::split(client);
+    let (mut from_leader, mut to_leader) = tokio::io::split(leader);
     let requests = async {
         tokio::io::copy(&mut from_client, &mut to_leader).await?;
         to_leader.shutdown().await?;
@@ -256,4 +255,22 @@ fn unavailable(why: &str) -> Response<Body> {
     let mut answer = ApiError::new(ErrorCode::Unavailable, why).into_response();
     answer.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     answer
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_relay_ends_with_the_leader_although_the_client_keeps_its_side() {
+        let ((mut client, near), (far, mut leader)) = (duplex(64), duplex(64));
+        leader.write_all(b"refused").await.unwrap();
+        drop(leader);
+        tokio::time::timeout(Duration::from_secs(5), relay(near, far)).await.expect("the relay ends");
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert_eq!(answer, "refused");
+    }
 }

@@ -208,6 +208,35 @@ async fn a_leave_is_reported_with_its_start_time_despite_a_restart() {
     assert_eq!((starts.len(), starts.last()), (3, Some(&2)), "it has started again");
 }
 
+#[tokio::test]
+async fn a_job_outlives_many_steps_while_its_jobd_does_not_read() {
+    const STOPS: u64 = 20_000;
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    let order = JobOrder { churn: 1, ..job("j1", 1, PORT_PRINTER) };
+    controller.load(&mut session, &order, PORT_PRINTER).await;
+    let at_us = fake::now_us();
+    session.send(ToSplayd::Start(StartOrder { job: "j1".into(), at_us, positions: vec![1] })).await;
+    controller.event(&mut session, started_position).await;
+    let jobd = splayd.jobd_pids()[0];
+
+    fake::signal(jobd, libc::SIGSTOP);
+    let step = |number, action| AgendaStep { number, at_us, position: 1, action, live: vec![] };
+    let mut steps: Vec<_> = (1..=STOPS).map(|number| step(number, Action::Stop)).collect();
+    steps.push(step(STOPS + 1, Action::Start));
+    for steps in steps.chunks(1000) {
+        session.send(ToSplayd::Agenda(Agenda { job: "j1".into(), steps: steps.to_vec() })).await;
+    }
+    // When splayd has answered a later order, it has passed on all steps.
+    controller.deploy(&mut session, &job("j2", 1, PORT_PRINTER), PORT_PRINTER).await;
+    fake::signal(jobd, libc::SIGCONT);
+
+    controller.event(&mut session, started_position).await;
+    assert_eq!(splayd.jobd_pids(), [jobd]);
+}
+
 /// Measures the connection time to the second instance several times, also after that has moved.
 const DIAL_TIMER: &str = r#"require "splay.base"
 local socket = require "socket"

@@ -398,9 +398,8 @@ impl SplaydProcess {
         children(self.pid())
     }
 
-    pub fn signal(&self, signal: i32) {
-        // SAFETY: signals a process that this test has started and not waited for.
-        assert_eq!(unsafe { libc::kill(self.pid() as i32, signal) }, 0);
+    pub fn signal(&self, number: i32) {
+        signal(self.pid(), number);
     }
 
     pub async fn wait(&mut self) -> std::process::ExitStatus {
@@ -447,4 +446,9 @@ pub fn children(pid: u32) -> Vec<u32> {
 pub fn is_alive(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with(['Z', 'X']))
+}
+
+pub fn signal(pid: u32, number: i32) {
+    // SAFETY: `kill` takes no pointer.
+    assert_eq!(unsafe { libc::kill(pid as i32, number) }, 0);
 }
