@@ -83,7 +83,9 @@ fn libraries_work_over_real_sockets() {
 #[test]
 fn libraries_work_in_simulation() {
     splay_services::init();
-    let driver = || Box::new(VirtualDriver::new(1, &NetworkConfig::default()));
+    // Only the delay limits a stream to oneself. With the usual one, the tests of traffic copy memory for a minute.
+    let network = NetworkConfig { loopback: Duration::from_millis(1), ..NetworkConfig::default() };
+    let driver = || Box::new(VirtualDriver::new(1, &network));
     let run = |file: &PathBuf| failure(file, driver(), Duration::from_secs(3600));
     let failures: Vec<String> = test_files().iter().filter_map(run).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
