@@ -147,6 +147,9 @@ pub struct JobProgress {
     /// Number of result files that could not be stored.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out_results: u64,
+    /// Names of the splayds whose part has not ended regularly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interrupted_splayds: Vec<String>,
     /// Time at which its logs and results were removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_us: Option<Micros>,
@@ -201,6 +204,7 @@ impl JobProgress {
             result_files: 0,
             result_bytes: 0,
             left_out_results: 0,
+            interrupted_splayds: Vec::new(),
             removed_us: None,
             logs_removed_us: None,
         }
@@ -499,6 +503,18 @@ impl Job {
     /// Splayds that still take part in the job.
     pub fn active_hosts(&self) -> impl Iterator<Item = (&String, &Host)> {
         self.hosts.iter().filter(|(_, host)| host.phase.holds())
+    }
+
+    /// Splayds whose part of the job has not ended regularly. With churn, the instances of a lost splayd have moved.
+    pub fn interrupted_splayds(&self) -> impl Iterator<Item = &String> {
+        let is_interrupted = |host: &Host| {
+            (host.phase.holds() || host.phase == HostPhase::Lost || host.worker_lost)
+                && host.seats.values().any(|seat| seat.position > 0)
+        };
+        self.hosts
+            .iter()
+            .filter(move |(_, host)| self.progress.start_at_us.is_some() && is_interrupted(host))
+            .map(|(splayd, _)| splayd)
     }
 
     /// Seats that the job holds on all splayds.

@@ -624,6 +624,7 @@ impl State {
         self.add_event(now, id, JobEventKind::State { state: to, why });
         if to.is_final() {
             self.set_timer(now.saturating_add(self.timing.keep), Timer::Job(id.to_owned()));
+            self.record_interrupted_splayds(id);
             let hosts: Vec<String> = self.jobs[id].hosts.keys().cloned().collect();
             hosts.iter().for_each(|splayd| self.release_host(now, id, splayd));
         }

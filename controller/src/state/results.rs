@@ -84,6 +84,12 @@ impl State {
         self.changed.progress.insert(id.to_owned());
     }
 
+    /// Keeps the names of the splayds whose results an ended job may lack.
+    pub(super) fn record_interrupted_splayds(&mut self, id: &str) {
+        let names = self.jobs[id].interrupted_splayds().map(|splayd| self.splayd_name(splayd)).collect();
+        self.jobs.get_mut(id).expect("it was there above").progress.interrupted_splayds = names;
+    }
+
     /// Counts a result file that is not stored.
     pub(super) fn leave_out_result(&mut self, now: Micros, id: &str, file: MissingResult) {
         let Some(job) = self.jobs.get_mut(id) else { return };

@@ -242,6 +242,10 @@ impl Simulation {
         self.messages.iter().rev().find_map(live)
     }
 
+    fn interrupted_splayds(&self, id: &str) -> Vec<String> {
+        self.state.job_view(&self.state.jobs()[id]).missing_results.unwrap().interrupted_splayds
+    }
+
     fn used(&self) -> u32 {
         self.state.splayds().values().map(|splayd| splayd.used).sum()
     }
@@ -404,6 +408,7 @@ fn a_lost_splayd_ends_its_instances_and_not_the_job() {
     assert_eq!((summary.state, summary.running, summary.failed), (JobState::Running, 2, 1));
     sim.finish("j");
     assert_eq!(sim.job("j"), (JobState::Ended, "3 instances: 2 finished, 1 lost"));
+    assert_eq!(sim.interrupted_splayds("j"), ["name-s1"]);
 }
 
 #[test]

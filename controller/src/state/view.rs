@@ -135,6 +135,7 @@ impl State {
             missing_results: Some(api::MissingResults {
                 count: if job.progress.removed_us.is_some() { 0 } else { job.progress.left_out_results },
                 files: Vec::new(),
+                interrupted_splayds: job.progress.interrupted_splayds.clone(),
             }),
             removed_at: job.progress.removed_us.map(seconds),
             queue: self.queue_place(job),

@@ -170,6 +170,25 @@ fn missing_results_are_named_and_are_no_success() {
 }
 
 #[test]
+fn a_splayd_that_has_crashed_is_named_beside_the_results() {
+    let workspace =
+        Workspace::with("require 'splay.base' print('up') events.run(function() events.sleep(60) end)");
+    let script = "\
+        id=$(splay submit app.lua -n 2 --factor 1 --detach)\n\
+        until [ $(splay logs $id --kind out | wc -l) = 2 ]; do sleep 0.1; done\n\
+        kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
+        until splay job $id | grep -q ' lost '; do sleep 0.1; done\n\
+        splay kill $id > /dev/null\n\
+        splay logs $id -f > /dev/null\n\
+        other=$(splay job $id | awk '$2 == \"splayd-2\" { print $1 }')\n\
+        splay results $id -o got || echo all $?\n\
+        splay results $id -o got --instance $other && echo other $?";
+    let outcome = inside(&workspace, 2, script).ended(0);
+    assert_eq!(outcome.out, "all 16\nother 0\n", "{outcome:#?}");
+    assert!(outcome.err.contains("splay: splayd-1 failed or fell silent during the job"), "{outcome:#?}");
+}
+
+#[test]
 fn a_huge_file_is_refused_before_it_is_read() {
     let workspace = Workspace::new();
     workspace.write("a.lua", "print(1)");

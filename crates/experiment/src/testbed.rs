@@ -39,7 +39,7 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let mut samples: Vec<(u64, u32, SampleLine)> = Vec::new();
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
     let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
-    let (mut job, mut missing_results) = (None, 0);
+    let (mut job, mut lacks_results) = (None, false);
     for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
         let Ok(Value::Object(mut entry)) = serde_json::from_str(&line.map_err(failed)?) else { continue };
         if let Some(line) = entry.remove("line").and_then(|line| serde_json::from_value::<LogLine>(line).ok())
@@ -53,7 +53,12 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
             }
         } else if let Some(ended) = entry.remove("job") {
             job = serde_json::from_value::<JobSummary>(ended).ok();
-            missing_results = entry.get("missing_results").and_then(Value::as_u64).unwrap_or(0);
+            lacks_results =
+                entry.get("missing_results").and_then(Value::as_u64).is_some_and(|count| count > 0)
+                    || entry
+                        .get("interrupted_splayds")
+                        .and_then(Value::as_array)
+                        .is_some_and(|names| !names.is_empty());
         }
     }
     let lost = lines.values().map(|(highest, count)| u64::from(highest.saturating_sub(*count))).sum();
@@ -85,12 +90,12 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let broken = job.failed > 0 || job.thread_errors > 0;
     let why = if broken {
         format!("{} instances failed, {} threads died of an error", job.failed, job.thread_errors)
-    } else if missing_results > 0 && (was_stopped || job.state == JobState::Ended) {
-        format!("result files are missing: `splay results {}` names them", job.id)
+    } else if lacks_results && (was_stopped || job.state == JobState::Ended) {
+        format!("result files are missing: `splay results {}` says why", job.id)
     } else {
         job.why
     };
-    Ok(Collected { lost, why, reached_its_time: was_stopped && !broken && missing_results == 0 })
+    Ok(Collected { lost, why, reached_its_time: was_stopped && !broken && !lacks_results })
 }
 
 /// An entry of `per_instance` in summary.json. The controller does not report how often an instance has started.
@@ -192,13 +197,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let job = json!({ "id": "j1", "name": "", "owner": "", "state": "killed", "why": TIME_LIMIT, "instances": 1,
             "running": 0, "finished": 0, "failed": 0, "submitted_at": 9.0, "started_at": 10.0, "ended_at": 14.0 });
-        let collected = |missing: u64| {
-            let end = json!({ "job": job, "missing_results": missing });
+        let collected = |missing: u64, silent: &[&str]| {
+            let end = json!({ "job": job, "missing_results": missing, "interrupted_splayds": silent });
             fs::write(folder.path().join(OUTPUT), end.to_string()).unwrap();
             collect(folder.path()).unwrap()
         };
-        assert!(collected(0).reached_its_time);
-        let why = "result files are missing: `splay results j1` names them".to_owned();
-        assert_eq!(collected(2), Collected { lost: 0, why, reached_its_time: false });
+        assert!(collected(0, &[]).reached_its_time);
+        assert!(!collected(0, &["lab-1"]).reached_its_time);
+        let why = "result files are missing: `splay results j1` says why".to_owned();
+        assert_eq!(collected(2, &[]), Collected { lost: 0, why, reached_its_time: false });
     }
 }

@@ -298,4 +298,5 @@ fn a_job_waits_for_its_results_while_its_splayd_delivers() {
     sim.sleep(31.0);
     assert_eq!(sim.job("j").0, JobState::Ended);
     assert!(notes(&sim).last().unwrap().ends_with("lines and results may be missing"));
+    assert_eq!(sim.interrupted_splayds("j"), ["name-s1"]);
 }

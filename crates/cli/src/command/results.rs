@@ -49,6 +49,10 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     }
     let wanted = |position| args.instance.as_ref().is_none_or(|set| set.contains(position));
     missing.lines.retain(|(position, _)| wanted(*position));
+    if args.instance.is_some() {
+        let members = || job.members.iter().filter(|member| wanted(member.position));
+        missing.interrupted_splayds.retain(|name| members().any(|member| member.splayd_name == *name));
+    }
     files.retain(|file| wanted(file.position) && is_whole(file));
     if let Some(folder) = &args.output {
         let (mut count, mut bytes) = (0, 0);
@@ -63,11 +67,16 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     if args.output.is_none() || args.target.json {
         args.target.show(&files, |files| list(files, job.removed_at))?;
     }
-    if missing.count() == 0 {
+    if missing.is_empty() {
         return Ok(ExitCode::SUCCESS);
     }
     missing.lines.iter().for_each(|(_, line)| print_status(line));
-    print_status(&missing.summary());
+    if missing.count() > 0 {
+        print_status(&missing.summary());
+    }
+    if let Some(line) = missing.interruption() {
+        print_status(&line);
+    }
     if missing.unnamed > 0 || missing.uncertain {
         print_status(&format!("the controller does not have all names: `splay job {}` has reasons", args.id));
     }

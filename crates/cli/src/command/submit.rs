@@ -45,7 +45,8 @@ original SPLAY. The file overrides the comment, and the command line overrides b
 is an error. docs/reference/submission.md lists all keys.
 
 With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event,
-with --wait {\"line\": ...} and at the end {\"job\": ..., \"missing_results\": N}.
+with --wait {\"line\": ...} and at the end {\"job\": ..., \"missing_results\": N,
+\"interrupted_splayds\": [NAME...]}.
 ";
 
 /// Run an application on a testbed.

@@ -15,6 +15,8 @@ pub struct Missing {
     pub unnamed: u64,
     /// True if there may be more: an older controller has left out files.
     pub uncertain: bool,
+    /// Splayds that may have had further files.
+    pub interrupted_splayds: Vec<String>,
 }
 
 pub fn is_whole(file: &ResultFile) -> bool {
@@ -36,6 +38,8 @@ impl Missing {
         let count = left_out.map_or_else(|| count_in_history(history), |left_out| left_out.count);
         missing.unnamed = count.saturating_sub(missing.count());
         missing.uncertain = left_out.is_none() && count > 0;
+        missing.interrupted_splayds =
+            left_out.map(|left_out| left_out.interrupted_splayds.clone()).unwrap_or_default();
         missing
     }
 
@@ -45,6 +49,18 @@ impl Missing {
 
     pub fn count(&self) -> u64 {
         self.lines.len() as u64 + self.unnamed
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.count() == 0 && self.interrupted_splayds.is_empty()
+    }
+
+    /// Says which splayds may have had further files.
+    pub fn interruption(&self) -> Option<String> {
+        let names = self.interrupted_splayds.join(", ");
+        (!names.is_empty()).then(|| {
+            format!("{names} failed or fell silent during the job: result files from there may be missing")
+        })
     }
 
     /// Formats the number of files: `3 result files are missing`.
@@ -80,7 +96,7 @@ mod tests {
         let lines = vec![(2, "instance 2: `a` is missing: 4 B of 9 B have arrived".to_owned())];
         assert_eq!(
             Missing::find(&listed, None, &[note.clone(), note]),
-            Missing { lines, unnamed: 9, uncertain: true }
+            Missing { lines, unnamed: 9, uncertain: true, interrupted_splayds: Vec::new() }
         );
     }
 }

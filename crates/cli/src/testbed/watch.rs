@@ -203,17 +203,20 @@ impl JobWatch {
         let listed = fetch_results(&self.client, &self.id)?;
         let missing = Missing::find(&listed, job.missing_results.as_ref(), &job.history);
         if self.options.json {
-            let end = serde_json::json!({ "job": job.summary, "missing_results": missing.count() });
+            let end = serde_json::json!({ "job": job.summary, "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
             print_status(&summary_text(&job.summary));
             if missing.count() > 0 {
                 print_status(&format!("{}: `splay results {}` says why", missing.summary(), self.id));
             }
+            if let Some(line) = missing.interruption() {
+                print_status(&line);
+            }
         }
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
-            0 if missing.count() > 0 => STATUS_MISSING_RESULTS,
+            0 if !missing.is_empty() => STATUS_MISSING_RESULTS,
             status => status,
         }))
     }

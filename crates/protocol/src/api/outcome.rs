@@ -131,6 +131,9 @@ pub struct MissingResults {
     pub count: u64,
     /// The first 1,000 of them.
     pub files: Vec<MissingResult>,
+    /// Names of the splayds that failed or fell silent during the job. They may have had further files.
+    #[serde(default)]
+    pub interrupted_splayds: Vec<String>,
 }
 
 /// A result file that the controller has not stored.
