@@ -97,8 +97,10 @@ pub fn plain(testbed: &Testbed, job: &Job, affected: &Affected, total: u32, widt
     let starts = starts(job);
     let count = job.submission.instances;
     assert_eq!(job.members.len(), count as usize, "{job:#?}");
-    let files = testbed.results(id);
-    let folder = testbed.fetched(id);
+    let missing = job.missing_results.as_ref().expect("the controller tells it");
+    let interrupted = &missing.interrupted_splayds;
+    assert!(missing.count == 0 && interrupted.iter().all(|name| affected.contains(name)), "{missing:?}");
+    let (files, folder) = testbed.fetched(id, if interrupted.is_empty() { 0 } else { 16 });
     let mut finished = 0;
     for (member, position) in job.members.iter().zip(1..) {
         assert_eq!((member.position, member.state), (position, InstanceState::Ended), "{member:#?}");
@@ -117,8 +119,8 @@ pub fn plain(testbed: &Testbed, job: &Job, affected: &Affected, total: u32, widt
             }
             Ending::Lost => {
                 assert!(
-                    affected.contains(&member.splayd_name),
-                    "{} was not hit: {member:#?}",
+                    interrupted.contains(&member.splayd_name),
+                    "{} is not named: {member:#?}",
                     member.splayd_name
                 );
                 assert!(counts.len() <= 1, "{position} lived more than once: {counts:?}");

@@ -232,10 +232,14 @@ impl Testbed {
 
     /// Repeats a command until it succeeds, and returns its output.
     pub fn text(&self, words: &[&str]) -> String {
+        self.text_with_status(words, 0)
+    }
+
+    fn text_with_status(&self, words: &[&str], status: i32) -> String {
         let begun = Instant::now();
         loop {
             let outcome = self.run(words);
-            if outcome.status == Some(0) {
+            if outcome.status == Some(status) {
                 return outcome.out;
             }
             assert!(begun.elapsed() < STEP_TIMEOUT, "{words:?}: {outcome:#?}");
@@ -365,15 +369,11 @@ impl Testbed {
         text.lines().map(|line| serde_json::from_str(line).expect("a line")).collect()
     }
 
-    pub fn results(&self, id: &str) -> Vec<ResultFile> {
-        self.json(&["results", id])
-    }
-
-    /// Fetches all results of a job into a folder.
-    pub fn fetched(&self, id: &str) -> PathBuf {
+    /// Fetches all results of a job into a folder. The command must end with `status`.
+    pub fn fetched(&self, id: &str, status: i32) -> (Vec<ResultFile>, PathBuf) {
         let folder = self.path(&format!("results-{id}"));
-        self.text(&["results", id, "-o", &folder.to_string_lossy()]);
-        folder
+        let text = self.text_with_status(&["results", id, "--json", "-o", &folder.to_string_lossy()], status);
+        (serde_json::from_str(&text).expect("a list of files"), folder)
     }
 
     /// Waits until no job has left a process, a folder, a port or a seat.
