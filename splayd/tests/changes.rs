@@ -209,6 +209,34 @@ async fn a_leave_is_reported_with_its_start_time_despite_a_restart() {
 }
 
 #[tokio::test]
+async fn an_instance_that_has_ended_by_itself_starts_again_after_its_stop() {
+    const BRIEF: &str = "print('up')";
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    let order = JobOrder { churn: 1, ..job("j1", 1, BRIEF) };
+    controller.load(&mut session, &order, BRIEF).await;
+    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1] };
+    session.send(ToSplayd::Start(start)).await;
+    let ending = |event: &Event| if let Event::Ended(ended) = event { Some(ended.ending) } else { None };
+    assert_eq!(controller.event(&mut session, ending).await, Ending::Finished);
+
+    let now_us = fake::now_us();
+    let step = |number, action| AgendaStep {
+        number,
+        at_us: now_us + number * 300_000,
+        position: 1,
+        action,
+        live: vec![],
+    };
+    let steps = vec![step(1, Action::Stop), step(2, Action::Start)];
+    session.send(ToSplayd::Agenda(Agenda { job: "j1".into(), steps })).await;
+    controller.event(&mut session, started_position).await;
+    assert_eq!(controller.event(&mut session, ending).await, Ending::Finished);
+}
+
+#[tokio::test]
 async fn a_job_outlives_many_steps_while_its_jobd_does_not_read() {
     const STOPS: u64 = 20_000;
     let folder = tempfile::tempdir().unwrap();

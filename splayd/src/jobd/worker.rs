@@ -115,6 +115,7 @@ pub fn start(
             context,
             planned: BTreeMap::new(),
             plan_count: 0,
+            last_steps: BTreeMap::new(),
             orders: received,
             look: Look::default(),
             is_stopped: false,
@@ -164,6 +165,8 @@ struct JobWorker {
     context: Arc<JobContext>,
     planned: BTreeMap<(Instant, u64), PlannedAction>,
     plan_count: u64,
+    /// For each position, the key in `planned` of its last step of churn.
+    last_steps: BTreeMap<u32, (Instant, u64)>,
     orders: Receiver<WorkerOrder>,
     look: Look,
     /// The whole job was ordered to stop.
@@ -255,7 +258,19 @@ impl JobWorker {
         let wall = micros(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
         let due = Instant::now() + Duration::from_micros(at_us.saturating_sub(wall));
         self.plan_count += 1;
-        self.planned.insert((due, self.plan_count), action);
+        let key = (due, self.plan_count);
+        match &action {
+            PlannedAction::StartInstance(start) => self.last_steps.insert(start.position, key),
+            PlannedAction::StopInstance(stop) => self.last_steps.insert(stop.position, key),
+            PlannedAction::Release(_) | PlannedAction::LiveFromStep(_) => None,
+        };
+        self.planned.insert(key, action);
+    }
+
+    /// True if a position has no instance, and no planned step that would end one.
+    fn stays_free(&self, position: u32) -> bool {
+        !self.reports.borrow().instances.contains_key(&position)
+            && self.last_steps.get(&position).is_none_or(|key| !self.planned.contains_key(key))
     }
 
     /// Runs until the order to quit.
@@ -347,9 +362,8 @@ impl JobWorker {
                 self.schedule(start.at_us, PlannedAction::Release(started));
             }
             WorkerOrder::StartInstance(start) => {
-                // If the position is free, the instance is loaded ahead of time, so that its start
-                // is quick.
-                if !self.reports.borrow().instances.contains_key(&start.position) {
+                // An instance that is loaded ahead of time starts quickly.
+                if self.stays_free(start.position) {
                     self.load_for_start(&start);
                 }
                 self.schedule(start.at_us, PlannedAction::StartInstance(start));
