@@ -12,6 +12,8 @@ use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use crate::state::{Event, ReplacedResult};
 use crate::store::{Commit, ResultKey, ResultRow, Store, StoreError};
 
+const MAX_PATH_BYTES: usize = 1024;
+
 /// Size of the parts in which a file is read.
 const CHUNK_BYTES: u64 = 64 << 10;
 
@@ -138,12 +140,14 @@ pub(crate) async fn leave_out_result(
     (job, file, named): (&str, &MissingResult, bool),
     commit: &mut Commit,
 ) -> Result<Vec<Event>, StoreError> {
-    if !is_safe_path(&file.path) {
+    // A name that no file can have is still reported, if it fits a key of the database and a line of text.
+    let is_readable = file.path.len() <= MAX_PATH_BYTES && !file.path.contains(char::is_control);
+    if !is_readable && !is_safe_path(&file.path) {
         return Ok(Vec::new());
     }
     let key = ResultKey { job: job.to_owned(), position: file.position, path: file.path.clone() };
     let earlier = row(store, commit, &key).await?;
-    if earlier.is_some() {
+    if earlier.is_some() && is_safe_path(&key.path) {
         storage.remove_file(&key).await;
     }
     let events = earlier.iter().map(|earlier| replaced(&key, earlier)).collect();
@@ -194,7 +198,7 @@ fn write_part(path: &Path, offset: u64, total: u64, data: &[u8]) -> io::Result<(
 /// True if a path is relative and stays in its folder.
 pub fn is_safe_path(path: &str) -> bool {
     let name = |part: &str| !part.is_empty() && part != "." && part != ".." && part.len() <= 255;
-    path.len() <= 1024 && !path.contains(['\0', '\\']) && path.split('/').all(name)
+    path.len() <= MAX_PATH_BYTES && !path.contains(['\0', '\\']) && path.split('/').all(name)
 }
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ async fn files_under_results_are_sent() {
     }
     assert!(files.values().all(|(data, total)| data.len() as u64 == *total));
     let names: Vec<&str> = files.keys().map(String::as_str).collect();
-    assert_eq!(names, ["deep/data.csv", "final.txt", "none"]);
+    assert_eq!(names, ["deep/data.csv", "final.txt", "none", r"results\..\..\escape"]);
     assert_eq!(files["deep/data.csv"].0, "0123456789".repeat(60_000).into_bytes());
     assert_eq!(files["final.txt"].0, b"late name");
 }

@@ -395,11 +395,17 @@ impl JobHost {
         let seat_fraction = self.seat_fraction(job.positions().count());
         let instance =
             results::EndedInstance { job: id.to_owned(), position, folder, max_bytes, seat_fraction };
-        tokio::spawn(results::collect_results(
-            instance,
-            Arc::clone(&self.shared),
-            self.channels.collected.clone(),
-        ));
+        let collect =
+            results::collect_results(instance, Arc::clone(&self.shared), self.channels.collected.clone());
+        // Instances at one position can write files of one name, whose parts must not mix.
+        let earlier = job.collectors.remove(&position);
+        let in_turn = async {
+            if let Some(earlier) = earlier {
+                let _ = earlier.await;
+            }
+            collect.await;
+        };
+        job.collectors.insert(position, tokio::spawn(in_turn));
     }
 
     /// Reports an error as the end of every instance.

@@ -8,6 +8,7 @@ use splay_model::view::MAX_VIEW_BYTES;
 use splay_protocol::session::{
     Action, AgendaStep, JobNodes, JobOrder, LinkLoads, LiveNodes, Phase, StartOrder,
 };
+use tokio::task::JoinHandle;
 
 use super::counters::JobCounters;
 use super::ledger::Ledger;
@@ -56,6 +57,8 @@ pub struct LocalJob {
     pub expected: BTreeMap<u32, u32>,
     /// Instances whose results are being read.
     pub collecting: u32,
+    /// Per position, the task that reads the results of its last instance.
+    pub collectors: BTreeMap<u32, JoinHandle<()>>,
     limit_reports: u64,
     pub counters: JobCounters,
     /// Newest link loads of its jobd that were not sent yet.
@@ -94,6 +97,7 @@ impl LocalJob {
             live: BTreeSet::new(),
             expected: BTreeMap::new(),
             collecting: 0,
+            collectors: BTreeMap::new(),
             limit_reports: 0,
             counters: JobCounters::default(),
             link_loads: None,

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use md5::{Digest as _, Md5};
 use serde_bytes::ByteBuf;
 use splay_protocol::session::{Event, ResultPart};
 use tokio::sync::mpsc;
@@ -19,10 +18,8 @@ use crate::session::SharedState;
 
 const PART_BYTES: usize = 256 << 10;
 
-/// Prefix of result names in the program.
-const RESULTS_PREFIX: &str = "results/";
-
-const MAX_NAME_BYTES: usize = 255;
+/// A name of 255 bytes, each with an escape.
+const MAX_NAME_BYTES: usize = 1024;
 
 /// Message: the results of an instance are in the spool.
 #[derive(Debug)]
@@ -62,8 +59,7 @@ pub async fn collect_results(
 
 async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Result<()> {
     let mut budget = instance.max_bytes;
-    for name in result_names(&instance.folder)? {
-        let hash = hex::encode(Md5::digest(format!("{RESULTS_PREFIX}{name}")));
+    for (name, hash) in result_names(&instance.folder)? {
         let file = match open_regular_file(&instance.folder.join(format!("pfs_{hash}"))) {
             Ok(file) => file,
             // The program has deleted it.
@@ -121,9 +117,8 @@ async fn spool_part(shared: &SharedState, part: ResultPart, seat_fraction: f64) 
     Ok(())
 }
 
-/// Reads the names below `results/` from the sandbox's index, one per line. A program may have
-/// taken over its jobd, so the names are checked.
-fn result_names(folder: &Path) -> io::Result<BTreeSet<String>> {
+/// Reads the names below `results/` and their hashes from the sandbox's index.
+fn result_names(folder: &Path) -> io::Result<BTreeSet<(String, String)>> {
     let file = match open_regular_file(&folder.join("results_index")) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
@@ -133,18 +128,18 @@ fn result_names(folder: &Path) -> io::Result<BTreeSet<String>> {
     let mut text = Vec::new();
     io::Read::read_to_end(&mut io::Read::take(file, MAX_INDEX_BYTES), &mut text)?;
     let lines = text.split(|&byte| byte == b'\n').filter_map(|line| std::str::from_utf8(line).ok());
-    Ok(lines
-        .filter_map(|line| line.strip_prefix(RESULTS_PREFIX))
-        .filter(|name| is_valid_name(name))
-        .map(str::to_owned)
-        .collect())
+    Ok(lines.filter_map(parse_index_line).collect())
 }
 
-/// True if a name is a relative path without special parts.
-fn is_valid_name(name: &str) -> bool {
-    name.len() <= MAX_NAME_BYTES
-        && !name.chars().any(char::is_control)
-        && name.split('/').all(|part| !part.is_empty() && part != "." && part != "..")
+/// A program may have taken over its jobd, so the hash must name a file in the folder. A name that is no plain relative path
+/// gets backslashes, for which the controller reports the file as missing.
+fn parse_index_line(line: &str) -> Option<(String, String)> {
+    let (hash, name) = line.split_once(' ')?;
+    let is_hash = hash.len() == 32 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_text = name.len() <= MAX_NAME_BYTES && !name.chars().any(char::is_control);
+    let is_plain = name.split('/').all(|part| !matches!(part, "" | "." | ".."));
+    let name = if is_plain { name.to_owned() } else { format!("results/{name}").replace('/', "\\") };
+    (is_hash && is_text).then(|| (name, hash.to_owned()))
 }
 
 /// Opens a regular file. Fails for links, devices and folders.
@@ -162,10 +157,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unsafe_names_are_rejected() {
-        assert!(is_valid_name("a.csv") && is_valid_name("a/b c.txt"));
-        let bad = ["", "/a", "a/", "a//b", "..", "a/../b", ".", "a\tb"];
-        assert!(bad.iter().all(|name| !is_valid_name(name)));
+    fn forged_lines_of_the_index_are_ignored() {
+        let hash = "0".repeat(32);
+        assert_eq!(parse_index_line(&format!("{hash} a/b c")), Some(("a/b c".to_owned(), hash.clone())));
+        let forged =
+            [format!("/../{} a", &hash[4..]), format!("{hash} a\tb"), format!("{hash} {}", "a".repeat(2000))];
+        assert!(forged.iter().all(|line| parse_index_line(line).is_none()));
     }
 
     #[test]

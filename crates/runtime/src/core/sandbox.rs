@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use md5::{Digest as _, Md5};
+
 use crate::host::{InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;
 use crate::opened_files::{self, Use};
@@ -76,16 +78,29 @@ struct OwnModules {
     program: OnceCell<Arc<Program>>,
 }
 
-/// Name, in the instance's folder, of the list of its files under `results/`, one name a line. No file of the
-/// program can have this name: theirs begin with `pfs_`.
+/// Name, in the instance's folder, of the list of its files under `results/`, a hash and a name in each line.
+/// No file of the program can have this name: theirs begin with `pfs_`.
 pub const RESULTS_INDEX: &str = "results_index";
 
 /// A longer name is not that of a result.
-const MAX_RESULT_NAME_BYTES: usize = 255 + "results/".len();
+const MAX_RESULT_NAME_BYTES: usize = 255;
 
-/// Names in the index, each once.
+/// Lines in the index, each once.
 #[derive(Default)]
-struct ResultNames(RefCell<BTreeSet<Vec<u8>>>);
+struct ResultNames(RefCell<BTreeSet<String>>);
+
+/// A name that is too long or no plain text gets a backslash. The controller then tells the user that the file is missing.
+fn result_index_line(path: &[u8]) -> String {
+    let name = path.strip_prefix(b"results/").unwrap_or(path);
+    let shown = match std::str::from_utf8(name) {
+        _ if name.len() > MAX_RESULT_NAME_BYTES => {
+            format!("{}\\...", name[..MAX_RESULT_NAME_BYTES].escape_ascii())
+        }
+        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
+        _ => name.escape_ascii().to_string(),
+    };
+    format!("{} {shown}\n", hex::encode(Md5::digest(path)))
+}
 
 /// Prepares a sandboxed instance; does nothing for the others.
 pub(super) fn install(cx: &Ctx, config: &InstanceConfig) {
@@ -250,15 +265,13 @@ native! {
     /// show, goes to the index that the host reads after the instance has ended.
     fn result(cx, stack) {
         let sandbox = sandbox(cx)?;
-        let name = stack.check_bytes(1)?;
+        let line = result_index_line(stack.check_bytes(1)?);
         let names = cx.extension::<ResultNames>();
         let mut names = names.0.borrow_mut();
-        let plain = name.len() <= MAX_RESULT_NAME_BYTES && !name.iter().any(u8::is_ascii_control);
-        if plain && names.len() < sandbox.max_files as usize && names.insert(name.to_vec()) {
+        if names.len() < sandbox.max_files as usize && names.insert(line.clone()) {
             let path = sandbox.directory.join(RESULTS_INDEX);
             let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-            let line = [name, b"\n"].concat();
-            if let Err(error) = file.and_then(|mut file| std::io::Write::write_all(&mut file, &line)) {
+            if let Err(error) = file.and_then(|mut file| std::io::Write::write_all(&mut file, line.as_bytes())) {
                 tracing::warn!(%error, "a result's name is not kept");
             }
         }
