@@ -2,7 +2,7 @@
 //! of lost splayds move to spare seats.
 //!
 //! Step numbers increase on every splayd. Event `n` of the schedule (from 1) has the number `n *
-//! 1024`. An extra start of an instance that moved gets a number after the last event that was
+//! 1024`. The extra steps of an instance that moved get numbers after the last event that was
 //! sent.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -13,10 +13,11 @@ use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
+use super::wording::counted;
 use super::*;
 
-/// Low bits of a step number that count extra starts.
-const EXTRA_START_BITS: u32 = 10;
+/// Low bits of a step number that count extra steps.
+pub(super) const EXTRA_STEP_BITS: u32 = 10;
 
 /// A message gets no further step beyond this size. A step and each of its live positions take at most the other two.
 const AGENDA_BYTES: usize = 1 << 20;
@@ -36,16 +37,16 @@ pub(super) fn initial_positions(schedule: &ChurnSchedule) -> HashSet<u32> {
     at_once.filter(|event| event.action == NodeAction::Start).map(|event| event.node).collect()
 }
 
-fn step_time(start: Micros, at: Duration) -> Micros {
+pub(super) fn step_time(start: Micros, at: Duration) -> Micros {
     start.saturating_add(at.as_micros() as u64)
 }
 
-fn is_initial_start(event: &ChurnEvent) -> bool {
+pub(super) fn is_initial_start(event: &ChurnEvent) -> bool {
     event.at == Duration::ZERO && event.action == NodeAction::Start
 }
 
 /// Builds the step for an event of the schedule.
-fn agenda_step(
+pub(super) fn agenda_step(
     job: &Job,
     replay: &ChurnProgress,
     start: Micros,
@@ -58,12 +59,12 @@ fn agenda_step(
         NodeAction::Leave => StepAction::Leave,
     };
     let live = if event.action == NodeAction::Start { live_positions(job, replay) } else { Vec::new() };
-    let number = (index as u64 + 1) << EXTRA_START_BITS;
+    let number = (index as u64 + 1) << EXTRA_STEP_BITS;
     AgendaStep { number, at_us: step_time(start, event.at), position: event.node, action, live }
 }
 
 /// Returns the live positions for an instance that starts.
-fn live_positions(job: &Job, replay: &ChurnProgress) -> Vec<u32> {
+pub(super) fn live_positions(job: &Job, replay: &ChurnProgress) -> Vec<u32> {
     let mut up = replay.live_nodes();
     up.retain(|position| !membership::has_ended(job, *position));
     let size = job.spec.submission.list_size as usize;
@@ -109,7 +110,7 @@ impl State {
     }
 
     /// Sends steps in as many messages as they need.
-    fn send_steps(&mut self, id: &str, splayd: &str, mut steps: Vec<AgendaStep>) {
+    pub(super) fn send_steps(&mut self, id: &str, splayd: &str, mut steps: Vec<AgendaStep>) {
         while !steps.is_empty() {
             let mut bytes = 0;
             let has_room = |step: &&AgendaStep| {
@@ -144,22 +145,13 @@ impl State {
             let Some(at) = again.next_at() else { break };
             let first = again.processed();
             for (index, event) in (first..).zip(again.due(at).to_vec()) {
-                if here((index as u64 + 1) << EXTRA_START_BITS, event.node) && !is_initial_start(&event) {
+                if here((index as u64 + 1) << EXTRA_STEP_BITS, event.node) && !is_initial_start(&event) {
                     steps.push(agenda_step(job, &again, start, index, &event));
                 }
             }
         }
-        for extra_start in
-            job.progress.repairs.iter().filter(|extra_start| here(extra_start.number, extra_start.position))
-        {
-            steps.push(AgendaStep {
-                number: extra_start.number,
-                at_us: extra_start.at_us,
-                position: extra_start.position,
-                action: StepAction::Start,
-                live: live_positions(job, replay),
-            });
-        }
+        let extra_steps = job.progress.repairs.iter().filter(|extra| here(extra.number, extra.position));
+        steps.extend(extra_steps.map(|extra| extra.agenda_step(job, replay, start)));
         steps.sort_by_key(|step| step.number);
         self.send_steps(id, splayd, steps);
     }
@@ -254,9 +246,10 @@ impl State {
             .map(|(position, _)| position)
             .collect();
         if empty.is_empty() {
-            return;
+            return self.report_unseated(now, id, 0);
         }
-        let (spares, coming) = self.present_spares(job);
+        self.remove_silent_candidates(now, id);
+        let (spares, coming) = self.present_spares(&self.jobs[id]);
         let mut moved = Vec::new();
         for (position, (number, splayd)) in empty.iter().zip(spares) {
             let job = self.jobs.get_mut(id).expect("it was there above");
@@ -264,7 +257,7 @@ impl State {
             let fresh = host.phase < HostPhase::Listed;
             host.phase = host.phase.max(HostPhase::Listed);
             let (port, after_step) =
-                (host.seats[&number].port, (job.progress.churn_sent as u64) << EXTRA_START_BITS);
+                (host.seats[&number].port, (job.progress.churn_sent as u64) << EXTRA_STEP_BITS);
             *host.seats.get_mut(&number).expect("a spare") =
                 Seat { position: *position, port, after_step, ..Seat::default() };
             job.seat_index[*position as usize - 1] = Some((splayd.clone(), number));
@@ -288,7 +281,10 @@ impl State {
             self.send_start(id, &splayd);
         }
         receivers.iter().for_each(|splayd| self.send_live_nodes(id, splayd));
-        self.start_moved_instances(now, id, &moved);
+        for splayd in &receivers {
+            let positions = moved.iter().filter(|(_, to, _)| to == splayd).map(|(position, ..)| *position);
+            self.resume_moved_instances(now, id, splayd, &positions.collect());
+        }
         let missing = (empty.len() - moved.len()).saturating_sub(coming);
         if missing > 0 && self.jobs[id].progress.state == JobState::Running {
             match self.find_seats(now, id, missing as u32) {
@@ -297,8 +293,35 @@ impl State {
                     let why = format!("it ended {MAX_EARLY_ENDS} times wherever it ran, and {why}");
                     self.stop_job(now, id, JobState::Failed, why);
                 }
-                Err(_) => self.set_timer(now + SPARE_SEARCH_INTERVAL, Timer::Job(id.to_owned())),
+                Err(_) => {
+                    self.report_unseated(now, id, missing);
+                    self.set_timer(now + SPARE_SEARCH_INTERVAL, Timer::Job(id.to_owned()));
+                }
             }
+        }
+    }
+
+    /// Tells the user if more instances than before have no seat, because the schedule goes on without them.
+    fn report_unseated(&mut self, now: Micros, id: &str, count: usize) {
+        let job = self.jobs.get_mut(id).expect("looked up by the caller");
+        if count > std::mem::replace(&mut job.unseated, count) {
+            let text = format!(
+                "no seat for {}: the spares are used up (`--factor`), and no further splayd has room",
+                counted(count as u32, "instance")
+            );
+            self.add_event(now, id, JobEventKind::Note { text });
+        }
+    }
+
+    /// Gives up the splayds that were asked for seats and went offline, such as one that was shutting down.
+    fn remove_silent_candidates(&mut self, now: Micros, id: &str) {
+        let is_offline =
+            |splayd: &str| self.splayds.get(splayd).is_none_or(|known| known.state != SplaydState::Online);
+        let asked = self.jobs[id].active_hosts().filter(|(_, host)| host.phase == HostPhase::Ordered);
+        let silent: Vec<String> =
+            asked.map(|(splayd, _)| splayd.clone()).filter(|splayd| is_offline(splayd)).collect();
+        for splayd in silent {
+            self.remove_host(now, id, &splayd, "it went offline before it gave seats");
         }
     }
 
@@ -306,54 +329,6 @@ impl State {
     fn has_no_splayd_left(&self, id: &str) -> bool {
         let job = &self.jobs[id];
         job.active_hosts().next().is_none() && State::unreliable_splayds(job).next().is_some()
-    }
-
-    /// Starts the moved instances that should be live.
-    fn start_moved_instances(&mut self, now: Micros, id: &str, moved: &[(u32, String, bool)]) {
-        for (position, splayd, _) in moved {
-            let Some(job) = self.jobs.get_mut(id) else { return };
-            let Some(replay) = job.churn.as_ref().filter(|_| job.progress.start_at_us.is_some()) else {
-                continue;
-            };
-            if !replay.is_live(*position) {
-                continue;
-            }
-            let base = (job.progress.churn_sent as u64) << EXTRA_START_BITS;
-            let used =
-                job.progress.repairs.iter().filter(|extra_start| extra_start.number > base).count() as u64;
-            if used + 1 >= 1 << EXTRA_START_BITS {
-                continue;
-            }
-            let extra_start = ExtraStart { number: base + used + 1, at_us: now, position: *position };
-            let step = AgendaStep {
-                number: extra_start.number,
-                at_us: now,
-                position: *position,
-                action: StepAction::Start,
-                live: live_positions(job, replay),
-            };
-            job.progress.repairs.push(extra_start);
-            self.changed.progress.insert(id.to_owned());
-            self.send(splayd, ToSplayd::Agenda(Agenda { job: id.to_owned(), steps: vec![step] }));
-        }
-    }
-
-    /// Counts a step that was executed, and its lateness.
-    pub(super) fn count_executed_step(job: &mut Job, number: u64, start: bool, late: i64) {
-        let Some(replay) = &job.churn else { return };
-        if number & ((1 << EXTRA_START_BITS) - 1) != 0 {
-            if start {
-                job.progress.replacements.add(late);
-            }
-            return;
-        }
-        // A start can first stop the old instance, which is not an event of its own.
-        let index = (number >> EXTRA_START_BITS).checked_sub(1);
-        let event = index.and_then(|index| replay.schedule().events().get(index as usize));
-        if event.is_some_and(|event| (event.action == NodeAction::Start) == start) {
-            job.progress.churn_done += 1;
-            job.progress.lateness.add(late);
-        }
     }
 
     /// Number of spare seats.

@@ -115,9 +115,12 @@ pub struct JobProgress {
     pub churn_done: u64,
     /// Number of instances that moved to another seat.
     pub moved: u64,
-    /// Starts outside the schedule, for instances that moved while they should be live.
+    /// Positions at which a life has failed under churn. Their seats know only the last life.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed_positions: BTreeSet<u32>,
+    /// Steps for instances that have moved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub repairs: Vec<ExtraStart>,
+    pub repairs: Vec<ExtraStep>,
     /// Lateness of the schedule's events.
     pub lateness: DelayHistogram,
     /// Time until moved instances ran again.
@@ -147,7 +150,7 @@ pub struct JobProgress {
     /// Number of result files that could not be stored.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub left_out_results: u64,
-    /// Names of the splayds whose part has not ended regularly.
+    /// The splayd's name for each part of the job that has not ended regularly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interrupted_splayds: Vec<String>,
     /// Time at which its logs and results were removed.
@@ -162,15 +165,18 @@ pub struct JobProgress {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Outcome(#[serde(with = "StoredJobState")] pub JobState, pub String);
 
-/// A start that is not part of the churn schedule.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExtraStart {
+/// A step for an instance that has moved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtraStep {
     /// Number of its step.
     pub number: u64,
-    /// Time at which the instance must start.
+    /// Time of the step.
     pub at_us: Micros,
     /// Position of the instance.
     pub position: u32,
+    /// Index of the schedule's event that was sent to the old seat; `None`: a start, because the instance should be live.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event: Option<usize>,
 }
 
 impl JobProgress {
@@ -193,6 +199,7 @@ impl JobProgress {
             churn_sent: 0,
             churn_done: 0,
             moved: 0,
+            failed_positions: BTreeSet::new(),
             repairs: Vec::new(),
             lateness: DelayHistogram::default(),
             replacements: DelayHistogram::default(),
@@ -361,6 +368,8 @@ pub struct Job {
     pub churn: Option<ChurnProgress>,
     /// Positions whose splayd was lost, with its name, until another splayd hosts them.
     pub displaced: BTreeMap<u32, String>,
+    /// Number of vacant positions for which the last search found no seat.
+    pub unseated: usize,
     /// State of the membership updates.
     pub updates: MembershipUpdates,
     /// Link loads that the splayds report.
@@ -403,6 +412,7 @@ impl Job {
             hosts,
             churn: replay,
             displaced: BTreeMap::new(),
+            unseated: 0,
             updates: MembershipUpdates::default(),
             link_loads: SharedLinkLoads::default(),
             kind: 0,
@@ -503,18 +513,6 @@ impl Job {
     /// Splayds that still take part in the job.
     pub fn active_hosts(&self) -> impl Iterator<Item = (&String, &Host)> {
         self.hosts.iter().filter(|(_, host)| host.phase.holds())
-    }
-
-    /// Splayds whose part of the job has not ended regularly. With churn, the instances of a lost splayd have moved.
-    pub fn interrupted_splayds(&self) -> impl Iterator<Item = &String> {
-        let is_interrupted = |host: &Host| {
-            (host.phase.holds() || host.phase == HostPhase::Lost || host.worker_lost)
-                && host.seats.values().any(|seat| seat.position > 0)
-        };
-        self.hosts
-            .iter()
-            .filter(move |(_, host)| self.progress.start_at_us.is_some() && is_interrupted(host))
-            .map(|(splayd, _)| splayd)
     }
 
     /// Seats that the job holds on all splayds.

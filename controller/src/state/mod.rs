@@ -7,6 +7,7 @@ mod churn;
 mod claims;
 mod deploy;
 mod exclusive;
+mod extra_steps;
 mod finished;
 mod history;
 mod job;
@@ -39,7 +40,7 @@ use std::sync::Arc;
 pub use checked_report::{CheckedReport, MAX_NUMBER};
 pub use churn::expand_schedule;
 pub use finished::FinishedJob;
-pub use job::{ExtraStart, Host, HostPhase, Job, JobProgress, JobSpec, NativeBuild, Outcome, Seat};
+pub use job::{ExtraStep, Host, HostPhase, Job, JobProgress, JobSpec, NativeBuild, Outcome, Seat};
 pub use links::SharedLinkLoads;
 pub use membership::MembershipUpdates;
 pub use owners::removed_owner;
@@ -624,8 +625,8 @@ impl State {
         self.add_event(now, id, JobEventKind::State { state: to, why });
         if to.is_final() {
             self.set_timer(now.saturating_add(self.timing.keep), Timer::Job(id.to_owned()));
-            self.record_interrupted_splayds(id);
             let hosts: Vec<String> = self.jobs[id].hosts.keys().cloned().collect();
+            hosts.iter().for_each(|splayd| self.record_interruption(id, splayd));
             hosts.iter().for_each(|splayd| self.release_host(now, id, splayd));
         }
     }

@@ -77,6 +77,7 @@ impl State {
         let what = if positions.values().any(is_replaced) {
             "its instances are stopped, because they were replaced".to_owned()
         } else {
+            self.withdraw_interruption(id, splayd);
             let instances = self.restore_host(now, id, splayd, &positions);
             format!("the job takes back {}", counted(instances, "instance"))
         };

@@ -166,6 +166,8 @@ impl State {
                 let state = self.jobs.get(&job).map(|job| job.progress.state);
                 if matches!(state, Some(JobState::Deploying | JobState::Loading)) {
                     self.set_timer(now + self.timing.absent, Timer::Job(job));
+                } else if self.jobs.get(&job).is_some_and(|job| !job.displaced.is_empty()) {
+                    self.review_job_soon(now, &job);
                 }
             }
         }

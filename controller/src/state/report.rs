@@ -197,7 +197,7 @@ impl State {
             // The initial starts are events of the schedule too.
             job.progress.churn_done += u64::from(first && job.churn.is_some());
         } else {
-            State::count_executed_step(job, event.step, true, late);
+            State::count_executed_step(job, event.position, event.step, true, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
@@ -220,6 +220,9 @@ impl State {
         seat.ending = Some(event.ending);
         seat.detail.clone_from(&event.detail);
         seat.usage = Some(event.usage);
+        if job.churn.is_some() && matches!(event.ending, Ending::ExitCode | Ending::Error | Ending::Limit) {
+            job.progress.failed_positions.insert(event.position);
+        }
         job.progress.thread_errors = job.progress.thread_errors.saturating_add(event.usage.thread_errors);
         for (kind, counts) in &event.messages {
             let messages = &mut job.progress.messages;
@@ -228,7 +231,7 @@ impl State {
                 *counts;
         }
         if event.step > 0 {
-            State::count_executed_step(job, event.step, false, late);
+            State::count_executed_step(job, event.position, event.step, false, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
@@ -250,6 +253,7 @@ impl State {
             id,
             JobEventKind::Note { text: format!("{}: jobd has ended: {how}", self.splayd_name(splayd)) },
         );
+        self.record_interruption(id, splayd);
         self.end_lost_instances(now, splayd, id);
         self.review_job_soon(now, id);
     }

@@ -84,10 +84,29 @@ impl State {
         self.changed.progress.insert(id.to_owned());
     }
 
-    /// Keeps the names of the splayds whose results an ended job may lack.
-    pub(super) fn record_interrupted_splayds(&mut self, id: &str) {
-        let names = self.jobs[id].interrupted_splayds().map(|splayd| self.splayd_name(splayd)).collect();
-        self.jobs.get_mut(id).expect("it was there above").progress.interrupted_splayds = names;
+    /// Notes that results may be missing, if a splayd still has instances of a job that has started.
+    pub(super) fn record_interruption(&mut self, id: &str, splayd: &str) {
+        let name = self.splayd_name(splayd);
+        let Some(job) = self.jobs.get_mut(id).filter(|job| job.progress.start_at_us.is_some()) else {
+            return;
+        };
+        let host = job.hosts.get(splayd).filter(|host| host.phase.holds());
+        if host.is_some_and(|host| host.seats.values().any(|seat| seat.position > 0)) {
+            job.progress.interrupted_splayds.push(name);
+            self.changed.progress.insert(id.to_owned());
+        }
+    }
+
+    /// Undoes the last [`State::record_interruption`] of a splayd that has kept its instances.
+    pub(super) fn withdraw_interruption(&mut self, id: &str, splayd: &str) {
+        let name = self.splayd_name(splayd);
+        let Some(names) = self.jobs.get_mut(id).map(|job| &mut job.progress.interrupted_splayds) else {
+            return;
+        };
+        if let Some(index) = names.iter().rposition(|other| *other == name) {
+            names.remove(index);
+            self.changed.progress.insert(id.to_owned());
+        }
     }
 
     /// Counts a result file that is not stored.

@@ -263,6 +263,7 @@ impl State {
 
     /// Handles a splayd that cannot continue a job.
     pub(super) fn lose_host(&mut self, now: Micros, id: &str, splayd: &str, why: &str) {
+        self.record_interruption(id, splayd);
         let Some(job) = self.jobs.get_mut(id) else { return };
         let state = job.progress.state;
         if matches!(state, JobState::Deploying | JobState::Loading) {

@@ -242,8 +242,22 @@ impl Simulation {
         self.messages.iter().rev().find_map(live)
     }
 
+    fn notes(&self) -> Vec<&str> {
+        let notes = self.events.iter().filter_map(|event| match event {
+            JobEventKind::Note { text } => Some(text.as_str()),
+            _ => None,
+        });
+        notes.collect()
+    }
+
     fn interrupted_splayds(&self, id: &str) -> Vec<String> {
-        self.state.job_view(&self.state.jobs()[id]).missing_results.unwrap().interrupted_splayds
+        self.state
+            .job_view(&self.state.jobs()[id])
+            .missing_results
+            .unwrap()
+            .interrupted_splayds
+            .into_iter()
+            .collect()
     }
 
     fn used(&self) -> u32 {
@@ -509,4 +523,66 @@ fn under_churn_a_lost_instance_moves_to_a_spare() {
     let job = &sim.state.jobs()["j"];
     let (third, _, seat) = job.seat(1).unwrap();
     assert!(third != other && third != host && seat.state == InstanceState::Running);
+    assert_eq!(sim.interrupted_splayds("j").len(), 2);
+}
+
+/// The planned times, in seconds of the job, of the steps that a splayd has got.
+fn steps_of(sim: &Simulation, splayd: &str) -> Vec<(u64, StepAction)> {
+    let start = sim.state.jobs()["j"].progress.start_at_us.unwrap();
+    let agendas = sim.messages.iter().filter_map(|(receiver, message)| match message {
+        ToSplayd::Agenda(agenda) if receiver == splayd => Some(&agenda.steps),
+        _ => None,
+    });
+    agendas.flatten().map(|step| ((step.at_us - start) / 1_000_000, step.action)).collect()
+}
+
+#[test]
+fn a_moved_instance_gets_the_steps_that_were_sent_ahead() {
+    use StepAction::{Start, Stop};
+    // The instance moves at about 1.5 s, when the steps of the next 5 s have gone to its old seat.
+    for (trace, expected) in [
+        ("0 3 4 5 20 21", &[(1, Start), (3, Stop), (4, Start), (5, Stop), (20, Start), (21, Stop)][..]),
+        ("0 1 4 5 20 21", &[(4, Start), (5, Stop), (20, Start), (21, Stop)]),
+    ] {
+        let mut sim = Simulation::new(2, 1);
+        sim.submit("j", Submission { churn: Some(trace.to_owned()), factor: 2.0, ..ask(1) });
+        sim.sleep(2.5);
+        let old = sim.state.jobs()["j"].seat_index[0].clone().unwrap().0;
+        sim.apply(Input::Revoke(old));
+        let new = sim.state.jobs()["j"].seat_index[0].clone().unwrap().0;
+        sim.sleep(17.0);
+        assert_eq!(steps_of(&sim, &new), expected, "{trace}");
+    }
+}
+
+#[test]
+fn a_splayd_that_shuts_down_is_not_awaited_for_new_seats() {
+    let mut sim = Simulation::new(2, 1);
+    sim.apply(Input::Disconnected("s2".into()));
+    sim.submit("j", Submission { churn: Some("0 50".to_owned()), factor: 1.0, ..ask(1) });
+    sim.sleep(2.0);
+    sim.silent.push("s1".into());
+    sim.report("s1", sim.now, Event::Done(JobReady { job: "j".into() }));
+    sim.sleep(0.5);
+    assert_eq!(sim.state.jobs()["j"].hosts["s1"].phase, HostPhase::Ordered);
+    sim.connect("s2", Vec::new());
+    sim.apply(Input::Disconnected("s1".into()));
+    sim.sleep(1.0);
+    let (splayd, _, seat) = sim.state.jobs()["j"].seat(1).expect("a new seat");
+    assert_eq!((splayd, seat.state), ("s2", InstanceState::Running));
+}
+
+#[test]
+fn the_history_says_once_that_an_instance_has_no_seat() {
+    let mut sim = Simulation::new(2, 1);
+    sim.submit("j", Submission { churn: Some("0 50\n0 50".to_owned()), factor: 1.0, ..ask(2) });
+    sim.sleep(2.0);
+    sim.apply(Input::Revoke("s1".into()));
+    sim.sleep(30.0);
+    let notes = sim.notes();
+    assert_eq!(
+        notes.iter().filter(|text| text.starts_with("no seat for 1 instance:")).count(),
+        1,
+        "{notes:?}"
+    );
 }

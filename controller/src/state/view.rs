@@ -64,6 +64,8 @@ impl State {
         let seats =
             || job.hosts.values().flat_map(|host| host.seats.values()).filter(|seat| seat.position > 0);
         let state = job.progress.state;
+        let failed_lives = &job.progress.failed_positions;
+        let unmarked = || seats().filter(|seat| !failed_lives.contains(&seat.position));
         let finished = |seat: &&Seat| {
             seat.state == InstanceState::Ended
                 && seat.ending == Some(Ending::Finished)
@@ -77,8 +79,8 @@ impl State {
             why: job.progress.why.clone(),
             instances: job.instances(),
             running: seats().filter(|seat| seat.state == InstanceState::Running).count() as u32,
-            finished: seats().filter(finished).count() as u32,
-            failed: seats().filter(|seat| seat.has_failed(state)).count() as u32,
+            finished: unmarked().filter(finished).count() as u32,
+            failed: (failed_lives.len() + unmarked().filter(|seat| seat.has_failed(state)).count()) as u32,
             thread_errors: job.progress.thread_errors,
             submitted_at: seconds(job.spec.submitted_us),
             started_at: job.progress.start_at_us.map(seconds),
@@ -92,6 +94,8 @@ impl State {
     pub fn job_view(&self, job: &Job) -> api::Job {
         let member = |position: u32| {
             let (splayd, _, seat) = job.seat(position)?;
+            let failed_last = seat.has_failed(job.progress.state);
+            let failed_earlier = !failed_last && job.progress.failed_positions.contains(&position);
             Some(api::Instance {
                 position,
                 splayd: splayd.to_owned(),
@@ -102,9 +106,10 @@ impl State {
                 started_at: seat.started_us.map(seconds),
                 ended_at: seat.ended_us.map(seconds),
                 ending: seat.ending,
-                detail: seat.detail.clone(),
+                detail: if failed_earlier { "an earlier life failed: see its log" } else { &seat.detail }
+                    .to_owned(),
                 usage: seat.usage,
-                failed: seat.has_failed(job.progress.state),
+                failed: failed_last || failed_earlier,
             })
         };
         let late =
@@ -135,7 +140,7 @@ impl State {
             missing_results: Some(api::MissingResults {
                 count: if job.progress.removed_us.is_some() { 0 } else { job.progress.left_out_results },
                 files: Vec::new(),
-                interrupted_splayds: job.progress.interrupted_splayds.clone(),
+                interrupted_splayds: job.progress.interrupted_splayds.iter().cloned().collect(),
             }),
             removed_at: job.progress.removed_us.map(seconds),
             queue: self.queue_place(job),

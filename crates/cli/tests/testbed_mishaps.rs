@@ -176,6 +176,7 @@ fn a_splayd_that_has_crashed_is_named_beside_the_results() {
     let script = "\
         id=$(splay submit app.lua -n 2 --factor 1 --detach)\n\
         until [ $(splay logs $id --kind out | wc -l) = 2 ]; do sleep 0.1; done\n\
+        splay results $id --instance 3 > /dev/null\n\
         kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
         until splay job $id | grep -q ' lost '; do sleep 0.1; done\n\
         splay kill $id > /dev/null\n\
@@ -185,7 +186,48 @@ fn a_splayd_that_has_crashed_is_named_beside_the_results() {
         splay results $id -o got --instance $other && echo other $?";
     let outcome = inside(&workspace, 2, script).ended(0);
     assert_eq!(outcome.out, "all 16\nother 0\n", "{outcome:#?}");
-    assert!(outcome.err.contains("splay: splayd-1 failed or fell silent during the job"), "{outcome:#?}");
+    for line in [
+        "splay: --instance: the job's last instance is 2\nsplay: the job has not ended",
+        "splay: splayd-1 failed or fell silent during the job",
+    ] {
+        assert!(outcome.err.contains(line), "{line}: {outcome:#?}");
+    }
+}
+
+#[test]
+fn results_with_unusable_names_are_missing() {
+    let workspace = Workspace::with(
+        r"for _, name in ipairs { 'a\tb', 'line\n.csv', 'caf\233', ('n'):rep(300), '../up', 'good' } do
+          assert(io.open('results/' .. name, 'w')):close() end",
+    );
+    let script = "splay submit app.lua --detach > id; splay logs $(cat id) -f; splay results $(cat id) -o got || echo $?; ls got/1";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    assert_eq!(outcome.out, "16\ngood\n", "{outcome:#?}");
+    for text in [
+        r"`a\tb` is",
+        r"`line\n.csv` is",
+        r"`caf\xe9` is",
+        r"`results\..\up` is",
+        "5 result files are missing",
+    ] {
+        assert!(outcome.err.contains(text), "{text}: {outcome:#?}");
+    }
+}
+
+#[test]
+fn the_last_life_of_an_instance_leaves_its_file_whole() {
+    let workspace = Workspace::with(
+        "local file, mark = io.open('results/out', 'w'), ('%16.0f'):format(require('splay.misc').time() * 1e6)
+         file:write(mark:rep(500000)) file:close() print(mark)",
+    );
+    workspace.write("lives.trace", "0 0.15 0.16 0.3 0.31 3");
+    let script = "\
+        id=$(splay submit app.lua --churn lives.trace --max-memory 100MB --max-disk 100MB --detach)\n\
+        splay logs $id -f --kind out | tail -n 1\n\
+        splay results $id -o got";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    let mark = outcome.out.split_whitespace().last().expect("a line");
+    assert!(workspace.read("got/1/out") == mark.repeat(500_000), "{outcome:#?}");
 }
 
 #[test]

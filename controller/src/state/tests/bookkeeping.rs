@@ -85,7 +85,7 @@ fn a_replacement_is_no_event_of_the_schedule() {
     let mut reporter = reporter();
     let host = reporter.sim.state.jobs()["j"].seat_index[0].clone().unwrap().0;
     reporter.sim.apply(Input::Revoke(host));
-    let repair = reporter.sim.state.jobs()["j"].progress.repairs[0].clone();
+    let repair = reporter.sim.state.jobs()["j"].progress.repairs[0];
     assert_eq!(repair.position, 1);
     reporter.report_at(1, repair.at_us + 70_000, started(1, repair.at_us, repair.number));
     let (job, churn) = reporter.report();
@@ -129,4 +129,18 @@ fn many_steps_of_churn_go_in_several_messages() {
         steps += if let ToSplayd::Agenda(agenda) = message { agenda.steps.len() } else { 0 };
     }
     assert_eq!(steps, 1000);
+}
+
+#[test]
+fn a_later_life_does_not_hide_a_failure() {
+    let mut reporter = reporter();
+    let at = reporter.start + 1_000_000;
+    reporter.report_at(1, at, Event::Ended(ended("j", 1, Ending::ExitCode, 0, 0)));
+    assert_eq!(reporter.report().0.summary.failed, 1);
+    reporter.sim.sleep(25.0);
+    reporter.starts(1, 3, 0);
+    reporter.report_at(1, at + 20_000_000, Event::Ended(ended("j", 1, Ending::Finished, 0, 0)));
+    let job = reporter.report().0;
+    assert_eq!((job.summary.failed, job.summary.finished), (1, 0));
+    assert_eq!(job.members.iter().map(|member| member.failed).collect::<Vec<_>>(), [true, false]);
 }

@@ -19,14 +19,6 @@ impl Simulation {
         (summary.state, summary.running, summary.failed)
     }
 
-    fn notes(&self) -> Vec<&str> {
-        let notes = self.events.iter().filter_map(|event| match event {
-            JobEventKind::Note { text } => Some(text.as_str()),
-            _ => None,
-        });
-        notes.collect()
-    }
-
     /// Reason of the stop that came before the order to forget the job.
     fn dismissal(&self) -> Option<&str> {
         self.messages.windows(2).find_map(|pair| match pair {

@@ -9,14 +9,6 @@ use splay_protocol::session::{
 
 use super::*;
 
-fn notes<'a>(sim: &'a Simulation) -> Vec<&'a str> {
-    let note = |event: &'a JobEventKind| match event {
-        JobEventKind::Note { text } => Some(text.as_str()),
-        _ => None,
-    };
-    sim.events.iter().filter_map(note).collect()
-}
-
 /// A job that runs on `s1`.
 fn running() -> Simulation {
     let mut sim = Simulation::new(1, 2);
@@ -39,7 +31,7 @@ fn missing_reports_are_told_and_the_next_ones_count() {
     sim.sequences.insert("s1".into(), last + 1200);
     sim.report("s1", sim.now, Event::Ended(ended("j", 1, Ending::Finished, 0, 0)));
     assert_eq!(sim.state.splayds()["s1"].sequence, last + 1201);
-    assert!(notes(&sim).iter().any(|note| note.starts_with("name-s1: 1200 reports are missing")));
+    assert!(sim.notes().iter().any(|note| note.starts_with("name-s1: 1200 reports are missing")));
     assert_eq!(sim.state.jobs()["j"].seat(1).unwrap().2.ending, Some(Ending::Finished));
 }
 
@@ -64,7 +56,7 @@ fn a_job_whose_end_is_among_the_missing_reports_ends() {
     let over = HostedJob { job: "j".into(), phase: Phase::Ended, last_step: 0 };
     connect(&mut sim, vec![over], (last + 50, last + 49));
     assert_eq!(sim.job("j"), (JobState::Failed, "2 instances: 2 lost"));
-    assert!(notes(&sim).iter().any(|note| note.contains("49 reports are missing")), "{:?}", notes(&sim));
+    assert!(sim.notes().iter().any(|note| note.contains("49 reports are missing")), "{:?}", sim.notes());
     assert_eq!(sim.used(), 0);
 }
 
@@ -78,7 +70,7 @@ fn a_splayd_from_another_controller_starts_where_it_is() {
     sim.sleep(2.0);
     sim.finish("j");
     assert_eq!(sim.job("j"), (JobState::Ended, "2 instances: 2 finished"));
-    assert!(notes(&sim).is_empty());
+    assert!(sim.notes().is_empty());
 }
 
 #[test]
@@ -101,7 +93,7 @@ fn result_files_without_room_are_left_out_and_told() {
     sim.apply(room(0));
     (0..10).for_each(|n| sim.report("s1", now, part(2, &format!("{n}"), 0, 1, 1)));
     assert_eq!(sim.state.jobs()["j"].progress.left_out_results, 11);
-    let notes = notes(&sim);
+    let notes = sim.notes();
     assert_eq!(
         notes,
         [
@@ -138,7 +130,7 @@ fn a_full_history_keeps_only_changes_of_state() {
     }
     sim.finish("j");
     assert!((500..1000).contains(&sim.events.len()), "{}", sim.events.len());
-    assert!(notes(&sim).last().unwrap().starts_with("the history is full"));
+    assert!(sim.notes().last().unwrap().starts_with("the history is full"));
     assert!(matches!(sim.events.last(), Some(JobEventKind::State { state: JobState::Ended, .. })));
     assert_eq!(sim.state.jobs()["j"].progress.logs.dropped_lines, 2000);
 }
@@ -297,6 +289,6 @@ fn a_job_waits_for_its_results_while_its_splayd_delivers() {
     }
     sim.sleep(31.0);
     assert_eq!(sim.job("j").0, JobState::Ended);
-    assert!(notes(&sim).last().unwrap().ends_with("lines and results may be missing"));
+    assert!(sim.notes().last().unwrap().ends_with("lines and results may be missing"));
     assert_eq!(sim.interrupted_splayds("j"), ["name-s1"]);
 }

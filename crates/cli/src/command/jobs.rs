@@ -400,7 +400,7 @@ fn state_of(member: &Instance) -> String {
         (InstanceState::Running, _) => "running",
         (InstanceState::Ended, None) => "ended",
         (InstanceState::Ended, Some(ending)) => match ending {
-            // Threads of it have died.
+            // Threads of it have died, or an earlier life has failed.
             Ending::Finished if member.failed => "failed",
             Ending::Finished => "finished",
             Ending::ExitCode => "exit status",

@@ -49,7 +49,8 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     }
     let wanted = |position| args.instance.as_ref().is_none_or(|set| set.contains(position));
     missing.lines.retain(|(position, _)| wanted(*position));
-    if args.instance.is_some() {
+    // With churn, an instance may have moved away from such a splayd.
+    if args.instance.is_some() && job.churn.is_none() {
         let members = || job.members.iter().filter(|member| wanted(member.position));
         missing.interrupted_splayds.retain(|name| members().any(|member| member.splayd_name == *name));
     }
@@ -66,6 +67,12 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     }
     if args.output.is_none() || args.target.json {
         args.target.show(&files, |files| list(files, job.removed_at))?;
+    }
+    if args.instance.as_ref().is_some_and(|set| set.last() > job.summary.instances) {
+        print_status(&format!("--instance: the job's last instance is {}", job.summary.instances));
+    }
+    if !job.summary.state.is_final() {
+        print_status("the job has not ended: more files may come");
     }
     if missing.is_empty() {
         return Ok(ExitCode::SUCCESS);

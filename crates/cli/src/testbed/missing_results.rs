@@ -39,7 +39,7 @@ impl Missing {
         missing.unnamed = count.saturating_sub(missing.count());
         missing.uncertain = left_out.is_none() && count > 0;
         missing.interrupted_splayds =
-            left_out.map(|left_out| left_out.interrupted_splayds.clone()).unwrap_or_default();
+            left_out.iter().flat_map(|left_out| &left_out.interrupted_splayds).cloned().collect();
         missing
     }
 

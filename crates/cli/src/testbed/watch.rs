@@ -201,7 +201,11 @@ impl JobWatch {
         self.bar.finish_and_clear();
         let job = fetch_job(&self.client, &self.id)?;
         let listed = fetch_results(&self.client, &self.id)?;
-        let missing = Missing::find(&listed, job.missing_results.as_ref(), &job.history);
+        let mut missing = Missing::find(&listed, job.missing_results.as_ref(), &job.history);
+        // A job with churn outlives its machines, and a program that writes no results has lost none.
+        if job.churn.is_some() && listed.is_empty() {
+            missing.interrupted_splayds.clear();
+        }
         if self.options.json {
             let end = serde_json::json!({ "job": job.summary, "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;

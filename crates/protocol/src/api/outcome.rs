@@ -1,5 +1,7 @@
 //! Events, log lines and results of a job.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -133,7 +135,7 @@ pub struct MissingResults {
     pub files: Vec<MissingResult>,
     /// Names of the splayds that failed or fell silent during the job. They may have had further files.
     #[serde(default)]
-    pub interrupted_splayds: Vec<String>,
+    pub interrupted_splayds: BTreeSet<String>,
 }
 
 /// A result file that the controller has not stored.

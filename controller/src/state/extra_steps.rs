@@ -1,0 +1,116 @@
+//! Continues the churn of instances that have moved. The new seat lacks the steps that were sent ahead to the old one, and a start
+//! if the instance should be live.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splay_model::churn::{ChurnProgress, NodeAction};
+use splay_protocol::api::JobEventKind;
+use splay_protocol::session::{Action as StepAction, AgendaStep};
+
+use super::churn::{EXTRA_STEP_BITS, agenda_step, is_initial_start, live_positions, step_time};
+use super::{ExtraStep, Job, Micros, State};
+
+impl ExtraStep {
+    /// `start` is the start of the job.
+    pub(super) fn agenda_step(&self, job: &Job, replay: &ChurnProgress, start: Micros) -> AgendaStep {
+        let ExtraStep { number, at_us, position, event } = *self;
+        match event {
+            Some(index) => AgendaStep {
+                number,
+                ..agenda_step(job, replay, start, index, &replay.schedule().events()[index])
+            },
+            None => AgendaStep {
+                number,
+                at_us,
+                position,
+                action: StepAction::Start,
+                live: live_positions(job, replay),
+            },
+        }
+    }
+}
+
+/// Returns the steps that these positions lack, without numbers, in the order of their times.
+fn lacking_steps(
+    replay: &ChurnProgress,
+    start: Micros,
+    now: Micros,
+    positions: &BTreeSet<u32>,
+) -> Vec<ExtraStep> {
+    let sent = &replay.schedule().events()[..replay.processed()];
+    let past = sent.partition_point(|event| step_time(start, event.at) <= now);
+    let (mut ahead, mut next_actions) = (Vec::new(), BTreeMap::new());
+    for (index, event) in sent.iter().enumerate().skip(past) {
+        if positions.contains(&event.node) && !is_initial_start(event) {
+            next_actions.entry(event.node).or_insert(event.action);
+            ahead.push(ExtraStep {
+                number: 0,
+                at_us: step_time(start, event.at),
+                position: event.node,
+                event: Some(index),
+            });
+        }
+    }
+    let is_live = |position: &&u32| {
+        next_actions.get(*position).map_or(replay.is_live(**position), |next| *next != NodeAction::Start)
+    };
+    let restart = |&position| ExtraStep { number: 0, at_us: now, position, event: None };
+    positions.iter().filter(is_live).map(restart).chain(ahead).collect()
+}
+
+impl State {
+    /// Sends a splayd the steps of the instances that have just moved to it.
+    pub(super) fn resume_moved_instances(
+        &mut self,
+        now: Micros,
+        id: &str,
+        splayd: &str,
+        positions: &BTreeSet<u32>,
+    ) {
+        let Some(job) = self.jobs.get_mut(id) else { return };
+        job.progress.repairs.retain(|extra| !positions.contains(&extra.position));
+        let (Some(start), Some(replay)) = (job.progress.start_at_us, &job.churn) else { return };
+        let base = (job.progress.churn_sent as u64) << EXTRA_STEP_BITS;
+        let is_here =
+            |extra: &&ExtraStep| job.seat(extra.position).is_some_and(|(owner, ..)| owner == splayd);
+        let last = job.progress.repairs.iter().filter(is_here).map(|extra| extra.number).fold(base, u64::max);
+        let lacking = lacking_steps(replay, start, now, positions);
+        let numbered = lacking.iter().zip(last + 1..base + (1 << EXTRA_STEP_BITS));
+        let extras: Vec<ExtraStep> = numbered.map(|(extra, number)| ExtraStep { number, ..*extra }).collect();
+        let steps = extras.iter().map(|extra| extra.agenda_step(job, replay, start)).collect();
+        let left_out = lacking.len() - extras.len();
+        job.progress.repairs.extend(extras);
+        self.changed.progress.insert(id.to_owned());
+        self.send_steps(id, splayd, steps);
+        if left_out > 0 {
+            let text = format!(
+                "{}: {left_out} steps of instances that have moved there are left out",
+                self.splayd_name(splayd)
+            );
+            self.add_event(now, id, JobEventKind::Note { text });
+        }
+    }
+
+    /// Counts a step that was executed, and its lateness.
+    pub(super) fn count_executed_step(job: &mut Job, position: u32, number: u64, start: bool, late: i64) {
+        let Some(replay) = &job.churn else { return };
+        let is_extra = number & ((1 << EXTRA_STEP_BITS) - 1) != 0;
+        let index = if is_extra {
+            let mut extras = job.progress.repairs.iter().rev();
+            extras
+                .find(|extra| (extra.position, extra.number) == (position, number))
+                .and_then(|extra| extra.event)
+        } else {
+            ((number >> EXTRA_STEP_BITS) as usize).checked_sub(1)
+        };
+        match index.and_then(|index| replay.schedule().events().get(index)) {
+            None if is_extra && start => job.progress.replacements.add(late),
+            // A start can first stop the old instance, which is not an event of its own.
+            Some(event) if (event.action == NodeAction::Start) == start => {
+                job.progress.churn_done += 1;
+                job.progress.lateness.add(late);
+            }
+            _ => {}
+        }
+    }
+}
