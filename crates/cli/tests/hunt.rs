@@ -5,6 +5,7 @@
 
 mod applications;
 mod byzantine;
+mod explanations;
 mod guide;
 mod planted;
 mod subject;

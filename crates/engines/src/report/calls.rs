@@ -21,6 +21,8 @@ pub enum Meaning<'a> {
     Call(Call, Items<'a>),
     /// A call, if it is known, and its results: a bencoded list, or a dictionary if one of them is nil.
     Answer(Option<Call>, &'a [u8]),
+    /// A call, if it is known, and the error that its function has raised.
+    Error(Option<Call>, Value<'a>),
     /// A message of `splay.messages`.
     Message(OneWayMessage<'a>),
     /// A ping or its answer.
@@ -103,15 +105,21 @@ impl Calls {
         let mut fields = Reader::new(block).ok()?;
         let (mut call, mut reply, mut key): (Option<Value<'a>>, Option<Value<'a>>, _) =
             (None, None, Vec::new());
+        let mut error = None;
         while let Ok(Some((name, value))) = fields.next_entry() {
             match name {
                 b"free" if value.as_bool() == Some(true) => return Some(Meaning::Free),
                 b"type" if value.as_bytes() == Some(b"ping") => return Some(Meaning::Ping),
                 b"call" => call = Some(value),
                 b"reply" => reply = Some(value),
+                b"error" => error = Some(value),
                 b"key" | b"n" => key = value.raw().to_vec(),
                 _ => {}
             }
+        }
+        if let Some(error) = error {
+            let call = self.find(&(to, from, key));
+            return (call.is_some() || reply.is_some()).then_some(Meaning::Error(call, error));
         }
         let values = call.or(reply)?.raw();
         if reply.is_some() {
@@ -133,6 +141,11 @@ impl Calls {
             Some(Meaning::Call(call, arguments)) => ("?", false, listed(arguments), Some(call)),
             Some(Meaning::Answer(call, results)) => {
                 ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
+            }
+            Some(Meaning::Error(call, error)) => {
+                let mut text = "error ".to_owned();
+                show_value(error, &mut text);
+                ("?", true, text, call)
             }
             None => {
                 let (function, text) = (first_word(packet.bytes), whole_payload(packet.bytes));
@@ -156,6 +169,13 @@ impl Calls {
         self.recent.insert(key, call.clone());
         call
     }
+}
+
+/// Formats a list of a function and its arguments: `work(7, "x")`.
+pub fn call_text(encoded: &[u8]) -> String {
+    let Ok(mut items) = Items::new(encoded) else { return "ping()".to_owned() };
+    let function = items.next_item().ok().flatten().and_then(|name| name.as_bytes()).unwrap_or(b"?");
+    format!("{}({})", function.escape_ascii(), listed(items))
 }
 
 /// The remaining items, separated by commas.

@@ -103,7 +103,7 @@ pub fn draw(name: &str, found: &FoundViolation, explanation: &Explanation, trace
     let legend = [
         (Symbol::Line(BLUE, 1.5, false), "message"),
         (Symbol::Line(RED, 1.5, true), "lost message"),
-        (Symbol::Dot(INK, INK), "timer or start"),
+        (Symbol::Dot(INK, INK), "timer, start or failed call"),
         (Symbol::Dot(FAULT, FAULT), "fault"),
     ];
     let frame = Frame {

@@ -42,6 +42,10 @@ const TO_OTHER_KEY: u32 = 5;
 const TO_VICTIM: u32 = 2;
 const TO_ORIGIN: u32 = 2;
 
+/// From the violation to a duplicate, and to the nearest message of the rarest kinds that begin only after the first fault.
+const TO_REACTION: u32 = 1;
+const MAX_REACTIONS: usize = 2;
+
 /// The earliest kinds that carry a value are nearer still, because the conflict begins there.
 const FIRST_KINDS: usize = 2;
 const TO_FIRST_ORIGIN: u32 = 1;
@@ -81,6 +85,8 @@ struct Subject {
     tables: BTreeSet<String>,
     keys: BTreeSet<String>,
     values: BTreeSet<String>,
+    /// The events that have changed only other entries of these tables, such as other slots of a log.
+    strangers: BTreeSet<EventId>,
 }
 
 /// The keys in the brackets of a name such as `log[4].votes[2]`.
@@ -102,7 +108,7 @@ fn values_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Subject {
-    fn of(objections: &[Objection]) -> Subject {
+    fn of(trace: &Trace, objections: &[Objection]) -> Subject {
         let mut subject = Subject::default();
         for text in objections.iter().flat_map(|objection| &objection.texts) {
             let (name, values) = text.split_once(" = ").or_else(|| text.split_once('(')).unwrap_or_default();
@@ -110,7 +116,29 @@ impl Subject {
             subject.keys.extend(keys_in(name).map(str::to_owned));
             subject.values.extend(values_in(values).map(str::to_owned));
         }
+        let has_key = |name: &str| keys_in(name).next().map(|key| subject.keys.contains(key));
+        // `executed[4]` was made from `log[4]`, so the log has the same slots.
+        let points = objections.iter().flat_map(|objection| &objection.points);
+        let read = points
+            .flat_map(|point| &trace.event(point.activation as usize).reads)
+            .map(|read| trace.variable(read));
         subject
+            .tables
+            .extend(read.filter(|name| has_key(name) == Some(true)).map(|name| table_in(name).to_owned()));
+        let mut has_own_entry = BTreeMap::<EventId, bool>::new();
+        for write in trace.flow.writes.iter().filter(|_| !subject.keys.is_empty()) {
+            let name = write.variable.as_deref().filter(|name| subject.tables.contains(table_in(name)));
+            if let Some(is_own) = name.and_then(has_key) {
+                *has_own_entry.entry(write.point.activation as usize).or_default() |= is_own;
+            }
+        }
+        subject.strangers =
+            has_own_entry.into_iter().filter(|(_, is_own)| !is_own).map(|(event, _)| event).collect();
+        subject
+    }
+
+    fn is_stranger(&self, item: Item) -> bool {
+        matches!(item, Item::Event(event) if self.strangers.contains(&event))
     }
 
     fn values_of<'a>(&self, message: &'a Message) -> impl Iterator<Item = &'a str> {
@@ -139,7 +167,7 @@ pub fn candidates(
     objections: &[Objection],
     verdict: Option<&Verdict<'_>>,
 ) -> Vec<Candidate> {
-    let subject = &Subject::of(objections);
+    let subject = &Subject::of(trace, objections);
     let mut walk = Walk {
         trace,
         subject,
@@ -176,13 +204,19 @@ pub fn candidates(
             walk.add_causes(distance, item, until);
         }
     }
+    let own_items = |reached: &[(Item, u32)]| -> Vec<Item> {
+        reached.iter().map(|(item, _)| *item).filter(|item| !subject.is_stranger(*item)).collect()
+    };
+    if verdict.is_none() {
+        walk.landmarks.extend(reactions(trace, &own_items(&reached)).map(|event| (event, TO_REACTION)));
+    }
     for &(event, distance) in walk.landmarks.iter().rev() {
         let landmark = Item::Event(event);
         let before =
             reached.iter().position(|(item, _)| *item == landmark).map(|index| reached.remove(index).1);
         reached.insert(0, (landmark, distance.min(before.unwrap_or(distance))));
     }
-    let origins = origins(trace, subject, reached.iter().map(|(item, _)| *item));
+    let origins = origins(trace, subject, own_items(&reached));
     let candidate = |(item, distance): (Item, u32)| {
         let event = if let Item::Event(event) = item { Some(event) } else { None };
         Candidate {
@@ -196,8 +230,7 @@ pub fn candidates(
 }
 
 /// For each value of the violation, the first of these items of each kind that carries it, with its distance.
-fn origins(trace: &Trace, subject: &Subject, items: impl Iterator<Item = Item>) -> BTreeMap<Item, u32> {
-    let mut items: Vec<Item> = items.collect();
+fn origins(trace: &Trace, subject: &Subject, mut items: Vec<Item>) -> BTreeMap<Item, u32> {
     items.sort_by_key(|item| item.at(trace));
     let (mut kinds, mut origins) = (BTreeMap::<&str, BTreeSet<_>>::new(), BTreeMap::new());
     for (item, message) in items.into_iter().filter_map(|item| Some((item, item.message(trace)?))) {
@@ -213,6 +246,25 @@ fn origins(trace: &Trace, subject: &Subject, items: impl Iterator<Item = Item>) 
         }
     }
     origins
+}
+
+/// The first of these items of each kind that was never sent before a fault, such as a view change, and the first duplicate.
+fn reactions(trace: &Trace, items: &[Item]) -> impl Iterator<Item = EventId> + use<> {
+    let faults = trace.faults.iter().filter(|fault| fault.twins.is_empty());
+    let fault = faults.map(|fault| fault.from).min().unwrap_or(Duration::MAX);
+    // By kind: its number of messages; `None`: it is no reaction.
+    let mut counts = BTreeMap::<_, Option<usize>>::new();
+    for message in trace.messages.iter().filter(|message| message.content.is_known) {
+        let count = counts.entry(message.kind()).or_insert(Some(0));
+        *count = count.filter(|_| message.sent > fault).map(|count| count + 1);
+    }
+    let events =
+        items.iter().filter_map(|item| if let Item::Event(event) = *item { Some(event) } else { None });
+    let first_of_kind = |event| Some((counts.remove(&trace.received(event)?.kind())??, event));
+    let mut firsts: Vec<(usize, EventId)> = events.clone().filter_map(first_of_kind).collect();
+    firsts.sort_by_key(|(count, _)| *count);
+    let duplicate = events.into_iter().find(|&event| trace.is_duplicate(event));
+    firsts.into_iter().take(MAX_REACTIONS).map(|(_, event)| event).chain(duplicate)
 }
 
 impl Walk<'_> {
@@ -294,7 +346,8 @@ impl Walk<'_> {
     fn add_causes(&mut self, distance: u32, item: Item, until: u32) {
         let trace = self.trace;
         for sender in item.message(trace).into_iter().flat_map(|message| trace.senders(message)) {
-            self.add_point(distance + TO_SENDER, sender);
+            let is_stranger = self.subject.strangers.contains(&(sender.activation as usize));
+            self.add_point(distance + if is_stranger { TO_OTHER_KEY } else { TO_SENDER }, sender);
             // The timer that has sent the fatal message is a part of the story, even if no one here has read its writes.
             if distance == 0 && trace.is_timer(sender.activation as usize) {
                 let is_before = |point: Point| {
@@ -305,6 +358,9 @@ impl Walk<'_> {
             }
         }
         if let Item::Event(reader) = item {
+            if let Some(failed) = trace.failed_call(reader) {
+                self.add_point(distance + TO_SENDER, failed.call.point);
+            }
             self.add_reads(distance, reader, until);
         }
     }
@@ -347,8 +403,6 @@ impl Walk<'_> {
         let table = table_in(trace.variable(read));
         let is_of_table =
             |other: &Read| table_in(trace.variable(other)) == table && self.has_same_key(other) == Some(true);
-        let is_indexed_alike =
-            || self.subject.tables.contains(table) || trace.event(reader).reads.iter().any(is_of_table);
         let earlier = trace.received(trace.writer(read).activation as usize);
         let is_peer = trace.received(reader).zip(earlier).is_some_and(|(later, earlier)| {
             let is_about_the_same =
@@ -359,10 +413,11 @@ impl Walk<'_> {
         Some(match (self.has_same_key(read), read.kind) {
             // The values that a condition reads are the violation itself.
             (_, kind) if trace.event(reader).trigger == Trigger::Check => u32::from(kind == ReadKind::Table),
+            (Some(false), _) if self.subject.tables.contains(table) => return None,
             _ if is_peer => TO_PEER,
             (Some(true), _) => TO_SAME_KEY,
             _ if is_carrier => TO_CARRIER,
-            (Some(false), _) if is_indexed_alike() => return None,
+            (Some(false), _) if trace.event(reader).reads.iter().any(is_of_table) => return None,
             (Some(false), _) => TO_OTHER_KEY,
             (None, ReadKind::Field) => TO_FIELD,
             (None, ReadKind::Variable | ReadKind::Table) => TO_VARIABLE,

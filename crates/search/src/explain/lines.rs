@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use splay_engines::report::calls::call_text;
 use splay_engines::viewer::explanation::{ExplanationLine, LineKind};
 use splay_plot::svg::shortened;
-use splay_runtime::vm::data_flow::{Trigger, Value, Write};
+use splay_runtime::vm::data_flow::{FailedCall, Trigger, Value, Write};
 use splay_simulator::EPOCH;
 use splay_simulator::causes::PacketNumber;
+use splay_simulator::simulation::position;
 
+use super::group::{Arrival, Group};
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::{FaultPeriod, FoundViolation};
 
@@ -23,10 +26,7 @@ const MAX_CHANGES: usize = 3;
 
 /// Longer messages and values are cut.
 const MAX_MESSAGE_CHARS: usize = 100;
-const MAX_CHANGE_CHARS: usize = 60;
-
-/// Equal messages to one node belong to one round if they arrive within this time. A message that takes longer is late.
-const ROUND: Duration = Duration::from_millis(500);
+pub const MAX_CHANGE_CHARS: usize = 60;
 
 /// A rule that is not longer drops one message, whose line says all.
 const SINGLE_DROP: Duration = Duration::from_micros(2);
@@ -59,12 +59,21 @@ impl Item {
             Item::Lost(packet) => trace.message(packet).sent,
         }
     }
+
+    pub fn order(self, trace: &Trace) -> (Duration, u64, u32) {
+        match self {
+            Item::Event(event) => trace.order(event),
+            Item::Lost(_) => (self.at(trace), u64::MAX, 0),
+        }
+    }
 }
 
 /// For each event, the values that it has set and that others have read.
 #[derive(Debug, Clone)]
 pub struct Changes {
     texts: BTreeMap<EventId, Vec<String>>,
+    /// The events to which the check objects.
+    objected: BTreeSet<EventId>,
     /// A judge collects the states of all nodes with messages that explain nothing. So only changes of state have lines, also
     /// of tables.
     is_of_verdict: bool,
@@ -72,7 +81,7 @@ pub struct Changes {
 
 impl Changes {
     pub fn new(is_of_verdict: bool) -> Changes {
-        Changes { texts: BTreeMap::new(), is_of_verdict }
+        Changes { texts: BTreeMap::new(), objected: BTreeSet::new(), is_of_verdict }
     }
 
     /// Gives an event a line, even without changes.
@@ -80,7 +89,8 @@ impl Changes {
         self.texts.entry(event).or_default();
     }
 
-    pub fn add_texts(&mut self, event: EventId, texts: &[String]) {
+    pub fn add_objection(&mut self, event: EventId, texts: &[String]) {
+        self.objected.insert(event);
         texts.iter().for_each(|text| self.add(event, text));
     }
 
@@ -132,107 +142,6 @@ pub fn message_text(message: &Message) -> String {
     shortened(&message.content.to_string(), MAX_MESSAGE_CHARS)
 }
 
-/// A line, with the messages that share it: those of one broadcast, or those of one round to one node.
-struct Group<'a> {
-    line: ExplanationLine,
-    messages: Vec<&'a Message>,
-    /// The times of its first and its last message. A broadcast has its line at the first. A round has it at the last,
-    /// where the quorum is complete.
-    first: Duration,
-    last: Duration,
-}
-
-impl<'a> Group<'a> {
-    fn new(at: Duration, kind: LineKind, nodes: Vec<u32>, text: String) -> Group<'a> {
-        let line = ExplanationLine { at, kind, nodes, text, changes: Vec::new(), packets: Vec::new() };
-        Group { line, messages: Vec::new(), first: at, last: at }
-    }
-
-    fn of_message(at: Duration, message: &'a Message) -> Group<'a> {
-        let kind = if message.arrives.is_some() { LineKind::Message } else { LineKind::Lost };
-        Group { messages: vec![message], ..Group::new(at, kind, vec![message.to], String::new()) }
-    }
-
-    /// Adds the message of a later group, if it belongs here.
-    fn take(&mut self, later: &Group<'a>, trace: &Trace) -> bool {
-        let (Some(first), &[message]) = (self.messages.first(), &later.messages[..]) else { return false };
-        // Lines cut their texts, also those of a call.
-        let is_equal = self.line.kind == later.line.kind
-            && first.content.text == message.content.text
-            && whole_text(first, trace) == whole_text(message, trace);
-        let is_of_broadcast = |other: &&Message| {
-            (other.from, other.sent) == (message.from, message.sent) && other.to != message.to
-        };
-        let is_of_round = |other: &&Message| other.to == message.to && other.from != message.from;
-        let is_broadcast =
-            self.messages.iter().all(is_of_broadcast) && self.line.changes == later.line.changes;
-        let is_round = self.messages.iter().all(is_of_round) && later.last - self.first <= ROUND;
-        // Even a message's own text is cut, and a judge may have read beyond it.
-        let is_read = |group: &Group<'_>| group.line.changes.iter().any(|change| change.starts_with(READ));
-        if !is_equal
-            || is_read(self) && self.line.changes != later.line.changes
-            || !(is_broadcast || is_round)
-        {
-            return false;
-        }
-        self.messages.push(message);
-        self.last = later.last;
-        if is_broadcast {
-            self.line.nodes.push(message.to);
-            return true;
-        }
-        self.line.at = self.last;
-        if !later.line.changes.is_empty() {
-            // The later values replace the earlier ones. An operation of a history has no variable, and stays.
-            self.line.changes.retain(|change| !change.contains(" = "));
-            self.line.changes.extend(later.line.changes.iter().cloned());
-        }
-        true
-    }
-
-    /// `has_call`: whether a line has this call.
-    fn finish(self, trace: &Trace, has_call: impl Fn(Option<u32>) -> bool) -> ExplanationLine {
-        let Group { mut line, messages, first: began, last } = self;
-        let Some(first) = messages.first() else { return line };
-        let ends = |end: fn(&Message) -> u32| {
-            let nodes: BTreeSet<u32> = messages.iter().map(|message| end(message)).collect();
-            nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
-        };
-        let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
-        let is_late = first.arrives.is_some_and(|arrives| first.is_faulted || began > arrives + ROUND);
-        let fate = match line.kind {
-            LineKind::Lost => " is lost".to_owned(),
-            _ if is_late => format!(", sent at {}", seconds(first.sent)),
-            _ => String::new(),
-        };
-        let until = match seconds(line.at) {
-            at if at != seconds(last) => format!(", the last at {}", seconds(last)),
-            at if at != seconds(began) => format!(", the first at {}", seconds(began)),
-            _ => String::new(),
-        };
-        let text = if has_call(first.content.call) { message_text(first) } else { whole_text(first, trace) };
-        line.text =
-            format!("{} > {}  {text}{fate}{until}", ends(|message| message.from), ends(|message| message.to));
-        line.packets = messages.iter().map(|message| message.packet).collect();
-        line
-    }
-}
-
-/// As [`message_text`], but an answer has the arguments of its call.
-fn whole_text(message: &Message, trace: &Trace) -> String {
-    let Some(call) =
-        message.call.map(|call| trace.message(call)).filter(|call| !call.content.text.is_empty())
-    else {
-        return message_text(message);
-    };
-    let answer = message_text(message);
-    format!(
-        "{}{}",
-        shortened(&call.content.to_string(), MAX_CHANGE_CHARS),
-        answer.strip_prefix(message.kind().0).unwrap_or_default()
-    )
-}
-
 /// The lines in the order of time.
 pub fn lines(
     trace: &Trace,
@@ -241,12 +150,14 @@ pub fn lines(
     changes: &Changes,
 ) -> Vec<ExplanationLine> {
     let mut items = items.to_vec();
-    items.sort_by_key(|item| match *item {
-        Item::Event(event) => trace.order(event),
-        Item::Lost(_) => (item.at(trace), u64::MAX),
-    });
+    items.sort_by_key(|item| item.order(trace));
     let mut single: Vec<Group<'_>> =
         items.into_iter().filter_map(|item| group_of(trace, found, item, changes)).collect();
+    // A vote needs no line of its own beside its round, unless it has had other effects.
+    let earlier = single.iter().flat_map(|group| group.arrivals.iter().rev().skip(1));
+    let is_plain = |item: &Item| matches!(*item, Item::Event(event) if !trace.has_sent(event) && !changes.objected.contains(&event));
+    let votes: BTreeSet<Item> = earlier.map(|arrival| arrival.item).filter(is_plain).collect();
+    single.retain(|group| group.arrivals.last().is_none_or(|last| !votes.contains(&last.item)));
     single.extend(fault_groups(trace, found.at));
     // At one instant, a fault follows the event that it interrupts, and a node starts after its fault.
     single.sort_by_key(|Group { line, .. }| {
@@ -265,12 +176,14 @@ pub fn lines(
             None => groups.push(group),
         }
     }
-    let calls = groups.iter().flat_map(|group| &group.messages).filter(|message| !message.content.is_answer);
+    groups.iter_mut().for_each(|group| group.complete_round(trace));
+    let messages = groups.iter().flat_map(|group| &group.arrivals).map(|arrival| arrival.message);
+    let calls = messages.filter(|message| !message.content.is_answer);
     let calls: BTreeSet<Option<u32>> = calls.map(|message| message.content.call).collect();
     groups.into_iter().map(|group| group.finish(trace, |call| calls.contains(&call))).collect()
 }
 
-/// A timer has a line only if it has changed something, or found the violation.
+/// A timer or a failed call has a line only if it has changed something, or found the violation.
 fn group_of<'a>(
     trace: &'a Trace,
     found: &FoundViolation,
@@ -278,23 +191,33 @@ fn group_of<'a>(
     changes: &Changes,
 ) -> Option<Group<'a>> {
     let at = item.at(trace);
-    let Item::Event(event) = item else { return Some(Group::of_message(at, item.message(trace)?)) };
+    let Item::Event(event) = item else { return Arrival::of(item, trace).map(Group::of_arrival) };
     let (node, texts) = (trace.event(event).instance, changes.texts.get(&event));
     let has_line = |by_itself: bool| texts.is_some() || by_itself && !changes.is_of_verdict;
-    let mut group = match (trace.received(event), trace.event(event).trigger) {
-        (Some(message), _) if has_line(!message.content.is_upkeep()) => Group::of_message(at, message),
+    let mut group = match (Arrival::of(item, trace), trace.event(event).trigger) {
+        (Some(arrival), _) if has_line(!arrival.message.content.is_upkeep()) => Group::of_arrival(arrival),
         (_, Trigger::Start(true)) => {
             Group::new(at, LineKind::Start, vec![node], format!("{node} starts again"))
         }
-        _ if trace.is_timer(event) && has_line(at + SINGLE_DROP > found.at) => {
-            Group::new(at, LineKind::Timer, vec![node], format!("timer of {node}"))
-        }
-        _ => return None,
+        _ if !has_line(at + SINGLE_DROP > found.at) => return None,
+        _ if trace.is_timer(event) => Group::new(at, LineKind::Timer, vec![node], format!("timer of {node}")),
+        _ => Group::new(at, LineKind::Timer, vec![node], failure_text(node, trace.failed_call(event)?)),
     };
     // A start sets all variables of the program.
     let is_all = changes.is_of_verdict && group.line.kind == LineKind::Start;
     group.line.changes = texts.filter(|_| !is_all).cloned().unwrap_or_default();
+    // Without changes, a message may as well be a part of a broadcast.
+    if !group.line.changes.is_empty() {
+        group.complete_round(trace);
+    }
     Some(group)
+}
+
+/// Such as `1 > 3  prepare(4) fails with timeout`.
+fn failure_text(node: u32, FailedCall { call, error, .. }: &FailedCall) -> String {
+    let to = call.to.map_or(0, |to| position(to.ip().to_canonical()));
+    let (to, text) = (if to > 0 { format!(" > {to}") } else { String::new() }, call_text(&call.encoded));
+    format!("{node}{to}  {} fails with {error:?}", shortened(&text, MAX_CHANGE_CHARS))
 }
 
 fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
@@ -311,7 +234,9 @@ fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
     let without_message =
         drops.iter().copied().filter(|fault| !lost.clone().any(|message| message.is_lost_in(fault)));
     let mut groups: Vec<Group<'_>> = others.into_iter().chain(without_message).map(of_fault).collect();
-    groups.extend(lost.map(|message| Group::of_message(message.sent, message)));
+    groups.extend(
+        lost.filter_map(|message| Arrival::of(Item::Lost(message.packet), trace)).map(Group::of_arrival),
+    );
     groups.sort_by_key(|group| group.line.at);
     if groups.len() > MAX_FAULTS {
         let (at, more) = (groups[MAX_FAULTS - 1].line.at, groups.len() - (MAX_FAULTS - 1));

@@ -1,12 +1,15 @@
 //! Explains a violation. `trace.rs` repeats the run and follows its data. `states.rs` finds the changes that a global check
 //! objects to, and `verdict.rs` the answers that a judge objects to. `slice.rs` finds the messages and timers behind them, and
-//! `lines.rs` their words. `difference.rs` compares them with the nearest run that passes, and `diagram.rs` draws them.
+//! `lines.rs` their words. `group.rs` makes one line of a broadcast, or of a round that `rounds.rs` finds. `difference.rs` compares
+//! the lines with the nearest run that passes, and `diagram.rs` draws them.
 
 mod diagram;
 mod difference;
 mod distances;
 mod exposed;
+mod group;
 mod lines;
+mod rounds;
 mod slice;
 mod states;
 mod trace;

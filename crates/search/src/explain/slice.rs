@@ -45,7 +45,10 @@ pub fn select(
     }
     let mut changes = Changes::new(verdict.is_some());
     for Objection { points, texts } in &objections {
-        points.first().into_iter().for_each(|latest| changes.add_texts(latest.activation as usize, texts));
+        points
+            .first()
+            .into_iter()
+            .for_each(|latest| changes.add_objection(latest.activation as usize, texts));
     }
     let mut open = candidates(trace, found, &objections, verdict);
     let (mut chosen, mut shown) = (Vec::new(), Vec::new());

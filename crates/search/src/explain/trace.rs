@@ -1,7 +1,7 @@
 //! Repeats a run in this process, and collects its messages, its steps and the flow of its data.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use splay_engines::sim::options;
 use splay_model::script::Script;
 use splay_runtime::driver::{Cause, Step};
 use splay_runtime::program::Program;
-use splay_runtime::vm::data_flow::{self, Activation, DataFlow, Point, Read, Trigger, Violation};
+use splay_runtime::vm::data_flow::{self, Activation, DataFlow, FailedCall, Point, Read, Trigger, Violation};
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::hash;
@@ -74,6 +74,8 @@ struct TracedStep {
     at: Duration,
     is_timer: bool,
     message: Option<PacketNumber>,
+    /// An earlier step has received the same packet.
+    is_duplicate: bool,
 }
 
 /// Everything that happened in a run. Times count from its start.
@@ -87,6 +89,12 @@ pub struct Trace {
     pub flow: DataFlow,
     steps: HashMap<Cause, TracedStep>,
     events: HashMap<(u32, Cause), EventId>,
+    /// The events that begin where a call has failed, by the step that they continue.
+    failures: HashMap<(u32, Cause), Vec<EventId>>,
+    /// The packets that were received more than once.
+    pub duplicated: HashSet<PacketNumber>,
+    /// The steps that have sent a message.
+    sending_steps: HashSet<Cause>,
 }
 
 /// Observes the network for a trace.
@@ -99,6 +107,7 @@ struct Tracing {
     payloads: HashMap<(u32, u32, u128), PacketNumber>,
     /// By number of a call: its first packet, and the first step that received it.
     call_steps: HashMap<u32, (PacketNumber, Option<Cause>)>,
+    received: HashSet<PacketNumber>,
 }
 
 /// Steps have times of this precision.
@@ -166,6 +175,7 @@ impl Tracing {
         let first = first.filter(|first| *first != found.number).map(|first| self.trace.message(first));
         let (origin, instruction) =
             first.map_or((found.step, data_flow::instructions()), |first| (first.origin, first.instruction));
+        self.trace.sending_steps.extend(origin);
         self.trace.messages.push(Message {
             packet: found.number,
             from: packet.from,
@@ -197,7 +207,10 @@ impl Tracing {
             receipt.get_or_insert(step.cause);
         }
         let is_timer = step.step == Step::Timer;
-        self.trace.steps.insert(step.cause, TracedStep { node: step.node, at: step.at, is_timer, message });
+        let is_duplicate = message.is_some_and(|packet| !self.received.insert(packet));
+        self.trace.duplicated.extend(message.filter(|_| is_duplicate));
+        let traced = TracedStep { node: step.node, at: step.at, is_timer, message, is_duplicate };
+        self.trace.steps.insert(step.cause, traced);
     }
 }
 
@@ -209,22 +222,17 @@ impl Trace {
         for (id, activation) in flow.activations.iter_mut().enumerate() {
             since_start(&mut activation.at);
             activation.continued.iter_mut().for_each(since_start);
-            if let Trigger::Step(cause) = activation.trigger {
-                self.events.insert((activation.instance, cause), id);
+            let Trigger::Step(cause) = activation.trigger else { continue };
+            match activation.failed_call {
+                Some(_) => self.failures.entry((activation.instance, cause)).or_default().push(id),
+                None => _ = self.events.insert((activation.instance, cause), id),
             }
         }
         let mut steps: Vec<_> = self.steps.iter().collect();
         steps.sort_by_key(|(cause, _)| **cause);
         for (&cause, &TracedStep { node, at, .. }) in steps {
             self.events.entry((node, cause)).or_insert_with(|| {
-                let trigger = Trigger::Step(cause);
-                flow.activations.push(Activation {
-                    instance: node,
-                    at,
-                    continued: Vec::new(),
-                    trigger,
-                    reads: Vec::new(),
-                });
+                flow.activations.push(Activation::new(node, at, Trigger::Step(cause)));
                 flow.activations.len() - 1
             });
         }
@@ -240,7 +248,10 @@ impl Trace {
     }
 
     fn step(&self, id: EventId) -> Option<&TracedStep> {
-        let Activation { instance, trigger: Trigger::Step(cause), .. } = self.event(id) else { return None };
+        let Activation { instance, trigger: Trigger::Step(cause), failed_call: None, .. } = self.event(id)
+        else {
+            return None;
+        };
         self.steps.get(cause).filter(|step| step.node == *instance)
     }
 
@@ -268,18 +279,42 @@ impl Trace {
         self.step(id).is_some_and(|step| step.is_timer)
     }
 
+    /// Whether the event is a further receipt of a packet.
+    pub fn is_duplicate(&self, id: EventId) -> bool {
+        self.step(id).is_some_and(|step| step.is_duplicate)
+    }
+
+    pub fn has_sent(&self, id: EventId) -> bool {
+        matches!(self.event(id).trigger, Trigger::Step(cause) if self.sending_steps.contains(&cause))
+    }
+
+    pub fn failed_call(&self, id: EventId) -> Option<&FailedCall> {
+        self.event(id).failed_call.as_ref()
+    }
+
     /// The points of its sender from which a message follows.
     pub fn senders(&self, message: &Message) -> impl Iterator<Item = Point> {
         let steps = [message.origin, message.call_receipt].into_iter().flatten();
-        let events = steps.filter_map(|cause| self.events.get(&(message.from, cause)));
+        let events = steps.filter_map(|cause| {
+            let is_earlier = |id: &&EventId| {
+                self.failed_call(**id).is_some_and(|failed| failed.instruction < message.instruction)
+            };
+            let step = (message.from, cause);
+            self.failures
+                .get(&step)
+                .and_then(|failures| failures.iter().rfind(is_earlier))
+                .or(self.events.get(&step))
+        });
         events.map(|&event| Point { activation: event as u32, instruction: message.instruction })
     }
 
-    /// The last timers, receipts and starts of a node up to a time, the latest first. They share one microsecond.
+    /// The last timers, receipts, starts and failed calls of a node up to a time, the latest first. They share one microsecond.
     pub fn last_events(&self, node: u32, until: Duration) -> Vec<EventId> {
         let is_candidate = |id: &EventId| {
             let event = self.event(*id);
-            let is_real = matches!(event.trigger, Trigger::Start(_)) || self.step(*id).is_some();
+            let is_real = matches!(event.trigger, Trigger::Start(_))
+                || self.step(*id).is_some()
+                || event.failed_call.is_some();
             event.instance == node && event.at <= until && is_real
         };
         let mut events: Vec<EventId> = (0..self.flow.activations.len()).filter(is_candidate).collect();
@@ -301,8 +336,9 @@ impl Trace {
     }
 
     /// Sorts events as they happened.
-    pub fn order(&self, id: EventId) -> (Duration, Cause) {
+    pub fn order(&self, id: EventId) -> (Duration, Cause, u32) {
         let event = self.event(id);
-        (event.at, if let Trigger::Step(cause) = event.trigger { cause } else { 0 })
+        let cause = if let Trigger::Step(cause) = event.trigger { cause } else { 0 };
+        (event.at, cause, event.failed_call.as_ref().map_or(0, |failed| failed.instruction))
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splay_engines::report::calls::{Calls, Meaning, first_word};
+use splay_engines::report::calls::{Call, Calls, Meaning, first_word};
 use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
 use splay_runtime::codec::benc::{Items, Reader};
@@ -179,16 +179,16 @@ impl Injector {
 
     /// Names a message. For an answer, also returns whether it grants something, such as a vote, a lock or a lease.
     fn message(&mut self, from: u32, to: u32, bytes: &[u8]) -> Option<(String, Option<bool>)> {
+        let answer = |call: Option<Call>| {
+            call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function))
+        };
         Some(match self.calls.read(from, to, bytes) {
             Some(Meaning::Free) => return None,
             Some(Meaning::Message(message)) => (format!("`{}`", message.kind), None),
             Some(Meaning::Ping) => ("a ping".to_owned(), None),
             Some(Meaning::Call(call, _)) => (format!("`{}`", call.function), None),
-            Some(Meaning::Answer(call, results)) => {
-                let name =
-                    call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function));
-                (name, Some(grants(results)))
-            }
+            Some(Meaning::Answer(call, results)) => (answer(call), Some(grants(results))),
+            Some(Meaning::Error(call, _)) => (answer(call), Some(false)),
             None => (format!("`{}`", first_word(bytes)), None),
         })
     }

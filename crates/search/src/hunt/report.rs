@@ -240,9 +240,6 @@ impl<'a> HuntReport<'a> {
         print_status(&done);
         print_status(&format!("violated: {name}: {message}"));
         after.moments.iter().for_each(|moment| print_status(moment));
-        if let ([], [.., moment]) = (&after.moments[..], &before.moments[..]) {
-            print_status(&format!("last targeted fault of run {}: {moment}", violation.run));
-        }
         violation.explanation.iter().for_each(explain::print);
         let sizes = format!(
             "{} to {} instances, {} to {} fault events, {} s to {} s",

@@ -187,7 +187,8 @@ impl<C: Carrier> Pending<C> {
         self.outgoing.retransmit_at.min(self.outgoing.deadline)
     }
 
-    fn fail(&self, stack: Stack, error: &str) -> i32 {
+    fn fail(&self, cx: &Ctx, stack: Stack, error: &str) -> i32 {
+        cx.trace_failed_call(self.thread, error);
         if self.span.is_some() {
             self.failed.replace(Some(error.to_owned()));
         }
@@ -205,14 +206,18 @@ impl<C: Carrier> Request for Pending<C> {
                 }
                 None
             }
-            Err(error) => Some(self.fail(stack, &error)),
+            Err(error) => Some(self.fail(cx, stack, &error)),
         }
     }
 
     fn expired(&mut self, cx: &Ctx, stack: Stack) -> DeadlineResult {
         if cx.now() >= self.outgoing.deadline {
             let queued = matches!(self.stage, Stage::Queued);
-            return DeadlineResult::Over(self.fail(stack, if queued { "local timeout" } else { "timeout" }));
+            return DeadlineResult::Over(self.fail(
+                cx,
+                stack,
+                if queued { "local timeout" } else { "timeout" },
+            ));
         }
         self.carrier.retransmit(cx, &mut self.outgoing);
         DeadlineResult::Until(self.next_deadline())
@@ -355,14 +360,16 @@ pub fn make<C: Carrier>(carrier: Rc<C>, cx: &Ctx, stack: Stack, style: Style) ->
             Stage::Resolving(name, port)
         }
     };
-    let span = spans::made(cx, outgoing.to, || {
+    let encode = || {
         let mut encoded = Vec::new();
         if let Some(call) = call {
             // It has been encoded before, so it can be.
             let _ = encode_call(stack, call, &mut encoded);
         }
         encoded
-    });
+    };
+    cx.trace_call(thread, outgoing.to, encode);
+    let span = spans::made(cx, outgoing.to, encode);
     let failed = RefCell::default();
     let mut pending = Pending { carrier, stage, outgoing, answer, thread, span, failed };
     match pending.advance(cx) {
@@ -371,7 +378,7 @@ pub fn make<C: Carrier>(carrier: Rc<C>, cx: &Ctx, stack: Stack, style: Style) ->
             cx.suspend(Box::new(pending), Some(deadline))
         }
         Err(error) => {
-            let results = pending.fail(stack, &error);
+            let results = pending.fail(cx, stack, &error);
             pending.release(cx, thread);
             Ok(Return::Values(results))
         }

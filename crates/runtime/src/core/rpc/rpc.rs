@@ -62,7 +62,10 @@ impl Caller {
     }
 
     fn fail(&self, cx: &Ctx, error: &str) {
-        cx.complete(self.thread, |stack| failure(stack, self.style, error));
+        cx.complete(self.thread, |stack| {
+            cx.trace_failed_call(self.thread, error);
+            failure(stack, self.style, error)
+        });
     }
 
     fn answered(&self, cx: &Ctx, reply: &[u8]) {

@@ -188,7 +188,11 @@ impl Urpc {
         });
         lost.sort_unstable_by_key(|call| call.0);
         for (_, thread, style) in lost {
-            cx.complete(thread, |stack| failure(stack, style, "connection refused"));
+            let error = "connection refused";
+            cx.complete(thread, |stack| {
+                cx.trace_failed_call(thread, error);
+                failure(stack, style, error)
+            });
         }
     }
 

@@ -8,8 +8,9 @@ use std::sync::LazyLock;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{DataFlow, Point, Read, ReadKind, ResultRead, Trigger, Value, Write};
+use super::{Call, DataFlow, FailedCall, Point, Read, ReadKind, ResultRead, Trigger, Value, Write};
 use crate::driver::Cause;
+use crate::scheduler::threads::ThreadId;
 use crate::vm::instance::open_heap;
 use crate::vm::layout::{Access, Frame, Function, Slot, Table, Upvalue};
 use crate::vm::libraries::is_library;
@@ -84,6 +85,10 @@ pub(super) struct Memory {
     pub check: Option<u32>,
     /// The last instruction of the program's code.
     pub last: Option<Point>,
+    /// The last remote call of each thread.
+    pub calls: FxHashMap<ThreadId, Call>,
+    /// The next instruction begins an activation for it.
+    pub failed_call: Option<FailedCall>,
     /// The first start of an instance explains nothing: it sets constants and initial values.
     ignored: Option<u32>,
     last_instruction: usize,

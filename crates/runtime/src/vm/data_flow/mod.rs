@@ -5,6 +5,7 @@
 mod memory;
 
 use std::cell::RefCell;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicPtr, Ordering};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use super::layout::Frame;
 use super::stack::State;
 use crate::driver::Cause;
 use crate::host::InstanceNumber;
+use crate::scheduler::threads::ThreadId;
 use memory::{Code, Memory};
 
 unsafe extern "C" {
@@ -51,9 +53,33 @@ pub struct Activation {
     pub trigger: Trigger,
     /// The writes of other activations that it has read, in the order of reading.
     pub reads: Vec<Read>,
+    /// It begins where this call has ended without an answer. The trigger is then that of the code before.
+    pub failed_call: Option<FailedCall>,
+}
+
+/// A remote call.
+#[derive(Debug, Clone)]
+pub struct Call {
+    /// The point at which the program has made it.
+    pub point: Point,
+    pub to: Option<SocketAddr>,
+    /// The function and its arguments, as a list in bencode; empty: a ping.
+    pub encoded: Vec<u8>,
+}
+
+#[derive(Debug, Clone)]
+pub struct FailedCall {
+    pub call: Call,
+    pub error: String,
+    /// See [`instructions`].
+    pub instruction: u32,
 }
 
 impl Activation {
+    pub fn new(instance: InstanceNumber, at: Duration, trigger: Trigger) -> Activation {
+        Activation { instance, at, continued: Vec::new(), trigger, reads: Vec::new(), failed_call: None }
+    }
+
     fn continue_at(&mut self, now: Duration) {
         if now > *self.continued.last().unwrap_or(&self.at) {
             self.continued.push(now);
@@ -215,6 +241,37 @@ impl Ctx {
         });
     }
 
+    /// Called when a thread makes a remote call, whose encoded form `encode` gives.
+    #[inline]
+    pub(crate) fn trace_call(
+        &self,
+        thread: ThreadId,
+        to: Option<SocketAddr>,
+        encode: impl FnOnce() -> Vec<u8>,
+    ) {
+        if self.follows_steps.get() && TRACER.with_borrow(Option::is_some) {
+            let encoded = encode();
+            with_tracer(|tracer| {
+                if let Some(memory) = tracer.memories.get_mut(&self.number)
+                    && let Some(point) = memory.last
+                {
+                    memory.calls.insert(thread, Call { point, to, encoded });
+                }
+            });
+        }
+    }
+
+    /// Called before a thread goes on whose call has got no answer.
+    pub(crate) fn trace_failed_call(&self, thread: ThreadId, error: &str) {
+        with_tracer(|tracer| {
+            if let Some(memory) = tracer.memories.get_mut(&self.number) {
+                let failed =
+                    |call| FailedCall { call, error: error.to_owned(), instruction: tracer.instructions };
+                memory.failed_call = memory.calls.remove(&thread).map(failed);
+            }
+        });
+    }
+
     /// Called when an operation of a history begins or ends.
     pub(crate) fn trace_operation(&self) {
         with_tracer(|tracer| {
@@ -234,14 +291,7 @@ impl Ctx {
 
 impl DataFlow {
     fn begin(&mut self, cx: &Ctx, trigger: Trigger) -> u32 {
-        let at = cx.driver().wall();
-        self.activations.push(Activation {
-            instance: cx.number,
-            at,
-            continued: Vec::new(),
-            trigger,
-            reads: Vec::new(),
-        });
+        self.activations.push(Activation::new(cx.number, cx.driver().wall(), trigger));
         self.activations.len() as u32 - 1
     }
 
@@ -277,6 +327,11 @@ impl Tracer {
         let activation = match (is_in_thread, code) {
             (true, _) => {
                 let cause = cx.driver().cause().map_or(0, |cause| *cause);
+                if let Some(failed_call) = memory.failed_call.take() {
+                    let id = self.flow.begin(cx, Trigger::Step(cause));
+                    self.flow.activations[id as usize].failed_call = Some(failed_call);
+                    memory.steps.insert(cause, id);
+                }
                 let id =
                     *memory.steps.entry(cause).or_insert_with(|| self.flow.begin(cx, Trigger::Step(cause)));
                 if cx.totals.spends.get() {

@@ -1,0 +1,125 @@
+//! Tests the lines of explanations, with programs and faults whose course is known.
+
+use serde_json::Value;
+
+use crate::support::{Outcome, Workspace};
+
+/// The lines without their times, for four nodes that are 20 ms apart.
+fn explain(program: &str, faults: &str, arguments: &[&str]) -> Vec<String> {
+    let workspace = Workspace::with(program);
+    workspace.write("given.faults", faults);
+    let mut words = vec!["hunt", "app.lua", "--json", "-n4", "--for=5s", "--latency=20ms"];
+    words.extend((!faults.is_empty()).then_some("--faults=given.faults"));
+    let outcome = Outcome::of(workspace.splay(&[&words[..], &["--"], arguments].concat())).ended(1);
+    let report: Value = serde_json::from_str(&outcome.out).unwrap();
+    let lines = report["violation"]["messages"].as_array().unwrap().iter();
+    lines.map(|line| line.as_str().unwrap().split_once(" s  ").unwrap().1.to_owned()).collect()
+}
+
+#[track_caller]
+fn assert_has(lines: &[String], start: &str, end: &str) {
+    assert!(
+        lines.iter().any(|line| line.starts_with(start) && line.ends_with(end)),
+        "{start} {end}: {lines:#?}"
+    );
+}
+
+/// Node 1 asks node 2 and then node 3, and must get both answers.
+const CALLS: &str = r#"
+require "splay.base"
+local rpc, check = require("splay." .. arg[1]), require "splay.check"
+local missing
+function ask(number) if arg[2] and job.position == 3 then error("full", 0) end return number end
+check.expose(function() return { missing = missing } end)
+check.global("all answer", function(nodes) return not (nodes[1].state or {}).missing end)
+events.run(function()
+  rpc.server(job.me)
+  if job.position > 1 or job.total < 3 then return end
+  events.sleep(1)
+  for node = 2, 3 do
+    if not rpc.acall(job.nodes[node], { "ask", 7 }, 1) then missing = node end
+  end
+end)"#;
+
+#[test]
+fn a_call_that_fails_has_a_line_of_its_own() {
+    for transport in ["rpc", "urpc", "rpcq"] {
+        let lines = explain(CALLS, "at 0.5s pause {3}", &[transport]);
+        assert_has(&lines, r#"1 > 3  ask(7) fails with "timeout""#, ": missing = 3");
+        let lines = explain(CALLS, "", &[transport, "raise"]);
+        assert_has(&lines, "3 > 1  ask", r#" -> error "full": missing = 3"#);
+    }
+    // No message or timer comes between the answer of node 2 and the refusal.
+    let lines = explain(CALLS, "at 0.5s refuse connections from {1} to {3}", &["rpc"]);
+    assert_has(&lines, r#"1 > 3  ask(7) fails with "connection refused""#, ": missing = 3");
+}
+
+/// Node 1 counts any three votes of a slot, and applies the slots in order. Node 4 votes in slot 1 last, and has another opinion of slot 2.
+const VOTES: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local slots, applied = { { votes = {} }, { votes = {} } }, {}
+function messages.on.vote(_, slot, value)
+  table.insert(slots[slot].votes, value)
+  if misc.size(slots[slot].votes) == 3 then slots[slot].value = value end
+  while (slots[#applied + 1] or {}).value do applied[#applied + 1] = slots[#applied + 1].value end
+end
+check.expose(function() return { applied = applied } end)
+check.global("not applied", function(nodes) return not (nodes[1].state and nodes[1].state.applied[tonumber(arg[1])]) end)
+events.run(function()
+  if job.position == 1 then return end
+  local function vote(at, slot, value)
+    events.thread(function() events.sleep(at) messages.send(job.nodes[1], "vote", slot, value) end)
+  end
+  vote(({ 0, 1, 1.7, 3 })[job.position], 1, "first")
+  vote(2 + job.position / 10, 2, job.position == 2 and "other" or "second")
+end)"#;
+
+#[test]
+fn a_round_has_all_its_votes_and_no_other_slot() {
+    let lines = explain(VOTES, "", &["2"]);
+    assert_has(
+        &lines,
+        r#"3, 4 > 1  vote(2, "second")"#,
+        r#"beside others from 2: slots[2].value = "second""#,
+    );
+    // The vote that releases slot 2 is the only one of slot 1 with a line.
+    let of_first: Vec<String> = lines.iter().filter(|line| line.contains("vote(1")).cloned().collect();
+    assert_has(&of_first, r#"2, 3, 4 > 1  vote(1, "first")"#, r#"applied[2] = "second""#);
+    assert_eq!(of_first.len(), 1, "{lines:#?}");
+}
+
+#[test]
+fn a_vote_that_counts_twice_is_marked() {
+    let lines = explain(VOTES, "from 0.9s to 1.1s duplicate 100% from {2} to {1}", &["1"]);
+    assert_has(&lines, r#"2 (2 copies), 3 > 1  vote(1, "first")"#, r#"applied[1] = "first""#);
+}
+
+/// Node 1 sends a token on nine hops. If it has not done so twice, node 2 asks node 3 to, whose token breaks the check.
+const TAKEOVER: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local tokens, foreign = 0, nil
+local function pass(hops, origin) messages.send(job.nodes[hops % 2 + 2], "pass", hops, origin) end
+function messages.on.pass(_, hops, origin)
+  if hops > 1 then return pass(hops - 1, origin) end
+  if origin ~= 1 then foreign = true end
+end
+function messages.on.alive() tokens = tokens + 1 end
+function messages.on.suspect() pass(9, 3) end
+check.expose(function() return { foreign = foreign } end)
+check.global("one origin", function(nodes) return not (nodes[3] and nodes[3].state and nodes[3].state.foreign) end)
+events.run(function()
+  if job.total < 3 then return end
+  for _ = 1, 2 do
+    events.sleep(1)
+    if job.position == 1 then pass(9, 1) messages.send(job.nodes[2], "alive") end
+  end
+  events.sleep(1)
+  if job.position == 2 and tokens < 2 then messages.send(job.nodes[3], "suspect") end
+end)"#;
+
+#[test]
+fn a_reaction_to_a_fault_has_a_line_however_far_it_is() {
+    assert_has(&explain(TAKEOVER, "at 1.5s pause {1}", &[]), "2 > 3  suspect()", "");
+}
