@@ -18,6 +18,9 @@ const AROUND_EVENT = { before: 1.5, after: 5.5 };
 /** A run with more of its time around events has no quiet time worth folding. */
 const MAX_UNFOLDED_FRACTION = 0.4;
 
+/** Beside an explanation, the folds have at most this fraction of its width. */
+const FOLDS_OF_EXPLANATION = 0.2;
+
 /** The first width of the diagram's window, in typical messages. */
 const WINDOW_UNITS = { labelled: 34, named: 60, counted: 90 };
 
@@ -86,7 +89,7 @@ export class App {
       const lines = this.explanationLines;
       const sent = lines.flatMap((line) => line.messages.map((index) => messages[index].sent));
       const times = [...sent, ...[...lines, ...data.violations].map((event) => event.at)];
-      return new TimeAxis(end, latency, times.map(around(1, 1)));
+      return new TimeAxis(end, latency, times.map(around(1, 1))).narrowFolds(FOLDS_OF_EXPLANATION);
     }
     // A start has sentences even if nothing happens there.
     const first = this.run.messages.find((message) => !message.isQuiet)?.sent ?? end;

@@ -51,6 +51,22 @@ export class TimeAxis {
     this.width += width;
   }
 
+  /**
+   * Narrows the folds, so that together they have at most this fraction of the width of the other time.
+   * @param {number} fraction
+   */
+  narrowFolds(fraction) {
+    const folded = this.pieces.reduce((sum, piece) => sum + (piece.isFolded ? piece.width : 0), 0);
+    const factor = Math.min(1, (fraction * (this.width - folded)) / folded) || 1;
+    this.width = 0;
+    for (const piece of this.pieces) {
+      if (piece.isFolded) piece.width *= factor;
+      piece.position = this.width;
+      this.width += piece.width;
+    }
+    return this;
+  }
+
   get hasFolds() {
     return this.pieces.some((piece) => piece.isFolded);
   }

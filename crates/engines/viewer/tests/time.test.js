@@ -28,6 +28,13 @@ test("only quiet time is folded, and positions lead back to their times", () => 
     assert.ok(Math.abs(axis.time(axis.position(time)) - time) < 1e-6);
 });
 
+test("narrowed folds leave the other time its width", () => {
+  const axis = folded().narrowFolds(0.2);
+  assert.ok(Math.abs(axis.width - 1.2 * 23) < 1e-9);
+  assert.ok(Math.abs(axis.position(5_200) - axis.position(5_000) - 20) < 1e-9);
+  assert.equal(new TimeAxis(100, 10, null).narrowFolds(0.2).width, 10);
+});
+
 test("playing waits at each event, keeps the time in the window, and ends with the run", () => {
   const player = new Player(folded(), 10, [{ at: 5_050, text: "A crash." }]);
   const times = [];
