@@ -188,9 +188,10 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                         let splayd = welcome.splayd.clone();
                         data.set_controller(&JoinedController { url, fingerprint, splayd })?;
                     }
+                    shared.pace_results(ending.is_none());
                     host.session_opened(*welcome);
                 }
-                SessionEvent::Closed => {}
+                SessionEvent::Closed => shared.pace_results(false),
                 SessionEvent::Order(order) => host.handle_order(*order),
             },
             _ = ticks.tick() => host.tick(),
@@ -205,6 +206,7 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                 }
                 tracing::info!("signal received: splayd stops its jobs and ends");
                 host.stop_all();
+                shared.pace_results(false);
                 ending = Some(Instant::now());
             }
         }

@@ -73,6 +73,12 @@ impl SharedState {
         self.spool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// See [`Spool::pace_results`].
+    pub fn pace_results(&self, is_paced: bool) {
+        self.spool().pace_results(is_paced);
+        self.acknowledged.notify_waiters();
+    }
+
     /// Address of the controller in the last session.
     pub fn controller(&self) -> Option<SocketAddr> {
         *self.controller.lock().unwrap_or_else(PoisonError::into_inner)

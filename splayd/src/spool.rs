@@ -14,6 +14,7 @@
 //! is used up. The session sends them from there.
 
 mod reserve;
+mod result_window;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use reserve::Reserve;
+use result_window::ResultWindow;
 use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
@@ -71,6 +73,8 @@ pub struct Spool {
     /// Dropped log lines, by job.
     dropped: BTreeMap<String, LogsDropped>,
     reserve: Reserve,
+    /// `None`: result files are added as fast as they fit.
+    window: Option<ResultWindow>,
     /// Numbers and bytes of the last reports, for which the disk has no room.
     waiting: VecDeque<(u64, Vec<u8>)>,
 }
@@ -136,6 +140,7 @@ impl Spool {
             unsynced: false,
             dropped: BTreeMap::new(),
             reserve: Reserve::open(folder, segment_bytes),
+            window: None,
             waiting: VecDeque::new(),
         })
     }
@@ -177,10 +182,17 @@ impl Spool {
         self.acknowledged + 1 >= self.next_number()
     }
 
+    /// During a session, result files follow the acknowledgements. Otherwise they are safer here than in the folders of instances.
+    pub fn pace_results(&mut self, is_paced: bool) {
+        self.window = is_paced.then(ResultWindow::default);
+    }
+
     /// True if a job may add result files. They can wait in the instance's folder.
     pub fn has_room_for_results(&self, job: &str, seat_fraction: f64) -> bool {
         // On a full disk, one part at a time goes through memory.
-        self.admits(job, seat_fraction, COMMON_FOR_RESULTS) && self.waiting.is_empty()
+        self.admits(job, seat_fraction, COMMON_FOR_RESULTS)
+            && self.waiting.is_empty()
+            && self.window.as_ref().is_none_or(|window| window.admits(job))
     }
 
     /// True if the spool is filled to less than `common`, or the job has less than the part of its seats.
@@ -219,7 +231,11 @@ impl Spool {
             Event::Result(part) => {
                 let (job, before) = (part.job.clone(), self.bytes());
                 self.append(at_us, Event::Result(part));
-                self.count_for_job(job, self.bytes() - before);
+                let bytes = self.bytes() - before;
+                if let Some(window) = &mut self.window {
+                    window.add(self.next - 1, &job, bytes);
+                }
+                self.count_for_job(job, bytes);
             }
             // They are nice to have.
             Event::Counters(_) | Event::Views(_) if self.is_disk_full() => {}
@@ -329,6 +345,9 @@ impl Spool {
     pub fn acknowledge(&mut self, sequence: u64) -> io::Result<()> {
         self.acknowledged = self.acknowledged.max(sequence.min(self.next - 1));
         self.waiting.retain(|(number, _)| *number > self.acknowledged);
+        if let Some(window) = &mut self.window {
+            window.acknowledge(self.acknowledged);
+        }
         // All reports are stored: a new segment lets the old one be deleted.
         let least = if self.is_disk_full() { 1 } else { self.segment_bytes / 4 };
         if self.is_delivered()

@@ -104,6 +104,28 @@ fn log_lines_that_do_not_fit_are_counted() {
 }
 
 #[test]
+fn results_follow_the_acknowledgements_and_each_job_has_a_turn() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut spool = Spool::open(folder.path(), 64 << 20).unwrap();
+    let fill = |spool: &mut Spool, job: &str| {
+        let first = spool.next_number();
+        while spool.has_room_for_results(job, 0.1) {
+            let (job, data) = (job.into(), ByteBuf::from(vec![0; 256 << 10]));
+            let part =
+                ResultPart { job, position: 1, path: "a".into(), offset: 0, total_bytes: 1 << 30, data };
+            spool.add(1, Event::Result(part));
+        }
+        spool.next_number() - first
+    };
+    spool.pace_results(true);
+    assert_eq!([fill(&mut spool, "large"), fill(&mut spool, "later")], [8, 1]);
+    spool.acknowledge(4).unwrap();
+    assert_eq!(fill(&mut spool, "large"), 3);
+    spool.pace_results(false);
+    assert!(fill(&mut spool, "large") > 100);
+}
+
+#[test]
 fn jobs_that_flood_the_spool_leave_each_seat_its_part() {
     let folder = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(folder.path(), 1 << 20).unwrap();
