@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::clock::now_us;
 use crate::disk::DiskWatch;
 use crate::result_files::{ResultStorage, leave_out_result, store_result_part};
-use crate::state::{Action, Event, Micros, Rejected, SharedNodeList, State};
+use crate::state::{Action, Event, FileRequest, Micros, Rejected, SharedNodeList, State};
 use crate::store::{Commit, Store, StoreError};
 
 /// Message in the queue of a session.
@@ -28,8 +28,8 @@ pub enum SessionMessage {
     Nodes(Arc<SharedNodeList>, Vec<(u32, u32)>),
     /// A message that several splayds share.
     Encoded(Arc<[u8]>),
-    /// Digests of files to send.
-    Files(Vec<String>),
+    /// Files to send.
+    Files(FileRequest),
     /// Asks whether the splayd is still there. Its answer completes the channel.
     Ask(oneshot::Sender<()>),
     /// Last message of the session.
@@ -420,7 +420,7 @@ impl HubTask {
                     self.send(&splayd, SessionMessage::Nodes(head, positions))
                 }
                 Action::SendEncoded(splayd, bytes) => self.send(&splayd, SessionMessage::Encoded(bytes)),
-                Action::SendFiles(splayd, digests) => self.send(&splayd, SessionMessage::Files(digests)),
+                Action::SendFiles(splayd, request) => self.send(&splayd, SessionMessage::Files(request)),
                 Action::Close(splayd, code, reason) => {
                     self.send(&splayd, SessionMessage::Close(code, reason))
                 }

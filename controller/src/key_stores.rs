@@ -18,6 +18,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, broadcast, watch};
 
 use crate::disk::DataDisk;
 use crate::hub::{Hub, JobFeed};
+use crate::key_quota::KeyQuota;
 use crate::state::JobSpec;
 use crate::store::{Store, StoreError};
 
@@ -44,14 +45,15 @@ pub struct KeyStores {
     hub: Hub,
     store: Store,
     disk: DataDisk,
+    quota: Arc<KeyQuota>,
     max_bytes: usize,
     open: OpenStores,
 }
 
 impl KeyStores {
     /// `max_bytes` limits the keys, values and history of one job.
-    pub fn new(hub: Hub, store: Store, disk: DataDisk, max_bytes: usize) -> KeyStores {
-        KeyStores { hub, store, disk, max_bytes, open: OpenStores::default() }
+    pub fn new(hub: Hub, store: Store, disk: DataDisk, quota: KeyQuota, max_bytes: usize) -> KeyStores {
+        KeyStores { hub, store, disk, quota: Arc::new(quota), max_bytes, open: OpenStores::default() }
     }
 
     /// Serves a connection of one of the job's instances until the job ends, and holds the slot meanwhile.
@@ -108,11 +110,10 @@ impl KeyStores {
         let (close, closed) = watch::channel(false);
         let open = Arc::new(OpenStore { site: site.clone(), closed });
         all.insert(spec.id.clone(), open.clone());
-        let (job, hub, store, map) =
-            (spec.id.clone(), self.hub.clone(), self.store.clone(), self.open.clone());
+        let (job, owner, stores) = (spec.id.clone(), spec.owner.clone(), self.clone());
         tokio::spawn(async move {
             tokio::select! {
-                kept = store_changes(&job, &store, changes, &site) => {
+                kept = stores.store_changes(&job, &owner, changes, &site) => {
                     if let Err(error) = kept {
                         // Another controller may have written. The store is read again at the next
                         // use.
@@ -120,41 +121,54 @@ impl KeyStores {
                     }
                 }
                 () = site.clone().sweep() => {}
-                () = wait_for_end(&job, &hub, feed) => {}
+                () = wait_for_end(&job, &stores.hub, feed) => {}
             }
-            map.lock().await.remove(&job);
+            stores.open.lock().await.remove(&job);
             let _ = close.send(true);
         });
         Ok(open)
     }
-}
 
-/// Stores changes until an error occurs.
-async fn store_changes(
-    job: &str,
-    store: &Store,
-    mut changes: Changes,
-    site: &Site,
-) -> Result<(), StoreError> {
-    let mut stored = site.with_service(Service::applied);
-    let (mut written, mut most) = (0, MIN_SNAPSHOT_INTERVAL_BYTES);
-    while let Some(entries) = changes.next().await {
-        let (count, bytes) = (entries.len() as u64, changes_bytes(stored + 1, entries));
-        written += bytes.len();
-        if let Err(error) = store.add_key_changes(job, stored + 1, bytes).await {
-            changes.refuse("etcdserver: the change cannot be kept");
-            return Err(error);
+    /// Stores changes until an error occurs.
+    async fn store_changes(
+        &self,
+        job: &str,
+        owner: &str,
+        mut changes: Changes,
+        site: &Site,
+    ) -> Result<(), StoreError> {
+        let mut stored = site.with_service(Service::applied);
+        // Bytes of the stored snapshot, of the changes after it, and of the last snapshot that was made.
+        let (mut snapshot, mut written, mut expected) = (0, 0, 0);
+        while let Some(entries) = changes.next().await {
+            let (count, bytes) = (entries.len() as u64, changes_bytes(stored + 1, entries));
+            let only_removes = entries.iter().all(|entry| entry.write.bytes() == 0);
+            let fits = self.quota.replace(owner, 0, bytes.len()).await?;
+            if fits || only_removes {
+                written += bytes.len();
+                if let Err(error) = self.store.add_key_changes(job, stored + 1, bytes).await {
+                    changes.refuse("etcdserver: the change cannot be kept");
+                    return Err(error);
+                }
+                changes.apply();
+                stored += count;
+            } else {
+                changes.refuse("etcdserver: no space");
+            }
+            // Without room, even a small snapshot is worth its time.
+            if written > expected && (written > MIN_SNAPSHOT_INTERVAL_BYTES || !fits) {
+                let state = changes.save();
+                let bytes =
+                    tokio::task::spawn_blocking(move || snapshot_bytes(&state)).await.unwrap_or_default();
+                expected = bytes.len();
+                if self.quota.replace(owner, snapshot + written, expected).await? {
+                    (snapshot, written) = (expected, 0);
+                    self.store.set_key_snapshot(job, stored, bytes).await?;
+                }
+            }
         }
-        changes.apply();
-        stored += count;
-        if written > most {
-            let state = changes.save();
-            let bytes = tokio::task::spawn_blocking(move || snapshot_bytes(&state)).await.unwrap_or_default();
-            (written, most) = (0, MIN_SNAPSHOT_INTERVAL_BYTES.max(bytes.len()));
-            store.set_key_snapshot(job, stored, bytes).await?;
-        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Waits until a job has ended.

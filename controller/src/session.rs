@@ -13,14 +13,15 @@ use ring::signature::{ED25519, UnparsedPublicKey};
 use serde::Deserialize;
 use serde_bytes::ByteBuf;
 use splay_protocol::session::{
-    Challenge, DecodeError, Enrol, FilePart, Hello, MAX_MESSAGE_BYTES, Notice, ProbeReply, RefusedCode,
-    ToController, ToSplayd, VERSION, decode, encode, signed_text,
+    Challenge, DecodeError, Enrol, Hello, MAX_MESSAGE_BYTES, Notice, ProbeReply, RefusedCode, ToController,
+    ToSplayd, VERSION, decode, encode, signed_text,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::clock::now_us;
 use crate::connections::Connection;
+use crate::file_transfers::FileTransfers;
 use crate::hub::{Hub, SESSION_QUEUE, SessionMessage, refused_message};
 use crate::secrets::random_id;
 use crate::state::{CheckedReport, Event, Rejected, SharedNodeList, SplaydRecord};
@@ -42,8 +43,8 @@ const RIVAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Content of the ping that asks whether a splayd is still there.
 const ASK: &[u8] = b"there?";
 
-/// Size of the parts in which files are sent.
-const FILE_PART_BYTES: usize = 256 << 10;
+/// After a turn of files, other messages have this part of its time for themselves. The kernel's buffer keeps the link busy.
+const FILE_PAUSE_PART: u32 = 8;
 
 /// Dependencies and settings of all sessions.
 #[derive(Clone)]
@@ -283,6 +284,7 @@ impl Sessions {
         let mut asked: Option<oneshot::Sender<()>> = None;
         // Receives errors of the state about this splayd's reports.
         let (fault, mut faults) = mpsc::channel::<Rejected>(1);
+        let (mut files, mut next_turn) = (FileTransfers::default(), Instant::now());
         loop {
             tokio::select! {
                 message = socket.recv() => {
@@ -305,10 +307,15 @@ impl Sessions {
                 }
                 outgoing = queue.recv() => match outgoing {
                     None => return Err(refused(RefusedCode::Busy, "the queue of the session is full")),
-                    Some(SessionMessage::Message(message)) => send(socket, encode(&*message)).await?,
+                    Some(SessionMessage::Message(message)) => {
+                        if let ToSplayd::Forget(order) = &*message {
+                            files.cancel(&order.job);
+                        }
+                        send(socket, encode(&*message)).await?;
+                    }
                     Some(SessionMessage::Nodes(head, positions)) => send(socket, encode_nodes(&head, &positions)).await?,
                     Some(SessionMessage::Encoded(bytes)) => send(socket, bytes.to_vec()).await?,
-                    Some(SessionMessage::Files(digests)) => self.send_files(socket, digests).await?,
+                    Some(SessionMessage::Files(request)) => files.add(request),
                     Some(SessionMessage::Ask(answer)) => {
                         asked = Some(answer);
                         let sent = timeout(SEND_TIMEOUT, socket.send(Message::Ping(Bytes::from_static(ASK)))).await;
@@ -316,6 +323,9 @@ impl Sessions {
                     }
                     Some(SessionMessage::Close(code, reason)) => return Err(refused(code, reason)),
                 },
+                () = tokio::time::sleep_until(next_turn), if !files.is_empty() => {
+                    next_turn = self.send_files(socket, splayd, &mut files).await?;
+                }
                 Some(rejected) = faults.recv() => return Err(rejected.into()),
                 _ = ping.tick() => {
                     if last_heard.elapsed() > self.silence {
@@ -389,25 +399,21 @@ impl Sessions {
         Ok(None)
     }
 
-    async fn send_files(&self, socket: &mut WebSocket, digests: Vec<String>) -> Result<(), SessionError> {
-        for sha256 in digests {
-            let Some(data) = self.store.file(&sha256).await? else {
-                tracing::error!(sha256, "a file of a job is missing");
-                continue;
-            };
-            // An empty file is sent as one empty part.
-            let pieces = data.len().div_ceil(FILE_PART_BYTES).max(1);
-            for piece in 0..pieces {
-                let from = piece * FILE_PART_BYTES;
-                let part = FilePart {
-                    sha256: sha256.clone(),
-                    offset: from as u64,
-                    data: ByteBuf::from(&data[from..data.len().min(from + FILE_PART_BYTES)]),
-                };
-                send(socket, encode(&ToSplayd::File(part))).await?;
-            }
+    /// Sends the parts of one turn, and returns the time of the next one.
+    async fn send_files(
+        &self,
+        socket: &mut WebSocket,
+        splayd: &str,
+        files: &mut FileTransfers,
+    ) -> Result<Instant, SessionError> {
+        let begun = Instant::now();
+        for part in files.next_turn(&self.store).await? {
+            send(socket, encode(&ToSplayd::File(part))).await?;
         }
-        Ok(())
+        if !files.is_empty() {
+            self.hub.send_event(Event::SendingFiles(splayd.to_owned()), None).await?;
+        }
+        Ok(Instant::now() + begun.elapsed() / FILE_PAUSE_PART)
     }
 }
 

@@ -121,6 +121,11 @@ impl Submissions {
         Ok(())
     }
 
+    /// The quota of a user on a disk with room.
+    pub fn max_quota(&self) -> u64 {
+        self.quota.unwrap_or(MAX_DEFAULT_QUOTA)
+    }
+
     /// The quota of a user who has `own` bytes and adds `more`.
     async fn quota(&self, own: u64, more: u64) -> Result<u64> {
         if let Some(quota) = self.quota {
@@ -149,6 +154,8 @@ impl Submissions {
         let (own, more) = (holdings.bytes, holdings.new_bytes);
         let quota = self.quota(own, more).await?;
         let Some((losses, left)) = holdings.evict(quota, &self.active_jobs(owner).await?) else {
+            // A full disk makes the default quota small, and is the real reason.
+            self.check_disk(new.record_bytes).await?;
             let limit = match self.quota {
                 None if quota < MAX_DEFAULT_QUOTA => "half of the space on the controller's disk",
                 _ => "the controller's option max_user_submission_bytes",

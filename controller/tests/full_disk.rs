@@ -88,7 +88,7 @@ async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
             assert_eq!(ask(client, Method::GET, path, None).await.0, 200, "{path}");
         }
         let (status, text) = ask(client, Method::POST, "/jobs", Some(waiting_job())).await;
-        assert!(status == 413 && text.contains("disk"), "{status}: {text}");
+        assert!(status == 413 && text.contains("disk has no room"), "{status}: {text}");
         fill(folder.path());
         let (status, text) = ask(client, Method::DELETE, &format!("/jobs/{id}/data"), None).await;
         assert_eq!(status, 204, "{text}");
@@ -116,5 +116,34 @@ async fn a_key_store_leaves_room_on_a_small_disk() {
         kept += 1;
     }
     assert!((3..13).contains(&kept), "an eighth of 20 MB: {kept}");
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_key_stores_of_a_user_share_a_quota() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
+    let controller = Controller::start(config(folder.path())).await;
+    let splayds = controller.splayds(1, 32, InstanceBehaviour::forever()).await;
+    let open = async |client: &Client| {
+        let id = client.submit(job(1, json!({ "etcd": true }))).await;
+        controller.job_is(&id, "running").await;
+        Keys::open(client, &id, &access(&splayds, &id)).await.unwrap()
+    };
+    let stores = futures_util::future::join_all((0..12).map(|_| open(&controller.client))).await;
+    let (value, mut kept) = ("x".repeat(100_000), 0);
+    for mut keys in stores {
+        while keys.put(&format!("/k{kept}"), &value).await == Some(201) {
+            kept += 1;
+        }
+    }
+    assert!((15..=52).contains(&kept), "a quarter of 20 MiB: {kept}");
+    controller
+        .client
+        .post("/users", json!({ "name": "bob", "password": "a-password", "role": "user" }))
+        .await;
+    let mut bob = controller.client.with("");
+    bob.login("bob", "a-password").await;
+    assert_eq!(open(&bob).await.put("/k", &value).await, Some(201));
     controller.stop().await;
 }

@@ -97,7 +97,7 @@ closed_translate() {
   printf 'listen = "198.51.100.1:8443"\nurl = "https://198.51.100.1:8443"\ndata = "%s"\nprivate_jobs = true\n' "$folder/data" \
     >"$folder/controller.toml"
   closed_start controller nsenter "$(closed_net outer)" splay-controller serve --config "$folder/controller.toml"
-  until_true 20 "the controller outside of the router" grep -q '^listening' "$log"
+  until_true 20 "the controller outside of the router" grep -qs '^listening' "$log"
   sed -n 's/^user admin, password \([^ ]*\) .*/\1/p' "$log" | closed_splay login https://198.51.100.1:8443 -u admin --password-stdin \
     --fingerprint "$(sed -n 's/^listening on .* sha256 //p' "$log")" >/dev/null 2>&1
   closed_splay join-tokens add --uses 2 >"$folder/join" 2>/dev/null

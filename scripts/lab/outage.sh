@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2154 # scripts/check-lab sources this file, and sets `work`.
-# Three outages at once, each on a testbed of its own: a leader that stops inside a transaction of PostgreSQL, a cut of a
-# controller's network, and a splayd that is silent until it counts as lost. Jobs lose no instance and no line. Each testbed has a
-# network namespace, which needs root.
+# Four troubles at once, each on a testbed of its own: a leader that stops inside a transaction of PostgreSQL, a cut of a
+# controller's network, a splayd that is silent until it counts as lost, and a slow link that one user fills. Jobs lose no instance
+# and no line. Each testbed has a network namespace, which needs root.
 
 play_outage() {
   unshare --net true 2>/dev/null || { echo "NOTICE: the outages are left out: they need root"; return; }
   local part parts=() status=0
-  for part in stop_leader cut_network stop_splayd; do
+  for part in stop_leader cut_network stop_splayd fill_link; do
     mkdir "$work/$part"
     (
       cd "$work/$part" || exit
@@ -33,7 +33,7 @@ outage_make_network() {
   until_true 10 "a network namespace" test -e network
 }
 
-outage_splay() { XDG_CONFIG_HOME=$PWD/home "${inside[@]}" splay "$@"; }
+outage_splay() { XDG_CONFIG_HOME=$PWD/home-${outage_user:-admin} "${inside[@]}" splay "$@"; }
 
 outage_serve() { # name
   "${inside[@]}" splay-controller serve --config controller.toml --data "$1" >"$1.out" 2>"$1.log" &
@@ -42,11 +42,15 @@ outage_serve() { # name
 
 outage_url() { sed -n 's/^listening on .* reached at \([^,]*\), .*/\1/p' "$1.out"; }
 
+outage_log_in() { # controller; the password is on the standard input
+  outage_splay login "$(outage_url "$1")" -u "${outage_user:-admin}" \
+    --fingerprint "$(sed -n 's/.* sha256 \([0-9a-f]*\).*/\1/p' "$1.out")" --password-stdin >/dev/null 2>&1
+}
+
 # Starts two splayds, and a job that writes a line a second on each. Sets `job`, and `splayd` to the process of one.
 outage_start_job() { # controller that the splayds use, controller that made the password, lines
   local number
-  sed -n 's/^user admin, password \([^ ]*\) .*/\1/p' "$2.out" | outage_splay login "$(outage_url "$1")" -u admin \
-    --fingerprint "$(sed -n 's/.* sha256 \([0-9a-f]*\).*/\1/p' "$1.out")" --password-stdin >/dev/null 2>&1
+  sed -n 's/^user admin, password \([^ ]*\) .*/\1/p' "$2.out" | outage_log_in "$1"
   "${inside[@]}" splay-controller token create --config controller.toml --data "$1" --uses 2 >join.txt
   for number in 1 2; do
     "${inside[@]}" splayd run --join @join.txt --name "far-$number" --data-directory "far-$number" --address 127.0.0.1 \
@@ -140,4 +144,33 @@ outage_stop_splayd() {
   outage_check_job 18
   outage_splay job "$job" | grep 'the job takes back 1 instance' >/dev/null || fail "the history lacks the return"
   step "a splayd counted as lost, and its instance was taken back"
+}
+
+# Each of the two large transfers takes 12 s, which is longer than `timing.deploy`.
+outage_fill_link() {
+  local large
+  printf '%s\n' 'listen = "127.0.0.1:0"' 'timing.deploy = 8' 'timing.start_margin = 0.2' >controller.toml
+  outage_serve alone
+  outage_start_job alone alone 3
+  outage_splay users add val <<<password-of-val >/dev/null 2>&1
+  outage_user=val outage_log_in alone <<<password-of-val
+  head -c 60000000 /dev/urandom >input.bin
+  echo 'local file = io.open("results/a", "w") for _ = 1, arg[1] do file:write(("x"):rep(1e5)) end file:close()' >write.lua
+  kill -STOP "$splayd"
+  large=$(outage_splay submit write.lua -n 6 --splayd far-2 --file input.bin --detach -- 100)
+  "${inside[@]}" ip link set lo mtu 1500
+  "${inside[@]}" tc qdisc add dev lo root tbf rate 40mbit burst 64k latency 20ms
+  kill -CONT "$splayd"
+  has_large() { outage_has jobs ".[] | select(.id == \"$large\") | $1"; }
+  overtakes() { # condition on the large job
+    echo "-- not in the cache" >>write.lua
+    outage_user=val outage_splay submit write.lua --splayd far-2 --wait -q -- 1 2>small.log && has_large "$1"
+  }
+  overtakes '.state == "deploying"' || fail "a job waits for the input of another user: $(cat small.log)"
+  until_true 60 "the job with a large input" has_large '.finished > 0'
+  overtakes '.ended_at == null' || fail "a job waits for the results of another user: $(cat small.log)"
+  "${inside[@]}" tc qdisc del dev lo root
+  until_true 60 "the large results" has_large '.state == "ended"'
+  outage_splay results "$large" -o got 2>/dev/null && [ "$(cat got/*/a | wc -c)" = 60000000 ] || fail "large results are cut"
+  step "small jobs overtook the input and the results of another user on a slow link"
 }

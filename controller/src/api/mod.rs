@@ -41,6 +41,7 @@ use crate::clock::now_us;
 use crate::connections::Connection;
 use crate::disk::DataDisk;
 use crate::hub::Hub;
+use crate::key_quota::KeyQuota;
 use crate::key_stores::KeyStores;
 use crate::peer::{PeerAddress, SeenCertificate};
 use crate::result_files::ResultStorage;
@@ -119,7 +120,10 @@ impl ApiState {
         config: ApiConfig,
     ) -> ApiState {
         let failures = Mutex::new(HashMap::new());
-        let key_stores = KeyStores::new(hub.clone(), store.clone(), config.disk.clone(), config.etcd_bytes);
+        // The other half of the quota stays for files and histories.
+        let quota = KeyQuota::new(store.clone(), config.disk.clone(), submissions.max_quota() / 2);
+        let key_stores =
+            KeyStores::new(hub.clone(), store.clone(), config.disk.clone(), quota, config.etcd_bytes);
         let streams = UserSlots::new(config.user_streams);
         let key_connections = UserSlots::new(config.etcd_connections);
         ApiState {

@@ -40,6 +40,7 @@ impl State {
                 None => {}
             }
         }
+        self.records.forget(&spec.owner, |job| !self.jobs.contains_key(job));
         let id = spec.id.clone();
         let unknown = spec.submission.designated.iter().find(|word| !self.has_splayd(word));
         let refusal = unknown.map(|word| format!("there is no splayd `{word}`, which is designated"));
@@ -270,6 +271,9 @@ impl State {
                 .filter(|(_, deployed, _)| !*deployed)
                 .map(|(_, _, splayd)| (*splayd).to_owned())
                 .collect();
+            if self.wait_for_links(now, id, &silent) {
+                return;
+            }
             for splayd in &silent {
                 self.remove_host(now, id, splayd, "did not deploy in time");
             }

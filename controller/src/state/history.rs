@@ -2,6 +2,7 @@
 
 use splay_protocol::api::{JobEvent, JobEventKind, JobState};
 
+use super::record_growth::RecordPart;
 use super::{Action, Micros, State};
 
 /// Size of a history on a disk with room: a million starts and ends of instances.
@@ -9,6 +10,9 @@ const MAX_HISTORY_BYTES: u64 = 256 << 20;
 
 /// Size of a history on a full disk. The history must be able to say that logs and results are left out.
 const MIN_HISTORY_BYTES: u64 = 256 << 10;
+
+/// The submission of a job has paid for a history of this size.
+const PAID_HISTORY_BYTES: u64 = 4 << 10;
 
 /// Size of an event in the database, without its text.
 const EVENT_BYTES: u64 = 256;
@@ -33,8 +37,11 @@ impl State {
         // The reason why a job waits can change any number of times.
         if !matches!(what, JobEventKind::State { state, .. } if state != JobState::Queued) {
             let Some(bytes) = progress.history_bytes else { return };
-            let most = self.storage.disk.database.clamp(MIN_HISTORY_BYTES, MAX_HISTORY_BYTES);
-            progress.history_bytes = Some(bytes + size_of_event(&what)).filter(|bytes| *bytes <= most);
+            let (bytes, room) = (bytes + size_of_event(&what), self.storage.disk.database);
+            let fits = bytes <= PAID_HISTORY_BYTES
+                || bytes <= room.clamp(MIN_HISTORY_BYTES, MAX_HISTORY_BYTES)
+                    && self.records.resize((&job.spec.owner, id), RecordPart::History, bytes, room);
+            progress.history_bytes = fits.then_some(bytes);
             if progress.history_bytes.is_none() {
                 let text = "the history is full: of later events, only changes of state are kept".to_owned();
                 what = JobEventKind::Note { text };

@@ -148,6 +148,7 @@ impl State {
             .map(|(splayd, _)| splayd.clone())
             .collect();
         let taking = job.active_hosts().filter(|(_, host)| placed(host)).count();
+        let late = late && !self.wait_for_links(now, id, &waiting);
         if late {
             let why = format!("did not load it within {} s", self.timing.load / 1_000_000);
             waiting.iter().for_each(|splayd| self.remove_host(now, id, splayd, &why));

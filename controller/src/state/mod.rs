@@ -5,6 +5,7 @@
 mod checked_report;
 mod churn;
 mod claims;
+mod congestion;
 mod deploy;
 mod exclusive;
 mod extra_steps;
@@ -21,6 +22,7 @@ mod owners;
 mod placement;
 mod queue;
 mod reconcile;
+mod record_growth;
 mod report;
 mod results;
 mod run;
@@ -45,6 +47,8 @@ pub use links::SharedLinkLoads;
 pub use membership::MembershipUpdates;
 pub use owners::removed_owner;
 pub use placement::{PlacementError, PlacementRequest, ReservedSeats, place_seats};
+pub use reconcile::FileRequest;
+use record_growth::RecordGrowth;
 pub use results::{MAX_NAMED_MISSING, ReplacedResult};
 use seat_hours::PastUse;
 pub use seat_hours::UserLimit;
@@ -143,6 +147,8 @@ pub enum Event {
     Links(String, LinkLoads),
     /// Files that a splayd is missing: splayd, job, digests.
     NeedFiles(String, String, Vec<String>),
+    /// The session of a splayd has sent parts of files, and more wait.
+    SendingFiles(String),
     /// A user submits a job. The churn schedule can be expanded in advance, because that takes
     /// time.
     Submit(Box<JobSpec>, Option<ChurnSchedule>),
@@ -242,7 +248,7 @@ pub enum Action {
     /// Send a splayd a message that other splayds get too. It is already encoded.
     SendEncoded(String, Arc<[u8]>),
     /// Send files to a splayd, by digest.
-    SendFiles(String, Vec<String>),
+    SendFiles(String, FileRequest),
     /// Close the session of a splayd.
     Close(String, RefusedCode, String),
     /// Acknowledge the reports of a splayd up to this number.
@@ -353,6 +359,7 @@ pub struct State {
     /// Use of the testbed by jobs that have left memory.
     past_use: PastUse,
     storage: Storage,
+    records: RecordGrowth,
     /// Fraction of the splayds that exclusive jobs may keep together.
     exclusive_share: f64,
     /// Log lines that splayds have sent since this controller began to lead.
@@ -408,6 +415,7 @@ impl State {
             user_limits: BTreeMap::new(),
             past_use: PastUse::default(),
             storage: Storage::new(limits),
+            records: RecordGrowth::default(),
             exclusive_share: 1.0,
             received_lines: 0,
         };
@@ -465,6 +473,10 @@ impl State {
                 Ok(())
             }
             Event::NeedFiles(splayd, job, digests) => self.need_files(&splayd, &job, digests),
+            Event::SendingFiles(splayd) => {
+                self.note_congestion(now, &splayd);
+                Ok(())
+            }
             Event::Submit(spec, churn) => self.submit(now, *spec, churn),
             Event::Kill { job, reason, grace_us } => self.kill(now, &job, &reason, grace_us),
             Event::Look(job) => self.look(now, &job),

@@ -9,6 +9,17 @@ use splay_protocol::session::{JobRef, Phase, ToSplayd};
 use super::outage::JOB_ENDED;
 use super::*;
 
+/// The files that a splayd lacks for a job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileRequest {
+    /// User of the job.
+    pub owner: String,
+    /// Identifier of the job.
+    pub job: String,
+    /// SHA-256 of each file.
+    pub digests: Vec<String>,
+}
+
 impl State {
     pub(super) fn splayd_connected(
         &mut self,
@@ -235,7 +246,8 @@ impl State {
         if let Some(digest) = digests.iter().find(|digest| !known(digest)) {
             return Err(Rejected::Protocol(format!("job `{id}` has no file `{digest}`")));
         }
-        self.actions.push(Action::SendFiles(splayd.to_owned(), digests));
+        let request = FileRequest { owner: job.spec.owner.clone(), job: id.to_owned(), digests };
+        self.actions.push(Action::SendFiles(splayd.to_owned(), request));
         Ok(())
     }
 

@@ -35,6 +35,9 @@ impl State {
         let acknowledged = known.sequence;
         if fresh {
             known.reported_us = now;
+            if now.saturating_sub(report.at_us) > congestion::BACKLOG_AGE {
+                self.note_congestion(now, splayd);
+            }
             self.changed.sequences.insert(splayd.to_owned());
             self.apply_report(now, splayd, report);
             if let Some(Fault { job, text }) = fault {

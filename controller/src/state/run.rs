@@ -164,11 +164,7 @@ impl State {
     fn extend_drain(&mut self, now: Micros, id: &str) -> bool {
         let splayds = self.jobs[id].active_hosts().filter_map(|(splayd, _)| self.splayds.get(splayd));
         let deadline = splayds.map(|splayd| splayd.reported_us + self.timing.drain).max();
-        let Some(deadline) = deadline.filter(|deadline| *deadline > now) else { return false };
-        self.jobs.get_mut(id).expect("it was there above").progress.deadline_us = Some(deadline);
-        self.changed.progress.insert(id.to_owned());
-        self.set_timer(deadline, Timer::Job(id.to_owned()));
-        true
+        self.extend_deadline(now, id, deadline)
     }
 
     /// Returns the final state and a summary of how the instances ended.

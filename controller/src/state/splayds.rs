@@ -54,6 +54,8 @@ pub struct Splayd {
     pub sequence: u64,
     /// Time of its last new report.
     pub reported_us: Micros,
+    /// Last time at which files or reports have waited for its link.
+    pub congested_us: Option<Micros>,
     /// Last status message, and its time.
     pub status: Option<(Micros, Status)>,
     /// Seats in use.
@@ -66,7 +68,16 @@ impl Splayd {
     /// Creates a splayd that is offline or revoked.
     pub fn new(record: SplaydRecord, sequence: u64) -> Splayd {
         let state = if record.revoked { SplaydState::Revoked } else { SplaydState::Offline };
-        Splayd { record, state, sequence, reported_us: 0, status: None, used: 0, kept_for: None }
+        Splayd {
+            record,
+            state,
+            sequence,
+            reported_us: 0,
+            congested_us: None,
+            status: None,
+            used: 0,
+            kept_for: None,
+        }
     }
 
     /// Address at which other hosts reach its instances.

@@ -5,6 +5,7 @@ use splay_protocol::api::InstanceState;
 use splay_protocol::session::{InstanceView, JobRef};
 
 use super::job::Look;
+use super::record_growth::RecordPart;
 use super::*;
 
 /// Least time between two looks at a job.
@@ -60,6 +61,10 @@ impl State {
                 look.silent.remove(&shown.position);
             }
         }
+        views.retain(|shown| {
+            let (part, bytes) = (RecordPart::View(shown.position), shown.view.len() as u64);
+            self.records.resize((&job.spec.owner, id), part, bytes, self.storage.disk.database)
+        });
         if self.storage.take_view_room(views.iter().map(|shown| shown.view.len()).sum()) {
             self.actions.push(Action::Views(id.to_owned(), views));
         }

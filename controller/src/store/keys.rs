@@ -29,6 +29,14 @@ impl Store {
         Ok(kept)
     }
 
+    /// Size of the key stores of all jobs of a user.
+    pub async fn key_bytes(&self, owner: &str) -> Result<u64> {
+        let text = "SELECT COALESCE(SUM(LENGTH(data)), 0) FROM submissions \
+                    JOIN job_keys ON job_keys.job = submissions.job WHERE owner = $1";
+        let row = sqlx::query(text).bind(owner.to_owned()).fetch_one(&self.read).await?;
+        Ok(row.try_get::<i64, _>(0)? as u64)
+    }
+
     /// Adds changes; the first one has the number `first`. Fails if that number exists: if two
     /// controllers both believe that they lead, only one can write.
     pub async fn add_key_changes(&self, job: &str, first: u64, data: Vec<u8>) -> Result<()> {

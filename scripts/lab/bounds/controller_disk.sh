@@ -61,6 +61,23 @@ try_history() {
   rm data/filler
 }
 
+# Three jobs fill their histories at once. Together they get half of the room.
+try_growth_of_histories_and_views_after_their_submission() {
+  local failing=() free_pages
+  has_small_disks || return 0
+  leave_room 2
+  # They count as room too. SQLite's header has their number at byte 36.
+  free_pages=$(od --endian=big -An -tu4 -j36 -N4 data/controller.db)
+  for _ in $(seq 4); do seq -s ' ' 0 0.1 60; done >failing.trace
+  for _ in 1 2 3; do failing+=("$(mal_submits greedy.lua --churn failing.trace -- history)"); done
+  for id in "${failing[@]}"; do until_true 60 "the bound of the histories" says 'the history is full' mal job "$id"; done
+  mal_kills "${failing[@]}"
+  for id in "${failing[@]}"; do mal_curl "/jobs/$id/events"; done >histories
+  (($(wc -c <histories) < (2 * 2 ** 20 + 4096 * free_pages) / 2)) || fail "the histories of a user have $(wc -c <histories) bytes"
+  for id in "${failing[@]}"; do mal delete "$id" >/dev/null; done
+  rm data/filler
+}
+
 try_log_lines_and_the_samples_among_them() {
   mal_runs logs -n 2
   must_say 'the logs of mal have reached' mal job "$id"
@@ -85,6 +102,19 @@ try_number_of_result_files() {
 try_keys() {
   mal_runs keys --etcd
   must_say ' [1-9] keys$' mal logs "$id"
+}
+
+# Each store stays below `max_etcd_bytes`, but its changes take up to 1 MiB of the database.
+try_keys_of_all_jobs() {
+  local filled=()
+  until ((${#filled[@]} > 0)) && says 'no space' mal logs "$id"; do
+    ((${#filled[@]} < 7)) || fail "the keys of a user have no bound"
+    mal_runs changes --etcd
+    filled+=("$id")
+  done
+  as val splay submit greedy.lua --etcd --wait -- changes >changed 2>&1
+  must_say ' 90 changes$' cat changed
+  for id in "${filled[@]}"; do mal delete "$id" >/dev/null; done
 }
 
 try_counters() {

@@ -47,6 +47,14 @@ function take.keys()
   print(kept .. " keys")
 end
 
+function take.changes()
+  local store, value = etcd.new(), noise(10000)
+  for _ = 1, 90 do
+    if store:set("/key", value).status >= 300 then return print("no space") end
+  end
+  print("90 changes")
+end
+
 -- Each watch needs a connection, and ends with status 408.
 function take.connections()
   local watches = parallel.times(50, function()

@@ -292,3 +292,60 @@ fn a_job_waits_for_its_results_while_its_splayd_delivers() {
     assert!(sim.notes().last().unwrap().ends_with("lines and results may be missing"));
     assert_eq!(sim.interrupted_splayds("j"), ["name-s1"]);
 }
+
+#[test]
+fn a_new_job_waits_only_while_the_link_of_its_splayd_is_full() {
+    fn report_of_age(sim: &mut Simulation, seconds: f64) {
+        let dropped = LogsDropped { job: "other".into(), lines: 1, bytes: 1, disk_full: 0 };
+        sim.report("s1", sim.now - micros(seconds), Event::LogsDropped(dropped));
+    }
+    let signs: [fn(&mut Simulation); 2] =
+        [|sim| sim.apply(Input::SendingFiles("s1".into())), |sim| report_of_age(sim, 15.0)];
+    for (sign, state) in signs.into_iter().zip([JobState::Deploying, JobState::Loading]) {
+        let mut sim = Simulation::new(1, 2);
+        let slow = if state == JobState::Loading { &mut sim.never_loading } else { &mut sim.silent };
+        slow.push("s1".into());
+        sim.submit("j", ask(1));
+        for _ in 0..10 {
+            sim.sleep(20.0);
+            sign(&mut sim);
+        }
+        assert_eq!(sim.job("j").0, state);
+        for _ in 0..2 {
+            sim.sleep(20.0);
+            report_of_age(&mut sim, 1.0);
+        }
+        assert_eq!(sim.job("j").0, JobState::Failed);
+    }
+}
+
+#[test]
+fn the_histories_and_views_of_a_user_share_half_of_the_room() {
+    let mut sim = Simulation::new(1, 40);
+    let jobs: Vec<String> = (0..10).map(|number| format!("j{number}")).collect();
+    jobs.iter().for_each(|job| sim.submit(job, ask(1)));
+    sim.apply(Input::Submit(Box::new(JobSpec { owner: "bob".into(), ..spec("bobs", ask(1)) }), None));
+    sim.sleep(2.0);
+    sim.apply(Input::DiskRoom(DiskRoom { database: 4_000_000, reusable: true, results: 0 }));
+    // Returns how many of 100 notes of 10 kB are kept.
+    let write = |sim: &mut Simulation, job: &str| {
+        sim.events.clear();
+        (0..100).for_each(|_| sim.apply(Input::Note { job: job.into(), text: "x".repeat(10_000) }));
+        sim.notes().iter().filter(|note| note.starts_with('x')).count()
+    };
+    let kept: usize = jobs.iter().map(|job| write(&mut sim, job)).sum();
+    assert!((190..=200).contains(&kept), "{kept}");
+    assert_eq!(write(&mut sim, "bobs"), 100);
+    for (job, is_kept) in [("j0", false), ("bobs", true)] {
+        assert_eq!(sim.job(job).0, JobState::Running);
+        let view = InstanceView { position: 1, at_us: 0, view: ByteBuf::from(vec![0; 20_000]) };
+        sim.state.add_views("s1", job, vec![view]);
+        let has_view = |action: &Action| matches!(action, Action::Views(_, views) if !views.is_empty());
+        assert_eq!(sim.state.take_actions().iter().any(has_view), is_kept, "{job}");
+    }
+    // The quota of a later submission counts the jobs that have left memory.
+    jobs.iter().for_each(|job| sim.finish(job));
+    sim.sleep(700.0);
+    sim.submit("later", ask(1));
+    assert_eq!(write(&mut sim, "later"), 100);
+}
