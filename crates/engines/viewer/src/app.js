@@ -27,8 +27,11 @@ const WINDOW_UNITS = { labelled: 34, named: 60, counted: 90 };
 export class App {
   /** @param {PageData} data */
   constructor(data) {
-    this.runs = data.runs.map((run) => new Run(run));
-    this.run = this.runs[0];
+    this.run = new Run(data.runs[0]);
+    // A status has one colour in all runs.
+    const looks = Object.fromEntries(this.run.census.styles);
+    const others = data.runs.slice(1).map((run) => new Run({ ...run, words: { ...run.words, looks } }));
+    this.runs = [this.run, ...others];
     this.branches = data.branches;
     this.summaries = new Map(this.runs.map((run) => [run, summarize(run)]));
     /** From here on the second run differs from the first; null: there is one run. */

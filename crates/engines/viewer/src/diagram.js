@@ -101,7 +101,7 @@ export class Diagram {
     const from = this.timeAt(MARGIN.left);
     const to = app.isFutureHidden ? app.time : this.timeAt(canvas.width);
     this.drawAxis(from, to);
-    this.drawFaults();
+    const bands = this.drawFaults();
     this.order.forEach((node) => this.drawLife(node, from, to));
     const messages = run.inFlight(from, to).filter((message) => message.from !== message.to);
     const unfolded = new Set(messages.filter((message) => !app.player.axis.pieceAt(message.sent).isFolded));
@@ -110,7 +110,7 @@ export class Diagram {
     this.drawMarks();
     this.drawLabels(
       [...unfolded].filter((message) => app.focus?.has(message) ?? !isDense),
-      this.drawBadges(),
+      this.drawFaultLabels(bands, this.drawBadges()),
     );
     const now = this.x(app.time);
     if (app.isFutureHidden) canvas.rectangle([now, 0, canvas.width, canvas.height], "card");
@@ -156,24 +156,48 @@ export class Diagram {
     }
   }
 
-  /** A fault is a band on the lines of its nodes, or across all lines if it names none. */
+  /** A fault is a band on the lines of its nodes, or across all lines if it names none. Returns the bands. */
   drawFaults() {
     const { canvas, run, rowHeight } = this;
-    for (const { from, to, nodes, kind } of run.bands) {
+    return run.bands.flatMap(({ from, to, nodes, kind }) => {
       const left = this.x(from);
       const width = Math.max(3, this.x(to ?? run.end) - left);
       const bands = nodes.map((node) => [this.y(node) - rowHeight / 2, rowHeight]);
       if (nodes.length === 0) bands.push([MARGIN.top, canvas.height]);
-      for (const [top, height] of bands) {
+      return bands.map(([top, height]) => {
         canvas.rectangle([left, top, width, height], DOWN, OPACITY.fault);
-        if (
-          height > 2 * TEXT_HEIGHT &&
-          left + width - Math.max(left, MARGIN.left) > canvas.textWidth(kind) + 6
-        ) {
-          canvas.text(kind, [Math.max(left, MARGIN.left) + 3, top + TEXT_HEIGHT / 2], DOWN);
-        }
-      }
-    }
+        return {
+          kind,
+          left: Math.max(left, MARGIN.left),
+          right: Math.min(left + width, canvas.width),
+          top,
+          height,
+        };
+      });
+    });
+  }
+
+  /**
+   * Names each band that has room, at its first free place. Returns the obstacles and the new labels.
+   * @param {ReturnType<Diagram["drawFaults"]>} bands
+   * @param {Box[]} obstacles
+   */
+  drawFaultLabels(bands, obstacles) {
+    const { canvas } = this;
+    const high = bands.filter((band) => band.height > 2 * TEXT_HEIGHT);
+    const labels = high.map(({ kind, left, right, top }) => {
+      const width = canvas.textWidth(kind) + 6;
+      const places = Array.from({ length: Math.floor((right - left) / width) }, (_, index) => ({
+        x: left + (index + 0.5) * width,
+        y: top + TEXT_HEIGHT / 2,
+        width,
+        height: TEXT_HEIGHT,
+      }));
+      return { item: kind, places };
+    });
+    const placed = placeLabels(labels, obstacles);
+    for (const { item, box } of placed) canvas.text(item, [box.x, box.y], DOWN, "center");
+    return [...obstacles, ...placed.map(({ box }) => box)];
   }
 
   /**

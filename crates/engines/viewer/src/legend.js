@@ -4,7 +4,7 @@
 import { html } from "#dom";
 import { linkKinds } from "#layout";
 import { LINK_STYLES } from "#overlay";
-import { MAX_DRAWN_NODES, MAX_NAMED_NODES } from "#run";
+import { MAX_DRAWN_NODES, MAX_LABELLED_NODES, MAX_NAMED_NODES } from "#run";
 import { DOWN, isStrong } from "#styles";
 
 /** Further labels of messages with one colour are left out. */
@@ -44,8 +44,19 @@ function lineEntries({ runs, run, player, divergence }) {
     hasBands && { style: "band", text: "fault" },
     hasTwins && { style: "twinned", text: "twins" },
     player.axis.hasFolds && { style: "folded", text: "folded time" },
-    divergence !== null && { style: "branch", text: "the runs part" },
+    divergence !== null && { style: "branch", text: "the runs diverge" },
   ];
+}
+
+/**
+ * The entries for the blocks beside a node.
+ * @param {App} app
+ * @returns {(Entry | false)[]}
+ */
+function blockEntries({ run }) {
+  const { blocks, sure } = run.words;
+  if (!blocks || run.size > MAX_LABELLED_NODES) return [];
+  return [{ style: "block", text: blocks }, Boolean(sure) && { style: "block final", text: String(sure) }];
 }
 
 /** @param {App} app */
@@ -62,6 +73,7 @@ export function legend(app) {
     run.size <= MAX_DRAWN_NODES &&
       Boolean(run.census.finished.at(-1)) && { style: "status rest ended", text: "ended" },
     hasCrosses && { style: "cross", text: isNamed ? "crash or stop" : "crash, stop or fault" },
+    ...blockEntries(app),
     ...(run.size <= MAX_DRAWN_NODES ? lineEntries(app) : []),
     runs.some((one) => one.data.violations.length > 0) && { style: "violation", text: "violation" },
     isNamed && run.data.lines.length > 0 && { style: "output", text: "output" },

@@ -31,7 +31,10 @@ function historyViews(app) {
 function showHeader({ run, runs }) {
   const { name, command } = run.data;
   byId("title").textContent = run.words.title ?? name;
-  byId("about").textContent = `${count(run.size)} ${run.size === 1 ? "node" : "nodes"} · ${command}`;
+  const twins = run.data.faults.flatMap((fault) => fault.twins).length;
+  const withTwins = twins > 0 ? `, with ${twins} ${twins === 1 ? "twin" : "twins"}` : "";
+  const nodes = run.size - twins;
+  byId("about").textContent = `${count(nodes)} ${nodes === 1 ? "node" : "nodes"}${withTwins} · ${command}`;
   byId("about").title = command;
   byId("views").className = run.size > MAX_NAMED_NODES ? "counted" : "named";
   byId("views").style.setProperty("--rows", String(run.size));

@@ -47,7 +47,7 @@ export function summaryPanel(app) {
       html("button", { class: "link", onclick: explain }, "‹ Explanation"),
     omissions && html("p", { class: "omissions" }, `On this page, ${omissions}.`),
     ...branchList(app),
-    html("h2", {}, "Event summary", html("label", { class: "dim" }, hide, "hide what comes")),
+    html("h2", {}, "Event summary", html("label", { class: "dim" }, hide, "hide later events")),
     eventList(app, common),
     ...apart,
     ...runs.flatMap((one) => trafficTable(one, runs.length > 1)),
@@ -121,13 +121,13 @@ function trafficTable(run, hasBranch) {
   const header = html(
     "tr",
     {},
-    ["kind", "sent", "lost in the network"].map((text) => html("td", { class: "dim" }, text)),
+    ["kind", "sent", "dropped"].map((text) => html("td", { class: "dim" }, text)),
   );
   const which = hasBranch ? (run.data.title ? ": the new run" : ": as it was") : "";
   const title = html("h3", {}, `All messages, with answers${which}`);
-  return rows.length > 0
-    ? [title, html("table", { class: "traffic" }, html("thead", {}, header), html("tbody", {}, rows))]
-    : [];
+  const table = html("table", { class: "traffic" }, html("thead", {}, header), html("tbody", {}, rows));
+  const note = "“Dropped” counts losses on the way, and not messages that reach a stopped node.";
+  return rows.length > 0 ? [title, table, html("p", { class: "dim" }, note)] : [];
 }
 
 /** @param {App} app */

@@ -34,6 +34,7 @@ export class Panel {
       [this.subject, this.drawnAt] = [subject, performance.now()];
     }
     element.classList.toggle("future-hidden", app.isFutureHidden);
+    element.classList.toggle("explaining", app.isExplaining);
     this.markTime();
   }
 
@@ -46,8 +47,9 @@ export class Panel {
       { class: "link", onclick: () => app.select({ run: app.run }) },
       `‹ ${origin}`,
     );
-    if (message) return [back, ...messagePanel(app, run, message)];
-    if (node) return [back, ...nodePanel(app, run, node)];
+    const which = app.runs.length > 1 && html("p", { class: "dim" }, run.data.title ?? "As it was");
+    if (message) return [back, which, ...messagePanel(app, run, message)];
+    if (node) return [back, which, ...nodePanel(app, run, node)];
     if (app.search) return searchPanel(app, app.search);
     return app.isExplaining ? explanationPanel(app) : summaryPanel(app);
   }

@@ -162,7 +162,8 @@ function faultEvents(run, fault) {
   const text = (node && ownSentence(run, keys, node.number, node.state(from - 1))) || plain;
   /** @type {SummaryEvent[]} */
   const events = [{ at: from, kind: "fault", nodes, text }];
-  if (to !== null && to - from > run.latency && kind !== "crash") {
+  // In a small run, each node's start has its own sentence.
+  if (to !== null && to - from > run.latency && (kind !== "crash" || run.size > MAX_NAMED_NODES)) {
     const end = kind === "pause" ? nodesWith(nodes, "continues", "continue", fault.count) : `End of ${name}`;
     events.push({ at: to, kind: "start", nodes, text: `${end}.` });
   }

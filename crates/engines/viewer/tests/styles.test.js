@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
+import { App } from "#app";
 import { messageWords } from "#styles";
 import { all, runOf } from "./support.js";
 
@@ -21,6 +22,16 @@ test("the rarest status has the strongest colour, whichever comes first", () => 
 
 test("a status without a given style gets a free one", () => {
   assert.deepEqual(stylesOf({ looks: { candidate: "has" } }), ["wants", "has", "rest"]);
+});
+
+test("a status has one colour in a run and in its branch", () => {
+  const branch = [...all(5, "leader"), [80, 1, "follower"], [98, 2, "learner"], [99, 3, "leader"]];
+  const { runs } = new App({
+    runs: [CHANGES, branch].map((changes) => runOf(5, changes).data),
+    branches: [],
+  });
+  const styles = ["leader", "follower", "learner"].map((status) => runs[1].census.styleOf(status));
+  assert.deepEqual(styles, ["has", "rest", "third"]);
 });
 
 test("only a star is special in a pattern", () => {

@@ -41,6 +41,19 @@ test("a crash is a sentence, also of several nodes and in a program's own status
   ]);
 });
 
+test("a large run tells the end of a crash", () => {
+  const fault = {
+    from: 1e6,
+    to: 2e6,
+    kind: "crash",
+    text: "crash {2, 3}",
+    nodes: [2, 3],
+    count: 2,
+    twins: [],
+  };
+  assert.ok(texts(runOf(100, all(100, "up"), { faults: [fault] })).includes("End of crash {2, 3}."));
+});
+
 test("both instances of a twinned node are named, and have no band", () => {
   const fault = { from: 0, to: null, kind: "twin", text: "twin", nodes: [2, 5], count: 2, twins: [[2, 5]] };
   const run = runOf(5, all(5, "replica"), { faults: [fault] });
