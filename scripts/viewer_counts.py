@@ -23,6 +23,9 @@ DOWN = "not running"
 TIMES_OF_A_RUN = 12
 MICROSECONDS = 1_000_000
 
+# A large run has counts for each thousandth of its time.
+SOON = 20_000
+
 # The listing rounds a time to microseconds, and the page cuts it.
 ROUNDING = (-1, 0, 1)
 
@@ -184,6 +187,13 @@ def check_time(page: Page, recording: Recording, time: int) -> None:
     assert 0 <= time - at <= 0.06 * recording.end, (time, at)
 
 
+def check_crashes(page: Page, recording: Recording) -> None:
+    """The counts follow a crash of many nodes at once, also between two regular snapshots."""
+    for time, crashed in recording.crashes.items():
+        check_time(page, recording, time + SOON)
+        assert number(page.locator(".counts tr", has_text=DOWN).inner_text().split("\t")[1]) == crashed, time
+
+
 def check_charts(page: Page, recording: Recording, dice: random.Random) -> None:
     """The tip of a chart has its counts."""
     for chart in page.locator(".chart").all():
@@ -235,6 +245,8 @@ def main() -> None:
             check_messages(page, recording, said)
             for time in [*(dice.randrange(recording.end) for _ in range(TIMES_OF_A_RUN)), recording.end]:
                 check_time(page, recording, time)
+            if size > 24:
+                check_crashes(page, recording)
             check_charts(page, recording, dice)
             print(f"{sentences} counts in sentences, the tables and the charts equal the recording")
             page.close()

@@ -121,6 +121,13 @@ fn wrong_words_are_named() {
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--page"])).ended(0);
     assert_eq!(outcome.err.matches("name the field").count(), 1, "{outcome:?}");
     assert!(outcome.err.contains("the field `tern`, which no node has had"), "{outcome:?}");
+    workspace.write("app.lua", "require 'switch'");
+    workspace.write("switch.lua", "view = { status = arg[1] and 'off' or 'on' }");
+    let misspelt = r#"{ "looks": { "off": "has", "of": "has" }, "story": { "crash onn": "" }, "messages": [["swich(*", ""]] }"#;
+    workspace.write("app/words.json", misspelt);
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--page"])).ended(0);
+    let notes = outcome.err.lines().filter(|line| line.ends_with("nor in this run"));
+    assert_eq!(notes.filter_map(|note| note.split('`').nth(1)).collect::<Vec<_>>(), ["of", "onn", "swich"]);
     workspace.write("app/words.json", "{\n\"messages\": { \"switch(*\": \"on\" } }");
     for words in [&["sim", "app.lua", "--page"][..], &["hunt", "app.lua"]] {
         let outcome = Outcome::of(workspace.splay(words)).ended(4);

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 use splay_runtime::driver::{Cause, Step};
 
-use crate::observer::Packet;
+use crate::observer::{ConnectionId, Packet};
 use crate::recording::hash;
 use crate::steps::NodeStep;
 use crate::time::{Time, nanoseconds};
@@ -20,8 +20,21 @@ const MAX_RECEIPTS: usize = 1 << 20;
 /// Counts the packets of a run from 1.
 pub type PacketNumber = u64;
 
-/// Things between two nodes, the oldest first, each with the hash of its payload. Never iterated.
-type Waiting<T> = FxHashMap<(u32, u32), VecDeque<(u64, T)>>;
+/// Things between two nodes, the oldest first. Never iterated.
+type Waiting<T> = FxHashMap<(u32, u32), VecDeque<(Payload, T)>>;
+
+/// A send, its packet and its receipt have this in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Payload {
+    hash: u64,
+    connection: Option<ConnectionId>,
+}
+
+impl Payload {
+    fn new(bytes: &[u8], connection: Option<ConnectionId>) -> Payload {
+        Payload { hash: hash(bytes) as u64, connection }
+    }
+}
 
 /// The number of a packet, and the reason why it was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,8 +51,8 @@ pub struct Causes {
     packets: PacketNumber,
     /// Causes of sends whose packets have not left.
     sends: Waiting<(Cause, Option<PacketNumber>)>,
-    /// Packets that were not received: arrival, number, and whether they belong to a stream.
-    in_flight: Waiting<(Time, PacketNumber, bool)>,
+    /// Packets that were not received, with their arrivals.
+    in_flight: Waiting<(Time, PacketNumber)>,
     /// Steps that received a packet, in ascending order, with their nodes.
     receipts: VecDeque<(Cause, u32, PacketNumber)>,
 }
@@ -52,18 +65,24 @@ impl Causes {
                 let index = self.receipts.binary_search_by_key(&step.cause, |receipt| receipt.0).ok();
                 let receipt =
                     index.map(|index| self.receipts[index]).filter(|receipt| receipt.1 == step.node);
-                push(&mut self.sends, (step.node, to), bytes, (step.cause, receipt.map(|receipt| receipt.2)));
+                let payload = Payload::new(bytes, step.connection);
+                push(
+                    &mut self.sends,
+                    (step.node, to),
+                    payload,
+                    (step.cause, receipt.map(|receipt| receipt.2)),
+                );
                 None
             }
             Step::Receive(from, bytes) => {
-                let has_arrived = |&(at, ..): &(Time, _, _)| at / 1000 <= nanoseconds(step.at) / 1000;
-                let received =
-                    take(&mut self.in_flight, (from, step.node), bytes, has_arrived, |packet| packet.2);
-                self.receipts.extend(received.map(|(_, packet, _)| (step.cause, step.node, packet)));
+                let has_arrived = |&(at, _): &(Time, _)| at / 1000 <= nanoseconds(step.at) / 1000;
+                let payload = Payload::new(bytes, step.connection);
+                let received = take(&mut self.in_flight, (from, step.node), payload, has_arrived);
+                self.receipts.extend(received.map(|(_, packet)| (step.cause, step.node, packet)));
                 if self.receipts.len() > MAX_RECEIPTS {
                     self.receipts.pop_front();
                 }
-                received.map(|(_, packet, _)| packet)
+                received.map(|(_, packet)| packet)
             }
             _ => None,
         }
@@ -72,35 +91,35 @@ impl Causes {
     /// Numbers a packet, and finds its cause.
     pub fn packet(&mut self, packet: &Packet<'_>) -> Origin {
         self.packets += 1;
-        let way = (packet.from, packet.to);
+        let (way, payload) = ((packet.from, packet.to), Payload::new(packet.bytes, packet.connection));
         if let Some(arrives) = packet.arrives {
-            push(&mut self.in_flight, way, packet.bytes, (arrives, self.packets, packet.stream));
+            push(&mut self.in_flight, way, payload, (arrives, self.packets));
         }
-        let (step, cause) = take(&mut self.sends, way, packet.bytes, |_| true, |_| packet.stream).unzip();
+        let (step, cause) = take(&mut self.sends, way, payload, |_| true).unzip();
         Origin { number: self.packets, step, packet: cause.flatten() }
     }
 }
 
-fn push<T>(waiting: &mut Waiting<T>, way: (u32, u32), bytes: &[u8], value: T) {
+fn push<T>(waiting: &mut Waiting<T>, way: (u32, u32), payload: Payload, value: T) {
     let queue = waiting.entry(way).or_default();
     if queue.len() == MAX_WAITING {
         queue.pop_front();
     }
-    queue.push_back((hash(bytes) as u64, value));
+    queue.push_back((payload, value));
 }
 
-/// Takes the last possible partner with this payload. Streams join and split payloads, so for them another one will do.
+/// Takes the last possible partner with this payload. Streams join and split payloads, so another one of the stream will do.
 fn take<T>(
     waiting: &mut Waiting<T>,
     way: (u32, u32),
-    bytes: &[u8],
+    payload: Payload,
     is_possible: impl Fn(&T) -> bool,
-    is_stream: impl Fn(&T) -> bool,
 ) -> Option<T> {
-    let (queue, payload) = (waiting.get_mut(&way)?, hash(bytes) as u64);
+    let queue = waiting.get_mut(&way)?;
+    let is_of_stream = |other: &Payload| other.connection.is_some() && other.connection == payload.connection;
     let exact = queue.iter().rposition(|(other, value)| *other == payload && is_possible(value));
-    let index =
-        exact.or_else(|| queue.iter().rposition(|(_, value)| is_stream(value) && is_possible(value)))?;
+    let index = exact
+        .or_else(|| queue.iter().rposition(|(other, value)| is_of_stream(other) && is_possible(value)))?;
     let (_, value) = queue.remove(index)?;
     if queue.is_empty() {
         waiting.remove(&way);

@@ -155,7 +155,7 @@ mod tests {
                 to: 2,
                 arrives: Some(5),
                 faulted: false,
-                stream: false,
+                connection: None,
                 bytes: b"d4:calll4:vote",
             });
             coverage.take_states()

@@ -234,7 +234,7 @@ impl Driver for VirtualDriver {
     }
 
     fn announce(&mut self, owner: Owner, step: Step<'_>) {
-        self.begin_step(owner, step);
+        self.begin_step(owner, step, None);
     }
 
     fn cause(&mut self) -> Option<&mut Cause> {

@@ -45,7 +45,7 @@ use ports::{Ports, Side};
 
 use crate::model::flow_queue::{Completion, FlowQueues};
 use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled};
-use crate::observer::{Observation, Packet};
+use crate::observer::{ConnectionId, Observation, Packet};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::{Time, nanoseconds};
 
@@ -268,21 +268,26 @@ impl Network {
     }
 
     /// Passes the observer a packet that is sent between two hosts at this time, with its fate.
-    fn observe(&self, (here, there): (Owner, Owner), fate: Fate, carrier: Transport, bytes: &[u8]) {
+    fn observe(
+        &self,
+        (here, there): (Owner, Owner),
+        fate: Fate,
+        connection: Option<ConnectionId>,
+        bytes: &[u8],
+    ) {
         // A message that waits is observed when it arrives.
         let is_known = self.is_observed() && !self.holds_messages();
         let Some(recorder) = self.recorder.as_ref().filter(|_| is_known) else { return };
         let (from, to) = (self.hosts.position(here), self.hosts.position(there));
         let Fate { arrives, faulted } = fate;
-        let stream = carrier == Transport::Tcp;
-        let packet = Packet { left: self.now, from, to, arrives, faulted, stream, bytes };
+        let packet = Packet { left: self.now, from, to, arrives, faulted, connection, bytes };
         recorder.borrow_mut().observe(Observation::Packet(packet));
     }
 
     /// Passes the observer a packet that is sent at this time and lost.
-    fn observe_loss(&self, (here, there): (Owner, Owner), carrier: Transport, bytes: &[u8]) {
+    fn observe_loss(&self, (here, there): (Owner, Owner), connection: Option<ConnectionId>, bytes: &[u8]) {
         let faulted = self.model.as_ref().is_some_and(|model| model.is_losing(here, there, bytes));
-        self.observe((here, there), Fate { arrives: None, faulted }, carrier, bytes);
+        self.observe((here, there), Fate { arrives: None, faulted }, connection, bytes);
     }
 
     /// Passes the observer the close of a connection, if the other end learns of it by that.
@@ -315,6 +320,13 @@ impl Network {
 
     pub(crate) fn owner_of(&self, socket: SocketId) -> Option<Owner> {
         self.get(socket).ok().map(|socket| socket.owner)
+    }
+
+    /// `None`: the socket is no stream.
+    pub(crate) fn connection_of(&self, socket: SocketId) -> Option<ConnectionId> {
+        let socket = self.get(socket).ok()?;
+        let SocketState::Stream(stream) = &socket.state else { return None };
+        Some(ConnectionId::of_ports(socket.local?.port(), stream.peer_address.port()))
     }
 
     pub(crate) fn is_for_datagrams(&self, socket: SocketId) -> bool {

@@ -42,6 +42,16 @@ pub enum Observation<'a> {
     Exposed(&'a [(u32, Option<Vec<u8>>)]),
 }
 
+/// Tells apart the connections between two nodes, by their ports. Both ends have the same value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ConnectionId(u16, u16);
+
+impl ConnectionId {
+    pub fn of_ports(one: u16, other: u16) -> ConnectionId {
+        ConnectionId(one.min(other), one.max(other))
+    }
+}
+
 /// A datagram, or bytes of a stream.
 #[derive(Debug, Clone, Copy)]
 pub struct Packet<'a> {
@@ -55,8 +65,8 @@ pub struct Packet<'a> {
     pub arrives: Option<Time>,
     /// A fault lost, delayed, duplicated or changed it.
     pub faulted: bool,
-    /// It is a part of a stream, not a datagram.
-    pub stream: bool,
+    /// `None`: it is a datagram.
+    pub connection: Option<ConnectionId>,
     /// Payload.
     pub bytes: &'a [u8],
 }

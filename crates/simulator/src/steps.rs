@@ -10,6 +10,7 @@ use splay_model::script::FaultRule;
 use splay_runtime::driver::{Cause, Owner, Step};
 
 use crate::model::FaultId;
+use crate::observer::ConnectionId;
 use crate::time::Time;
 
 /// A step that a node is about to take.
@@ -21,6 +22,8 @@ pub struct NodeStep<'a> {
     /// Its number among the node's steps in this microsecond, from 1.
     pub number: u32,
     pub step: Step<'a>,
+    /// The connection on which it sends or receives.
+    pub connection: Option<ConnectionId>,
     /// The number of the step itself, if it is a timer or a receipt.
     pub cause: Cause,
     /// A power failure can lose data of the node.
@@ -69,6 +72,7 @@ impl StepTracker {
         now: Time,
         node: u32,
         step: Step<'a>,
+        connection: Option<ConnectionId>,
         has_unsynced_data: bool,
     ) -> NodeStep<'a> {
         let at = Duration::from_micros(now / 1000);
@@ -81,7 +85,7 @@ impl StepTracker {
         }
         let number = self.counts.entry(node).or_default();
         *number += 1;
-        NodeStep { at, node, number: *number, step, cause: self.cause, has_unsynced_data }
+        NodeStep { at, node, number: *number, step, connection, cause: self.cause, has_unsynced_data }
     }
 
     /// Takes the faults that begin before a step.

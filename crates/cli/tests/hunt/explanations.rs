@@ -4,15 +4,21 @@ use serde_json::Value;
 
 use crate::support::{Outcome, Workspace};
 
-/// The lines without their times, for four nodes that are 20 ms apart.
-fn explain(program: &str, faults: &str, arguments: &[&str]) -> Vec<String> {
+/// The violation of four nodes that are 20 ms apart.
+fn hunt(program: &str, faults: &str, arguments: &[&str]) -> Value {
     let workspace = Workspace::with(program);
     workspace.write("given.faults", faults);
     let mut words = vec!["hunt", "app.lua", "--json", "-n4", "--for=5s", "--latency=20ms"];
     words.extend((!faults.is_empty()).then_some("--faults=given.faults"));
     let outcome = Outcome::of(workspace.splay(&[&words[..], &["--"], arguments].concat())).ended(1);
     let report: Value = serde_json::from_str(&outcome.out).unwrap();
-    let lines = report["violation"]["messages"].as_array().unwrap().iter();
+    report["violation"].clone()
+}
+
+/// The lines without their times.
+fn explain(program: &str, faults: &str, arguments: &[&str]) -> Vec<String> {
+    let violation = hunt(program, faults, arguments);
+    let lines = violation["messages"].as_array().unwrap().iter();
     lines.map(|line| line.as_str().unwrap().split_once(" s  ").unwrap().1.to_owned()).collect()
 }
 
@@ -54,6 +60,88 @@ fn a_call_that_fails_has_a_line_of_its_own() {
     assert_has(&lines, r#"1 > 3  ask(7) fails with "connection refused""#, ": missing = 3");
 }
 
+/// Node 1 greets node 2, and a second later repeats a payment until it has an answer.
+const RETRY: &str = r#"
+require "splay.base"
+local rpc, check = require "splay.urpc", require "splay.check"
+local paid = 0
+function greet() end
+function pay(sum) paid = paid + sum return true end
+check.always("paid once", function() return paid <= 10 end)
+events.run(function()
+  rpc.server(job.me)
+  if job.position > 1 or job.total < 2 then return end
+  events.sleep(0.5)
+  rpc.call(job.nodes[2], "greet")
+  events.sleep(1)
+  repeat until rpc.call(job.nodes[2], { "pay", 10 }, 1)
+end)"#;
+
+#[test]
+fn a_retry_has_its_timeout_and_no_counterpart_in_the_passing_run() {
+    let faults = "from 1.5s to 2.7s pause {2}";
+    assert_has(&explain(RETRY, faults, &[]), r#"1 > 2  pay(10) fails with "timeout""#, "");
+    let violation = hunt(RETRY, faults, &[]);
+    assert_eq!(
+        violation["explanation"]["difference"][1],
+        "there, 1 > 2  pay(10) is not sent again at 2.540 s"
+    );
+}
+
+#[test]
+fn shrinking_removes_a_fault_that_only_delays_the_run() {
+    let violation = hunt(RETRY, "from 0.4s to 0.9s pause {1}\nfrom 1.8s to 3.3s pause {2}", &[]);
+    assert_eq!(violation["faults"].as_str().unwrap().lines().count(), 1, "{violation:#}");
+}
+
+/// Node 1 announces the third report, and changes nothing with it. The report of node 2 differs.
+const REPORTS: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local reports, announced = {}, false
+function messages.on.report(from, log)
+  reports[from.position] = log
+  if misc.size(reports) == 3 then messages.send(job.nodes[2], "announce") end
+end
+function messages.on.announce() announced = true end
+check.always("quiet", function() return not announced end)
+events.run(function()
+  events.sleep(job.position / 10)
+  if job.position > 1 then messages.send(job.nodes[1], "report", job.position == 2 and { "a" } or {}) end
+end)"#;
+
+#[test]
+fn a_round_without_changes_names_its_other_votes() {
+    assert_has(&explain(REPORTS, "", &[]), "3, 4 > 1  report({})", "other values from 2");
+}
+
+/// Node 1 has two open calls to node 2. The answer to the earlier one breaks the check.
+const OPEN_CALLS: &str = r#"
+require "splay.base"
+local rpc, check = require("splay." .. arg[1]), require "splay.check"
+local granted
+function lock() events.sleep(1) return true end
+function probe() events.sleep(2) return true end
+check.expose(function() return { granted = granted } end)
+check.global("no lock", function(nodes) return not (nodes[1].state or {}).granted end)
+events.run(function()
+  rpc.server(job.me)
+  if job.position > 1 or job.total < 2 then return end
+  events.sleep(1)
+  events.thread(function() granted = rpc.call(job.nodes[2], { "lock", 7 }) end)
+  events.sleep(0.5)
+  rpc.call(job.nodes[2], "probe")
+end)"#;
+
+#[test]
+fn an_answer_belongs_to_its_call_while_others_are_open() {
+    for transport in ["rpc", "urpc", "rpcq"] {
+        let lines = explain(OPEN_CALLS, "", &[transport]);
+        assert_has(&lines, "2 > 1  lock", " -> true: granted = true");
+        assert!(!lines.concat().contains("probe"), "{lines:#?}");
+    }
+}
+
 /// Node 1 counts any three votes of a slot, and applies the slots in order. Node 4 votes in slot 1 last, and has another opinion of slot 2.
 const VOTES: &str = r#"
 require "splay.base"
@@ -78,11 +166,7 @@ end)"#;
 #[test]
 fn a_round_has_all_its_votes_and_no_other_slot() {
     let lines = explain(VOTES, "", &["2"]);
-    assert_has(
-        &lines,
-        r#"3, 4 > 1  vote(2, "second")"#,
-        r#"beside others from 2: slots[2].value = "second""#,
-    );
+    assert_has(&lines, r#"3, 4 > 1  vote(2, "second")"#, r#"other values from 2: slots[2].value = "second""#);
     // The vote that releases slot 2 is the only one of slot 1 with a line.
     let of_first: Vec<String> = lines.iter().filter(|line| line.contains("vote(1")).cloned().collect();
     assert_has(&of_first, r#"2, 3, 4 > 1  vote(1, "first")"#, r#"applied[2] = "second""#);

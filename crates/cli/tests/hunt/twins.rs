@@ -106,6 +106,9 @@ fn a_hunt_keeps_only_the_twin_that_it_needs_and_none_that_is_spared() {
     assert_eq!(found.err.lines().filter(delivery).count(), 2, "{found:?}");
     let picture = workspace.read("runs/app/latest/found.svg");
     assert!(picture.contains("twin of 1"), "{picture}");
+    // Without its faults, a longer repetition passes: it asks for no verdict.
+    let after = found.err.split_whitespace().skip_while(|word| *word != "--judge-after").nth(1).unwrap();
+    Outcome::of(workspace.splay(&["sim", "app.lua", "-n5", "--for=20s", "--judge-after", after])).ended(0);
     hunt(&["--spare", "1", "--seeds", "60"]).ended(0);
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use splay_runtime::codec::benc::{Items, Reader, Value};
-use splay_simulator::observer::Packet;
+use splay_simulator::observer::{ConnectionId, Packet};
 
 use super::message::OneWayMessage;
 use super::payload::{show_value, whole_payload};
@@ -75,8 +75,8 @@ impl std::fmt::Display for Content {
     }
 }
 
-/// Caller, server, and the key or number of a call. Calls of `rpc` have none, so an answer counts for the last one.
-type CallKey = (u32, u32, Vec<u8>);
+/// Caller, server, connection, and the key or number of a call. A call of `rpc` has no key, but a connection of its own.
+type CallKey = (u32, u32, Option<ConnectionId>, Vec<u8>);
 
 /// The recent calls of a run.
 #[derive(Debug, Default)]
@@ -88,7 +88,13 @@ pub struct Calls {
 
 impl Calls {
     /// Reads a payload from one node to another; `None`: it is neither a message nor a part of a remote call.
-    pub fn read<'a>(&mut self, from: u32, to: u32, bytes: &'a [u8]) -> Option<Meaning<'a>> {
+    pub fn read<'a>(
+        &mut self,
+        from: u32,
+        to: u32,
+        connection: Option<ConnectionId>,
+        bytes: &'a [u8],
+    ) -> Option<Meaning<'a>> {
         if let Some(message) = OneWayMessage::read(bytes) {
             return Some(Meaning::Message(message));
         }
@@ -97,7 +103,7 @@ impl Calls {
         let is_framed = bytes[begin] == b'\n';
         let block = if is_framed { &bytes[begin + 1..] } else { bytes };
         if is_framed && (block.starts_with(b"l") || block.starts_with(b"di")) {
-            return Some(Meaning::Answer(Some(self.find(&(to, from, Vec::new()))?), block));
+            return Some(Meaning::Answer(Some(self.find(&(to, from, connection, Vec::new()))?), block));
         }
         if is_framed && block == b"t" {
             return Some(Meaning::Ping);
@@ -118,40 +124,41 @@ impl Calls {
             }
         }
         if let Some(error) = error {
-            let call = self.find(&(to, from, key));
+            let call = self.find(&(to, from, connection, key));
             return (call.is_some() || reply.is_some()).then_some(Meaning::Error(call, error));
         }
         let values = call.or(reply)?.raw();
         if reply.is_some() {
-            return Some(Meaning::Answer(self.find(&(to, from, key)), values));
+            return Some(Meaning::Answer(self.find(&(to, from, connection, key)), values));
         }
         let mut items = Items::new(values).ok()?;
         let function = items.next_item().ok()??.as_bytes().unwrap_or(b"?").escape_ascii().to_string();
-        let key = (from, to, key);
-        let repeated = self.find(&key).filter(|known| !key.2.is_empty() && *known.function == function);
+        let key = (from, to, connection, key);
+        let repeated = self.find(&key).filter(|known| !key.3.is_empty() && *known.function == function);
         Some(Meaning::Call(repeated.unwrap_or_else(|| self.add(key, function.into())), items))
     }
 
     /// Describes any packet.
     pub fn content(&mut self, packet: &Packet<'_>) -> Content {
-        let (name, is_answer, text, call) = match self.read(packet.from, packet.to, packet.bytes) {
-            Some(Meaning::Message(message)) => (message.kind, false, message.arguments(), None),
-            Some(Meaning::Free) => ("free", false, String::new(), None),
-            Some(Meaning::Ping) => ("ping", false, String::new(), None),
-            Some(Meaning::Call(call, arguments)) => ("?", false, listed(arguments), Some(call)),
-            Some(Meaning::Answer(call, results)) => {
-                ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
-            }
-            Some(Meaning::Error(call, error)) => {
-                let mut text = "error ".to_owned();
-                show_value(error, &mut text);
-                ("?", true, text, call)
-            }
-            None => {
-                let (function, text) = (first_word(packet.bytes), whole_payload(packet.bytes));
-                return Content { function, is_answer: false, text, call: None, is_known: false };
-            }
-        };
+        let (name, is_answer, text, call) =
+            match self.read(packet.from, packet.to, packet.connection, packet.bytes) {
+                Some(Meaning::Message(message)) => (message.kind, false, message.arguments(), None),
+                Some(Meaning::Free) => ("free", false, String::new(), None),
+                Some(Meaning::Ping) => ("ping", false, String::new(), None),
+                Some(Meaning::Call(call, arguments)) => ("?", false, listed(arguments), Some(call)),
+                Some(Meaning::Answer(call, results)) => {
+                    ("?", true, Items::new(results).map_or_else(|_| with_holes(results), listed), call)
+                }
+                Some(Meaning::Error(call, error)) => {
+                    let mut text = "error ".to_owned();
+                    show_value(error, &mut text);
+                    ("?", true, text, call)
+                }
+                None => {
+                    let (function, text) = (first_word(packet.bytes), whole_payload(packet.bytes));
+                    return Content { function, is_answer: false, text, call: None, is_known: false };
+                }
+            };
         let function = call.as_ref().map_or(name, |call| &call.function).to_owned();
         Content { function, is_answer, text, call: call.map(|call| call.number), is_known: true }
     }
@@ -226,13 +233,15 @@ mod tests {
             (b"25\nd4:calll1:ce4:type4:calle", b"5\nli1ee"),
         ];
         let mut calls = Calls::default();
-        assert!(exchanges.iter().all(|(call, _)| matches!(calls.read(1, 2, call), Some(Meaning::Call(..)))));
+        assert!(
+            exchanges.iter().all(|(call, _)| matches!(calls.read(1, 2, None, call), Some(Meaning::Call(..))))
+        );
         for ((_, answer), function) in exchanges.iter().zip(["a", "b", "c"]) {
             assert!(
-                matches!(calls.read(2, 1, answer), Some(Meaning::Answer(Some(call), _)) if *call.function == *function)
+                matches!(calls.read(2, 1, None, answer), Some(Meaning::Answer(Some(call), _)) if *call.function == *function)
             );
         }
-        assert!(calls.read(3, 1, exchanges[2].1).is_none());
+        assert!(calls.read(3, 1, None, exchanges[2].1).is_none());
         assert_eq!(with_holes(b"di1ei7ei3e1:xe"), r#"7, nil, "x""#);
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style as Ansi};
 use indicatif::ProgressBar;
+use splay_plot::svg::shortened;
 use splay_runtime::host::{INSTANCE_CONTINUES, InstanceNumber, OutputStream};
 
 use super::repeats::{Repeats, SharedLines};
@@ -42,6 +43,9 @@ impl Verbosity {
 
 /// Size of the buffer at which it is written.
 const FLUSH_BYTES: usize = 64 * 1024;
+
+/// A fault lists all its nodes. `events.jsonl` has the whole text.
+const MAX_FAULT_CHARS: usize = 2_000;
 
 /// Prefixes of neighbouring instances differ.
 pub const COLOURS: [AnsiColor; 6] = [
@@ -389,6 +393,7 @@ impl Reporter for Terminal {
             }
             EventKind::Fault { fault, over, .. } if self.style.verbosity != Verbosity::Quiet => {
                 let over = if *over { "over: " } else { "" };
+                let fault = shortened(fault, MAX_FAULT_CHARS);
                 self.command_line(&format!("{:.3}s {over}{fault}", at.as_secs_f64()))?;
             }
             EventKind::Fault { .. }

@@ -54,7 +54,7 @@ pub struct Census {
 #[serde(rename_all = "camelCase")]
 pub struct Counts {
     pub field: String,
-    values: Vec<String>,
+    pub values: Vec<String>,
     has_more: bool,
     times: Vec<u64>,
     counts: Vec<Vec<u32>>,
@@ -204,14 +204,14 @@ fn restart_periods(lives: &[(Duration, u32, bool)]) -> Vec<Range<Duration>> {
     periods
 }
 
-/// The first time, and the last one of each of [`MAX_TIMES`] equal parts of the run, unless there are only that many.
+/// Of more than [`MAX_TIMES`] times, the first and the last one in equal parts of the run. With both, a jump stays steep.
 fn thinned(times: &[Duration], end: Duration) -> Vec<Duration> {
     if times.len() <= MAX_TIMES {
         return times.to_vec();
     }
-    let part = |time: &Duration| time.as_nanos() * MAX_TIMES as u128 / (end.as_nanos() + 1);
-    let lasts = times[1..].chunk_by(|a, b| part(a) == part(b)).filter_map(<[Duration]>::last);
-    times[..1].iter().chain(lasts).copied().collect()
+    let part = |time: &Duration| time.as_nanos() * (MAX_TIMES / 2) as u128 / (end.as_nanos() + 1);
+    let parts = times.chunk_by(|a, b| part(a) == part(b));
+    parts.flat_map(|part| part[..1].iter().chain(part[1..].last())).copied().collect()
 }
 
 /// The counts at one time.

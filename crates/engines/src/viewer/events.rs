@@ -100,6 +100,10 @@ impl Events {
         !self.violations.is_empty()
     }
 
+    pub fn fault_kinds(&self) -> impl Iterator<Item = &str> {
+        self.faults.iter().map(|(.., fault)| fault.name())
+    }
+
     /// The faults, each with those of its nodes that the page shows.
     pub fn faults(&self, nodes: u32, is_shown: impl Fn(u32) -> bool) -> Vec<FaultPeriod> {
         let period = |(from, to, fault): &(u64, Option<u64>, Fault)| {

@@ -132,7 +132,7 @@ impl Messages {
         }
         let is_wanted = self.wanted.contains(&origin.number);
         let mut content = self.calls.content(packet);
-        let (sent, is_counted) = (microseconds(packet.left), content.is_known || !packet.stream);
+        let (sent, is_counted) = (microseconds(packet.left), content.is_known || packet.connection.is_none());
         if is_counted {
             self.traffic.add(&content.function, sent, packet.arrives.is_none());
         }
@@ -220,6 +220,8 @@ fn number_of<T: Clone + Eq + std::hash::Hash>(
 
 #[cfg(test)]
 mod tests {
+    use splay_simulator::observer::ConnectionId;
+
     use super::*;
 
     fn packet(left: Time, bytes: &[u8]) -> Packet<'_> {
@@ -229,7 +231,7 @@ mod tests {
             to: 2,
             arrives: Some(left + 20_000_000),
             faulted: false,
-            stream: false,
+            connection: None,
             bytes,
         }
     }
@@ -241,7 +243,10 @@ mod tests {
         messages.add(&Packet { from: 2, to: 1, ..packet(2_000_000, b"d4:calllte3:key2:ab5:replyte") });
         messages.add(&Packet { arrives: None, ..packet(3_000_000, b"hello world") });
         // Other parts of streams are no messages.
-        messages.add(&Packet { stream: true, ..packet(4_000_000, b"HTTP/1.1 200 OK") });
+        messages.add(&Packet {
+            connection: Some(ConnectionId::of_ports(80, 32768)),
+            ..packet(4_000_000, b"HTTP/1.1 200 OK")
+        });
         let columns = messages.columns(false);
         assert_eq!(columns.sent, [1000, 1000, 1000]);
         assert_eq!(columns.took, [20_000, 20_000, -1]);

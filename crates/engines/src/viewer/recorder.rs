@@ -2,6 +2,7 @@
 //! and receives the events of the run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use super::messages::{Columns, Messages};
 use super::states::{self, State, States, difference, state_of};
 use super::traffic::Traffic;
 use super::watcher::Shown;
-use super::words::Words;
+use super::words::{Words, sources};
 use crate::failure::{Failure, print_status};
 use crate::report::event::{Ending, Event, EventKind};
 use crate::report::options::{Options, shell_line};
@@ -203,12 +204,7 @@ impl ViewerRecorder {
         };
         let plain = Words::default();
         let words = page.words.as_ref().or(head.words.as_ref()).unwrap_or(&plain);
-        for field in words.fields().filter(|field| page.census.has_states() && !page.census.has_field(field))
-        {
-            print_status(&format!(
-                "note: the words of the trace viewer name the field `{field}`, which no node has had"
-            ));
-        }
+        page.note_unknown_words(words, &census, &options.app);
         let data = RunData {
             name: &options.name,
             title: head.title,
@@ -316,6 +312,22 @@ impl Collected {
         }
     }
 
+    /// A short run need not reach each status or send each message, so the program's source counts too.
+    fn note_unknown_words(&self, words: &Words, counts: &Counts, program: &Path) {
+        let note = |text: String| print_status(&format!("note: the words of the trace viewer name {text}"));
+        for field in words.fields().filter(|field| self.census.has_states() && !self.census.has_field(field))
+        {
+            note(format!("the field `{field}`, which no node has had"));
+        }
+        let sources = sources(program);
+        let texts = sources.iter().chain(&counts.values).map(String::as_str);
+        for name in
+            words.unknown_names(texts.chain(self.messages.traffic.kinds()).chain(self.events.fault_kinds()))
+        {
+            note(format!("`{name}`, which is neither in the program nor in this run"));
+        }
+    }
+
     /// `merged`: changes of states within this number of microseconds have become one.
     fn omissions(&self, nodes: u32, messages: &Columns, merged: Option<u64>) -> Option<String> {
         let seconds = |microseconds: u64| format!("{:.3} s", microseconds as f64 / 1e6);
@@ -328,7 +340,8 @@ impl Collected {
         let stride =
             (self.stride > 1).then(|| format!("the states of 1 in {} of the {nodes} nodes", self.stride));
         let gap = self.census.first_gap().filter(|_| self.census.has_states());
-        let gap = gap.map(|from| format!("states at intervals after {}", seconds(from.as_micros() as u64)));
+        let gap =
+            gap.map(|from| format!("only snapshots of states after {}", seconds(from.as_micros() as u64)));
         let merged = merged.map(|interval| format!("one change of a node's fields in {}", seconds(interval)));
         let details = [sample, stride, gap, merged, self.connections.omission()].into_iter().flatten();
         let details: Vec<String> = details.chain(self.events.omissions()).collect();

@@ -51,6 +51,10 @@ impl Traffic {
         kind.lost += u64::from(is_lost);
     }
 
+    pub fn kinds(&self) -> impl Iterator<Item = &str> {
+        self.kinds.iter().map(|kind| &kind.name[..])
+    }
+
     pub fn total(&self) -> u64 {
         self.kinds.iter().flat_map(|kind| &kind.sent).sum()
     }

@@ -9,6 +9,9 @@ use serde_json::Value as Json;
 
 use crate::failure::Failure;
 
+/// Keys of `story` that need not occur in a program.
+const EVENTS: [&str; 4] = ["start", "crash", "restart", "pause"];
+
 /// See docs/reference/page.md.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "a table of words")]
@@ -85,6 +88,16 @@ impl Words {
         named.chain(in_sentences).collect::<BTreeSet<_>>().into_iter()
     }
 
+    /// The names of statuses, events and messages that occur in none of these texts. They are probably misspelt.
+    pub fn unknown_names<'a>(&self, texts: impl Iterator<Item = &'a str>) -> BTreeSet<&str> {
+        let known: BTreeSet<&str> = texts.flat_map(names_in).chain(EVENTS).collect();
+        let kinds =
+            self.messages.iter().filter_map(|MessageWords(pattern, ..)| pattern.split(['(', ' ']).next());
+        let keys = self.looks.keys().chain(self.names.keys()).chain(self.story.keys()).chain(&self.quiet);
+        let named = keys.map(String::as_str).chain(kinds.filter(|kind| !kind.contains('*')));
+        named.flat_map(names_in).filter(|name| !known.contains(name)).collect()
+    }
+
     /// The error has its line, and names the key.
     fn parse(text: &str) -> Result<Words, (usize, String)> {
         let json: Json = serde_json::from_str(text).map_err(|error| (error.line(), error.to_string()))?;
@@ -110,6 +123,23 @@ impl Words {
         }
         Words::deserialize(Json::Object(fields)).map_err(|error| error.to_string())
     }
+}
+
+/// The texts of a program, and of the modules beside it that it requires.
+pub fn sources(program: &Path) -> Vec<String> {
+    let (mut open, mut seen, mut texts) = (vec![program.to_owned()], BTreeSet::new(), Vec::new());
+    while let Some(path) = open.pop() {
+        let Ok(text) = std::fs::read_to_string(path) else { continue };
+        let modules = text.split("require").skip(1).filter_map(|rest| rest.split(['"', '\'']).nth(1));
+        let paths = modules.map(|module| program.with_file_name(module.replace('.', "/") + ".lua"));
+        open.extend(paths.filter(|path| seen.insert(path.clone())));
+        texts.push(text);
+    }
+    texts
+}
+
+fn names_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|name| !name.is_empty())
 }
 
 #[cfg(test)]

@@ -17,6 +17,10 @@ const LOOK_SECONDS: u32 = 30;
 /// After some looks without any state, the program is taken to show none, and looks are rare.
 const EMPTY_PLAN: LookPlan = LookPlan { exact: 20, divisor: 4 };
 
+/// A change of one instance in this number shows in a chart. Up to `MAX_JUMPS` such changes get looks of their own.
+const JUMP_ONE_IN: usize = 50;
+const MAX_JUMPS: u32 = 20;
+
 /// Reads the states of instances, and receives them.
 pub trait StateWatcher {
     /// Reads the state of an instance; empty: it has none. Called in a copy of the process, so it changes nothing.
@@ -56,6 +60,7 @@ pub(super) struct Watch {
     unread: BTreeMap<u32, Duration>,
     plan: LookPlan,
     looks: u32,
+    jumps: u32,
     /// An instance has run or ended before its state was read.
     has_missed: bool,
     has_states: bool,
@@ -76,6 +81,7 @@ impl Worker {
             unread: BTreeMap::new(),
             plan,
             looks: 0,
+            jumps: 0,
             has_missed: false,
             has_states: false,
             next_look: Duration::ZERO,
@@ -101,8 +107,31 @@ impl Worker {
         }
     }
 
+    /// Notes that this number of instances is about to start or to stop. If they are many, the watcher gets the states just before
+    /// and after.
+    pub fn watch_jump(&mut self, instances: usize) {
+        let is_jump = instances > 0 && instances * JUMP_ONE_IN >= self.live;
+        let now = self.now();
+        // An instance that has run at this instant has lost its state of just before.
+        let can_look = |watch: &Watch| watch.jumps < MAX_JUMPS && watch.unread.values().all(|&ran| ran < now);
+        if !is_jump
+            || !self.watch.as_deref().is_some_and(|watch| !watch.next_look.is_zero() && can_look(watch))
+        {
+            return;
+        }
+        self.look_at(now);
+        if let Some(watch) = &mut self.watch {
+            watch.jumps += 1;
+            watch.next_look = now;
+        }
+    }
+
     /// Passes the watcher the states that it lacks.
     pub fn read_states(&mut self) {
+        self.look_at(self.since);
+    }
+
+    fn look_at(&mut self, now: Duration) {
         let Some(mut watch) = self.watch.take() else { return };
         let live = |(slot, at): (u32, Duration)| {
             let slot = &self.slots[slot as usize];
@@ -112,7 +141,7 @@ impl Worker {
         let read_all = || {
             let mut all = Vec::new();
             for &(at, _, instance) in &unread {
-                self.set_clock_offset(-((self.since - at).as_micros() as i64));
+                self.set_clock_offset(-((now - at).as_micros() as i64));
                 instance.prepare_look();
                 let state = watch.watcher.read(instance);
                 all.extend(state.len().to_ne_bytes());
@@ -134,11 +163,11 @@ impl Worker {
             watch.watcher.receive(at, number, state);
         }
         watch.looks += 1;
-        watch.watcher.end_look(self.since, !std::mem::take(&mut watch.has_missed));
+        watch.watcher.end_look(now, !std::mem::take(&mut watch.has_missed));
         let LookPlan { exact, divisor } =
             if watch.has_states { watch.plan } else { watch.plan.within(EMPTY_PLAN) };
         if watch.looks >= exact {
-            watch.next_look = self.since + Duration::from_micros(1) + self.since / divisor.max(1);
+            watch.next_look = now + Duration::from_micros(1) + now / divisor.max(1);
         }
         self.watch = Some(watch);
     }

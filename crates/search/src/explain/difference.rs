@@ -1,5 +1,6 @@
 //! Compares a failing run with the nearest one that passes: the same run without one of its faults.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
@@ -54,14 +55,18 @@ fn first_difference<'a>(
     let mut later = None;
     for message in messages {
         let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message));
-        let Some(other) = counterpart(message, failing, passing) else {
-            let equal = passing.messages.iter().filter(|other| is_equal(message, other));
-            return Some(match equal.min_by_key(|other| other.sent.abs_diff(message.sent)) {
+        let candidates = candidates(message, failing, passing);
+        let Some(other) = counterpart(message, failing, &candidates) else {
+            let equal = candidates.iter().filter(|other| is_equal(message, other));
+            return Some(match equal.min_by_key(|other| other.first_sent.abs_diff(message.first_sent)) {
                 Some(other) => format!(
                     "there, {way}  {text} is sent at {}, and not at {}",
-                    seconds(other.sent),
-                    seconds(message.sent)
+                    seconds(other.first_sent),
+                    seconds(message.first_sent)
                 ),
+                None if passing.messages.iter().any(|other| is_equal(message, other)) => {
+                    format!("there, {way}  {text} is not sent again at {}", seconds(message.first_sent))
+                }
                 None => format!("there, {way}  {text} is never sent"),
             });
         };
@@ -98,16 +103,28 @@ fn around_difference(texts: [String; 2]) -> [String; 2] {
     })
 }
 
+/// The messages of its kind in the passing run, without those that the failing run sends besides this one.
+fn candidates<'a>(message: &Message, failing: &Trace, passing: &'a Trace) -> Vec<&'a Message> {
+    fn identity(message: &Message) -> (Duration, &str) {
+        (message.first_sent, &message.content.text)
+    }
+    let has_kind = |other: &&Message| is_of_kind(message, other);
+    let mut besides: HashSet<_> = failing.messages.iter().filter(has_kind).map(identity).collect();
+    besides.remove(&identity(message));
+    passing.messages.iter().filter(has_kind).filter(|other| !besides.contains(&identity(other))).collect()
+}
+
 /// The message of the passing run that stands for one of the failing run: one of its kind at about its time. A message that
 /// each run sends once stands for itself at any time.
-fn counterpart<'a>(message: &Message, failing: &Trace, passing: &'a Trace) -> Option<&'a Message> {
-    let is_single = |run: &Trace| run.messages.iter().filter(|other| is_equal(message, other)).count() == 1;
-    if is_single(failing) && is_single(passing) {
-        return passing.messages.iter().find(|other| is_equal(message, other));
+fn counterpart<'a>(message: &Message, failing: &Trace, candidates: &[&'a Message]) -> Option<&'a Message> {
+    let is_same = |other: &&Message| is_equal(message, other);
+    let mut equal = candidates.iter().copied().filter(is_same);
+    if failing.messages.iter().filter(is_same).count() == 1 && equal.clone().count() == 1 {
+        return equal.next();
     }
-    let distance = |other: &&Message| other.sent.abs_diff(message.sent);
-    let near = passing.messages.iter().filter(|other| is_of_kind(message, other) && distance(other) <= NEAR);
-    near.min_by_key(|other| (!is_equal(message, other), distance(other)))
+    let distance = |other: &&Message| other.first_sent.abs_diff(message.first_sent);
+    let near = candidates.iter().copied().filter(|other| distance(other) <= NEAR);
+    near.min_by_key(|other| (!is_equal(message, other), distance(other), other.sent.abs_diff(message.sent)))
 }
 
 fn is_of_kind(one: &Message, other: &Message) -> bool {

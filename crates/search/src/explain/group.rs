@@ -135,10 +135,9 @@ impl<'a> Group<'a> {
             at if at != seconds(first.at) => format!(", the first at {}", seconds(first.at)),
             _ => String::new(),
         };
+        let is_round = line.nodes.len() == 1 && (arrivals.len() > 1 || !line.changes.is_empty());
         let others = match last.item {
-            Item::Event(event) if line.nodes.len() == 1 && !line.changes.is_empty() => {
-                other_votes(trace, event)
-            }
+            Item::Event(event) if is_round => other_votes(trace, event),
             _ => BTreeSet::new(),
         };
         let is_unnamed = |node: &&u32| arrivals.iter().all(|arrival| arrival.message.from != **node);
@@ -146,7 +145,7 @@ impl<'a> Group<'a> {
         let others = if others.is_empty() {
             String::new()
         } else {
-            format!(", beside others from {}", others.join(", "))
+            format!(", other values from {}", others.join(", "))
         };
         let message = first.message;
         let text =

@@ -183,7 +183,7 @@ pub fn lines(
     groups.into_iter().map(|group| group.finish(trace, |call| calls.contains(&call))).collect()
 }
 
-/// A timer or a failed call has a line only if it has changed something, or found the violation.
+/// A timer has a line only if it has changed something, or found the violation.
 fn group_of<'a>(
     trace: &'a Trace,
     found: &FoundViolation,
@@ -199,7 +199,7 @@ fn group_of<'a>(
         (_, Trigger::Start(true)) => {
             Group::new(at, LineKind::Start, vec![node], format!("{node} starts again"))
         }
-        _ if !has_line(at + SINGLE_DROP > found.at) => return None,
+        _ if !has_line(trace.failed_call(event).is_some() || at + SINGLE_DROP > found.at) => return None,
         _ if trace.is_timer(event) => Group::new(at, LineKind::Timer, vec![node], format!("timer of {node}")),
         _ => Group::new(at, LineKind::Timer, vec![node], failure_text(node, trace.failed_call(event)?)),
     };
@@ -224,7 +224,7 @@ fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
     let (drops, others): (Vec<&FaultPeriod>, _) =
         trace.faults.iter().filter(|fault| fault.from <= until).partition(|fault| is_single_drop(fault));
     let of_fault = |fault: &FaultPeriod| {
-        let end = fault.to.filter(|to| *to > fault.from && *to < until);
+        let end = fault.to.filter(|to| *to > fault.from && *to <= until);
         let end = end.map_or(String::new(), |to| format!(" until {:.3} s", to.as_secs_f64()));
         let text = format!("{}{end}", shortened(&fault.fault, MAX_MESSAGE_CHARS));
         Group::new(fault.from, LineKind::Fault, fault.nodes.clone(), text)

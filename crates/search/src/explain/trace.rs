@@ -40,6 +40,8 @@ pub struct Message {
     pub from: u32,
     pub to: u32,
     pub sent: Duration,
+    /// For a retransmission, the time of the first attempt.
+    pub first_sent: Duration,
     /// `None`: it is lost.
     pub arrives: Option<Duration>,
     /// A fault has lost, delayed, duplicated or changed it.
@@ -175,12 +177,15 @@ impl Tracing {
         let first = first.filter(|first| *first != found.number).map(|first| self.trace.message(first));
         let (origin, instruction) =
             first.map_or((found.step, data_flow::instructions()), |first| (first.origin, first.instruction));
+        let sent = Duration::from_nanos(packet.left);
+        let first_sent = first.map_or(sent, |first| first.first_sent);
         self.trace.sending_steps.extend(origin);
         self.trace.messages.push(Message {
             packet: found.number,
             from: packet.from,
             to: packet.to,
-            sent: Duration::from_nanos(packet.left),
+            sent,
+            first_sent,
             arrives: packet.arrives.map(Duration::from_nanos),
             is_faulted: packet.faulted,
             content,

@@ -9,6 +9,7 @@ use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
 use splay_runtime::codec::benc::{Items, Reader};
 use splay_runtime::driver::{FileChange, Step};
+use splay_simulator::observer::ConnectionId;
 use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
 
@@ -150,9 +151,11 @@ impl Injector {
             Step::Timer => (StepKind::Wake, ("a timer".to_owned(), None), None),
             Step::Wait => (StepKind::Wait, (String::new(), None), None),
             Step::Receive(from, bytes) => {
-                (StepKind::Wake, self.message(from, step.node, bytes)?, Some(("from", from)))
+                (StepKind::Wake, self.message(from, step.node, step.connection, bytes)?, Some(("from", from)))
             }
-            Step::Send(to, bytes) => (StepKind::Send, self.message(step.node, to, bytes)?, Some(("to", to))),
+            Step::Send(to, bytes) => {
+                (StepKind::Send, self.message(step.node, to, step.connection, bytes)?, Some(("to", to)))
+            }
             Step::File(change, name) => {
                 let verb = match change {
                     FileChange::Create => "emptying",
@@ -178,11 +181,17 @@ impl Injector {
     }
 
     /// Names a message. For an answer, also returns whether it grants something, such as a vote, a lock or a lease.
-    fn message(&mut self, from: u32, to: u32, bytes: &[u8]) -> Option<(String, Option<bool>)> {
+    fn message(
+        &mut self,
+        from: u32,
+        to: u32,
+        connection: Option<ConnectionId>,
+        bytes: &[u8],
+    ) -> Option<(String, Option<bool>)> {
         let answer = |call: Option<Call>| {
             call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function))
         };
-        Some(match self.calls.read(from, to, bytes) {
+        Some(match self.calls.read(from, to, connection, bytes) {
             Some(Meaning::Free) => return None,
             Some(Meaning::Message(message)) => (format!("`{}`", message.kind), None),
             Some(Meaning::Ping) => ("a ping".to_owned(), None),

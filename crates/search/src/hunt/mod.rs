@@ -135,9 +135,11 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut pool = RunnerPool::start(args.jobs.map_or_else(cores, usize::from), generator, || {
         runner_command(args, &options)
     })?;
-    // A verdict asks all nodes, and twins may lie. No run reaches this time.
-    let judge_after =
-        if has_twins { start.limit } else { verdict::judge_after(&start, pool.generator.until) };
+    let judge_after = if has_twins {
+        start.limit.max(verdict::WITH_TWINS)
+    } else {
+        verdict::judge_after(&start, pool.generator.until)
+    };
     pool.judge_after = Some(judge_after);
     let first = first_run(&start, &mut pool, &interrupt)?;
     if let Some((instance, error)) = first.failure.as_ref().filter(|_| !args.failures) {

@@ -33,6 +33,10 @@ const EARLY_POINTS: [u32; 8] = [0, 1, 2, 3, 4, 6, 9, 14];
 
 const MAX_ROUNDS: u32 = 3;
 
+/// Of up to this number of rules, each is tried alone and moved by these fractions of its duration.
+const MAX_MOVED_RULES: usize = 3;
+const SHIFTS: [f64; 8] = [-0.125, -0.25, -0.375, -0.5, -0.75, -1.0, 0.25, 0.5];
+
 /// A smaller number of instances changes the whole run, so several seeds are tried for each number.
 const SEEDS_PER_SIZE: u64 = 6;
 
@@ -97,6 +101,7 @@ impl Shrinker<'_> {
             case = self.shorten_rules(case)?;
             // A shortened fault may have no effect any more.
             case = self.remove_rules(case)?;
+            case = self.move_alone(case)?;
             if self.events <= 1 || (self.events, case.instances) == before {
                 break;
             }
@@ -308,6 +313,22 @@ impl Shrinker<'_> {
         Ok(case)
     }
 
+    /// Tries each rule alone at nearby times. Other rules may only delay the run until this one hits.
+    fn move_alone(&mut self, case: TestCase) -> Result<TestCase, Failure> {
+        let (twins, rules): (Vec<FaultRule>, Vec<FaultRule>) =
+            case.script.faults.iter().cloned().partition(|rule| is_twin(&rule.fault));
+        if !(2..=MAX_MOVED_RULES).contains(&rules.len()) {
+            return Ok(case);
+        }
+        let moved = rules.iter().flat_map(|rule| SHIFTS.into_iter().filter_map(|shift| moved(rule, shift)));
+        let candidates = moved.map(|rule| {
+            let faults = twins.iter().cloned().chain([rule]).collect();
+            TestCase { script: Script { faults, ..case.script.clone() }, ..case.clone() }
+        });
+        let candidates = candidates.collect();
+        Ok(self.try_cases(case, candidates)?.0)
+    }
+
     fn reduce_instances(&mut self, case: TestCase) -> Result<TestCase, Failure> {
         if !self.may_reduce_instances {
             return Ok(case);
@@ -439,6 +460,16 @@ impl Shrinker<'_> {
         }
         Ok(case)
     }
+}
+
+/// A rule that is later by a fraction of its duration; `None`: it is too short, or would begin before the run.
+fn moved(rule: &FaultRule, fraction: f64) -> Option<FaultRule> {
+    let RuleTime::During(from, to) = rule.when else { return None };
+    let length = to - from;
+    let shift = Duration::from_millis(length.mul_f64(fraction.abs()).as_millis() as u64);
+    let from = if fraction < 0.0 { from.checked_sub(shift)? } else { from + shift };
+    let when = RuleTime::During(from, from + length);
+    (length > MIN_SHRINKABLE).then(|| FaultRule { when, before_step: None, ..rule.clone() })
 }
 
 /// A rule that drops this message.

@@ -7,7 +7,7 @@ use splay_runtime::driver::{KnownMarks, LocalNetwork, Mark, Owner, SocketId, Ste
 use splay_runtime::vm::Ctx;
 
 use super::VirtualDriver;
-use crate::observer::Observation;
+use crate::observer::{ConnectionId, Observation};
 use crate::simulation::position;
 use crate::steps::{ReachedFault, StepTracker};
 
@@ -18,7 +18,7 @@ impl VirtualDriver {
     }
 
     /// Handles a step that an instance is about to take.
-    pub(super) fn begin_step(&mut self, owner: Owner, step: Step<'_>) {
+    pub(super) fn begin_step(&mut self, owner: Owner, step: Step<'_>, connection: Option<ConnectionId>) {
         // The key store has no disk, and is no node.
         let Some(position) = self.disk_position(owner) else { return };
         let has_unsynced_data =
@@ -27,7 +27,7 @@ impl VirtualDriver {
         if step != Step::Wait {
             steps.running.insert(owner);
         }
-        let step = steps.count(self.now, self.network.position(owner), step, has_unsynced_data);
+        let step = steps.count(self.now, self.network.position(owner), step, connection, has_unsynced_data);
         if let Some(recorder) = &self.recorder {
             recorder.borrow_mut().observe(Observation::Step(&step));
         }
@@ -54,7 +54,8 @@ impl VirtualDriver {
     ) {
         let peer = peer.or_else(|| self.network.peer_address(socket).ok());
         if let Some(owner) = self.network.owner_of(socket) {
-            self.begin_step(owner, step(peer.map_or(0, |peer| position(peer.ip().to_canonical()))));
+            let step = step(peer.map_or(0, |peer| position(peer.ip().to_canonical())));
+            self.begin_step(owner, step, self.network.connection_of(socket));
         }
     }
 
@@ -79,7 +80,7 @@ impl VirtualDriver {
         let steps = self.step_tracker();
         steps.cause = 0;
         for owner in std::mem::take(&mut steps.running) {
-            self.begin_step(owner, Step::Wait);
+            self.begin_step(owner, Step::Wait, None);
         }
     }
 }

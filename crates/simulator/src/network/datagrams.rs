@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
-use splay_runtime::driver::{Mark, Owner, Transport};
+use splay_runtime::driver::{Mark, Owner};
 use splay_transport::link_queue::{LinkQueue, datagram_size};
 
 use super::connections::TURN_BYTES;
@@ -59,7 +59,7 @@ impl Network {
         let arrives = self.now + if stays { self.loopback } else { self.latency };
         if self.is_observed() {
             let fate = Fate { arrives: Some(arrives), faulted: false };
-            self.observe(self.datagram_ends(&datagram), fate, Transport::Udp, &datagram.bytes);
+            self.observe(self.datagram_ends(&datagram), fate, None, &datagram.bytes);
         }
         self.send_event(arrives, Event::Datagram(datagram));
     }
@@ -111,7 +111,7 @@ impl Network {
     }
 
     pub(super) fn lose_datagram(&mut self, hosts: (Owner, Owner), datagram: &Datagram) {
-        self.observe_loss(hosts, Transport::Udp, &datagram.bytes);
+        self.observe_loss(hosts, None, &datagram.bytes);
         self.counters.drops += 1;
     }
 
@@ -141,7 +141,7 @@ impl Network {
             faulted |= changed;
         }
         let arrives = departs.saturating_add(delivery.delay);
-        self.observe(hosts, Fate { arrives: Some(arrives), faulted }, Transport::Udp, &datagram.bytes);
+        self.observe(hosts, Fate { arrives: Some(arrives), faulted }, None, &datagram.bytes);
         if let Some(copy) = delivery.copy {
             self.events.schedule(departs.saturating_add(copy), Event::Datagram(datagram.clone()));
         }

@@ -8,7 +8,7 @@ use super::datagrams::Datagram;
 use super::socket::SocketRef;
 use super::{Event, Network, TcpModel};
 use crate::model::node;
-use crate::observer::{Observation, Packet};
+use crate::observer::{ConnectionId, Observation, Packet};
 use crate::time::Time;
 
 /// A message from one node to another.
@@ -33,6 +33,8 @@ struct HeldMessage {
     left: Time,
     /// The receiving end of its stream; `None`: a datagram.
     stream: Option<SocketRef>,
+    /// The connection whose bytes it has.
+    connection: Option<ConnectionId>,
     event: Event,
 }
 
@@ -102,6 +104,8 @@ impl Network {
             return self.events.schedule(at, event);
         }
         let left = self.now;
+        let connection =
+            if let Event::Data { from, .. } = &event { self.connection_of(from.id) } else { None };
         if let Some(held) = &mut self.held {
             if let Event::Datagram(datagram) = &event
                 && held.has_copy(from, to, &datagram.bytes)
@@ -111,7 +115,7 @@ impl Network {
             let number = held.sent.entry((from, to)).or_default();
             *number += 1;
             let id = MessageId { from, to, number: *number };
-            held.waiting.push(HeldMessage { id, left, stream, event });
+            held.waiting.push(HeldMessage { id, left, stream, connection, event });
         }
     }
 
@@ -151,7 +155,7 @@ impl Network {
                 to: id.to,
                 arrives: Some(self.now),
                 faulted: false,
-                stream: false,
+                connection: message.connection,
                 bytes: message.bytes(),
             };
             recorder.borrow_mut().observe(Observation::Packet(packet));

@@ -35,6 +35,7 @@ impl Simulation {
                     let lists = self.lists.among(live, instant);
                     self.worker.set_live_lists(lists.clone());
                     self.live_lists = Some(lists);
+                    self.worker.watch_jump(events.len());
                     events.into_iter().for_each(|event| self.apply_churn(event));
                 }
                 Some(Due::Fault(event)) => {
@@ -42,7 +43,7 @@ impl Simulation {
                     let loses_power = is_power_failure(&event);
                     let worker = &self.worker;
                     let orders = self.scenario.apply_fault(event, instances, |node| worker.is_live(node));
-                    orders.into_iter().for_each(|order| self.apply_order(order, loses_power));
+                    self.apply_orders(orders, loses_power);
                     // Nodes that have left already start at once.
                     self.restart_pending();
                 }
@@ -53,7 +54,14 @@ impl Simulation {
     fn restart_pending(&mut self) {
         let worker = &self.worker;
         let orders = self.scenario.restart_pending(|node| worker.is_live(node));
-        orders.into_iter().for_each(|order| self.apply_order(order, false));
+        self.apply_orders(orders, false);
+    }
+
+    fn apply_orders(&mut self, orders: Vec<Order>, loses_power: bool) {
+        let changes_life =
+            |order: &&Order| matches!(order, Order::Start(_) | Order::Stop(_) | Order::Leave(..));
+        self.worker.watch_jump(orders.iter().filter(changes_life).count());
+        orders.into_iter().for_each(|order| self.apply_order(order, loses_power));
     }
 
     fn report(&mut self, change: ScenarioChange) {

@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use splay_runtime::driver::{Owner, Transport};
+use splay_runtime::driver::Owner;
 use splay_transport::tcp::{Admission, DEFAULT_QUEUE_SEGMENTS, Handshake, Path, Side};
 
 use super::{Attachments, ConnectionEnd};
 use crate::model::{NetworkModel, is_modelled};
 use crate::network::socket::{Carrier, SocketRef};
 use crate::network::{Fate, Network};
+use crate::observer::ConnectionId;
 use crate::time::Time;
 
 /// Real packets do not arrive at one instant: a server accepts between them. So a packet waits this long if
@@ -142,6 +143,8 @@ impl Path for Route<'_> {
 
     fn observe(&mut self, from: Side, bytes: Range<u64>, arrives: Option<Time>) {
         let (hosts, faulted) = (self.hosts(from), self.is_late[from as usize]);
+        let addresses = &self.attached.addresses;
+        let connection = Some(ConnectionId::of_ports(addresses.from().port(), addresses.to().port()));
         let writes = &mut self.attached.ends[from as usize].writes;
         let indices = writes.overlapping(&bytes);
         let mut complete = indices.start;
@@ -149,9 +152,9 @@ impl Path for Route<'_> {
             let end = (bytes.end - offset) as usize;
             if arrives.is_none() {
                 let start = bytes.start.saturating_sub(*offset) as usize;
-                self.network.observe_loss(hosts, Transport::Tcp, &write[start..end.min(write.len())]);
+                self.network.observe_loss(hosts, connection, &write[start..end.min(write.len())]);
             } else if end >= write.len() {
-                self.network.observe(hosts, Fate { arrives, faulted }, Transport::Tcp, write);
+                self.network.observe(hosts, Fate { arrives, faulted }, connection, write);
                 complete += 1;
             }
         }

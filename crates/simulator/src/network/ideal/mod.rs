@@ -3,7 +3,7 @@
 
 mod sender;
 
-use splay_runtime::driver::{Owner, SocketId, Transport};
+use splay_runtime::driver::{Owner, SocketId};
 use splay_transport::byte_queue::ByteQueue;
 
 use super::endpoints::Endpoints;
@@ -142,7 +142,12 @@ impl Network {
             self.send_on_stream(from, Transmission::Bytes(bytes.into()));
         } else if let Some((to, ends, at)) = self.next_arrival(from) {
             self.send_event(at, Event::Data { to, from, bytes: bytes.into() });
-            self.observe(ends, Fate { arrives: Some(at), faulted: false }, Transport::Tcp, bytes);
+            self.observe(
+                ends,
+                Fate { arrives: Some(at), faulted: false },
+                self.connection_of(from.id),
+                bytes,
+            );
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
-use splay_runtime::driver::{Owner, Transport};
+use splay_runtime::driver::Owner;
 
 use super::IdealEnd;
 use crate::model::flow_queue::Completion;
@@ -14,6 +14,7 @@ use crate::model::{Delivery, is_modelled};
 use crate::network::datagrams::Datagram;
 use crate::network::socket::{Carrier, SocketRef, SocketState, Stream};
 use crate::network::{Event, Fate, Network};
+use crate::observer::ConnectionId;
 use crate::time::Time;
 
 /// Payload of a segment: Ethernet's 1500 bytes less the IPv4 and TCP headers.
@@ -57,6 +58,7 @@ pub(in crate::network) struct StreamSender {
     to: SocketRef,
     here: Owner,
     there: Owner,
+    connection: Option<ConnectionId>,
     /// Arrival of the last transmission, which later ones may not overtake.
     last_arrival: Time,
     /// Transmissions from the first lost one on, each with its arrival; `None`: it is lost.
@@ -81,12 +83,13 @@ impl Network {
         }
     }
 
-    fn make_sender(&self, owner: Owner, stream: &Stream, end: &IdealEnd) -> StreamSender {
+    fn make_sender(&self, from: SocketRef, owner: Owner, stream: &Stream, end: &IdealEnd) -> StreamSender {
         let (here, there) = self.ends(owner, stream.peer_address);
         StreamSender {
             to: end.peer,
             here,
             there,
+            connection: self.connection_of(from.id),
             last_arrival: end.last_arrival,
             held: VecDeque::new(),
             timer: 0,
@@ -103,7 +106,7 @@ impl Network {
             let Ok(socket) = self.get(from.id) else { return };
             let SocketState::Stream(stream) = &socket.state else { return };
             let Some(end) = stream.ideal() else { return };
-            let sender = self.make_sender(socket.owner, stream, end);
+            let sender = self.make_sender(from, socket.owner, stream, end);
             self.senders.insert(from, sender);
         }
         self.queue_for_links(from, transmission);
@@ -204,8 +207,8 @@ impl Network {
         let Some(sender) = self.senders.get_mut(&from) else { return };
         let arrives = delivery.map(|delivery| now.saturating_add(delivery.delay));
         if let (None, Transmission::Bytes(bytes)) = (arrives, &transmission) {
-            let (here, there) = (sender.here, sender.there);
-            self.observe_loss((here, there), Transport::Tcp, bytes);
+            let (here, there, connection) = (sender.here, sender.there, sender.connection);
+            self.observe_loss((here, there), connection, bytes);
         }
         let Some(sender) = self.senders.get_mut(&from) else { return };
         if let Some(at) = arrives.filter(|_| sender.held.is_empty()) {
@@ -239,12 +242,12 @@ impl Network {
         let Some(sender) = self.senders.get_mut(&from) else { return };
         let at = at.max(sender.last_arrival);
         sender.last_arrival = at;
-        let (to, here, there) = (sender.to, sender.here, sender.there);
+        let StreamSender { to, here, there, connection, .. } = *sender;
         if let Some(Stream { carrier: Carrier::Ideal(end), .. }) = self.stream_mut(to) {
             end.last_due = at;
         }
         if let Transmission::Bytes(bytes) = &transmission {
-            self.observe((here, there), Fate { arrives: Some(at), faulted }, Transport::Tcp, bytes);
+            self.observe((here, there), Fate { arrives: Some(at), faulted }, connection, bytes);
         }
         match transmission {
             Transmission::Bytes(bytes) => self.events.schedule(at, Event::Data { to, from, bytes }),
@@ -340,7 +343,7 @@ impl Network {
     ) {
         if !stream.write_closed {
             if !self.senders.contains_key(&from) {
-                let sender = self.make_sender(owner, stream, end);
+                let sender = self.make_sender(from, owner, stream, end);
                 self.senders.insert(from, sender);
             }
             self.queue_for_links(from, Transmission::End);
