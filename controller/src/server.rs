@@ -38,6 +38,9 @@ use crate::tls::{RENEWAL_AGE, ServerCertificate, TlsError};
 /// Timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Unsent bytes in the kernel. On a slow link, an order would otherwise wait for megabytes of files.
+const MAX_UNSENT_BYTES: u32 = 128 << 10;
+
 /// Timeout for the headers of a request.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -472,6 +475,7 @@ async fn serve_connection(
     mut stopping: watch::Receiver<bool>,
 ) {
     let _ = stream.set_nodelay(true);
+    let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(MAX_UNSENT_BYTES);
     let acceptor = TlsAcceptor::from(context.certificate.current().server);
     let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else {
         return;
