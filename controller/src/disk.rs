@@ -179,6 +179,10 @@ impl DataDisk {
 
     async fn trim_write_ahead_log(&self, store: &Store) {
         let Some(folder) = &self.folder else { return };
+        if let Some((_, total)) = self.space() {
+            // On a full disk, a checkpoint must fit into the spare ballast. Otherwise each deletion makes the log longer.
+            store.checkpoint_at(ballast_bytes(total) / 2).await;
+        }
         let log_bytes = std::fs::metadata(folder.join("controller.db-wal")).map_or(0, |log| log.len());
         if log_bytes > MAX_WRITE_AHEAD_BYTES || self.space().is_some_and(|(free, _)| free < SCARCE_BYTES) {
             store.shrink_write_ahead_log().await;

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use hyper::Method;
 use serde_json::{Value, json};
+use splay_controller::disk::{DataDisk, DiskWatch};
+use splay_controller::store::Store;
 
 use crate::harness::keys::{Keys, access};
 use crate::harness::process::{TIMES, spawn};
@@ -100,6 +102,23 @@ async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
     process.kill();
     let last = spawn(folder.path(), 0, TIMES).await.client.get(&format!("/jobs/{}", ids[2])).await;
     assert!(last["state"] == "killed" && last["removed_at"].is_number(), "{last}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deletions_go_on_if_the_disk_fills_before_a_checkpoint() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
+    let store = Store::open_file(&folder.path().join("controller.db")).await.unwrap();
+    let disk = DataDisk::new(Some(folder.path().to_owned()), None);
+    DiskWatch::new(disk.clone(), None).look(&store).await;
+    let jobs: Vec<String> = (0..100).map(|number| format!("j{number}")).collect();
+    for job in &jobs {
+        store.add_key_changes(job, 1, vec![1; 15_000]).await.unwrap();
+    }
+    for job in &jobs {
+        fill(folder.path());
+        disk.insist(&store, || store.remove_job_data(job)).await.expect(job);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,6 +12,7 @@ mod owners;
 mod results;
 mod rows;
 mod settings;
+mod space;
 mod sqlite;
 mod submissions;
 mod trimming;
@@ -242,16 +243,6 @@ impl Store {
         self.write.close().await;
     }
 
-    /// Bytes of the SQLite file that removed data have left, and new ones will use.
-    pub async fn reusable_bytes(&self) -> Result<u64> {
-        if self.postgres {
-            return Ok(0);
-        }
-        let text = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
-        // The hub asks, and must not wait for the connections of users.
-        Ok(sqlx::query(text).fetch_one(&self.write).await?.try_get::<i64, _>(0)? as u64)
-    }
-
     /// Begins a change. Fails if another controller has taken the lead: this one may have been stopped for a while, or a
     /// connection pooler keeps a lock for it that it has lost.
     async fn begin(&self) -> Result<Transaction<'static, Any>> {
@@ -265,21 +256,6 @@ impl Store {
             row.ok_or(StoreError::Deposed)?;
         }
         Ok(transaction)
-    }
-
-    /// Moves the write-ahead log of SQLite into the database, so that its space can be used again. If a reader needs the log or the
-    /// database has no room, the log stays.
-    pub async fn shrink_write_ahead_log(&self) {
-        if self.postgres {
-            return;
-        }
-        let Ok(mut connection) = self.write.acquire().await else { return };
-        // A backup reads for minutes, and no change must wait for it.
-        for statement in ["PRAGMA busy_timeout = 0", "PRAGMA wal_checkpoint(TRUNCATE)", WAIT_FOR_LOCKS] {
-            if let Err(error) = connection.execute(statement).await {
-                tracing::debug!("{statement}: {error}");
-            }
-        }
     }
 
     /// Returns an error if the database does not answer.
