@@ -118,6 +118,8 @@ struct HubTask {
     requests: mpsc::Receiver<Request>,
     /// Answers to requests, which wait for the commit.
     answers: Vec<(ApplyReply, Result<(), Rejected>)>,
+    /// They wait for it too: the store must have the lines and results of a job that a user sees as ended.
+    queries: Vec<StateQuery>,
     stop: watch::Receiver<bool>,
 }
 
@@ -154,6 +156,7 @@ impl Hub {
             unknown_jobs: HashSet::new(),
             requests: requested,
             answers: Vec::new(),
+            queries: Vec::new(),
             stop,
         };
         let task = tokio::spawn(task_state.run(received));
@@ -172,7 +175,7 @@ impl Hub {
         self.inputs.send(HubInput::Event(Box::new(event), answer)).await.map_err(|_| HubStopped)
     }
 
-    /// Calls `look` with the current state.
+    /// Calls `look` with the current state. Its changes are in the store, unless the disk is full.
     pub async fn query<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State) -> T + Send + 'static,
@@ -260,6 +263,7 @@ impl HubTask {
             }
             let _ = self.state.apply(now_us(), Event::Tick);
             self.store_and_act().await?;
+            self.queries.drain(..).for_each(|query| query(&self.state));
             for (answer, result) in answers.into_iter().chain(self.answers.drain(..)) {
                 let _ = answer.send(result);
             }
@@ -278,7 +282,7 @@ impl HubTask {
                 let result = self.apply(*event).await?;
                 self.answers.push((answer, result));
             }
-            Request::Query(query) => query(&self.state),
+            Request::Query(query) => self.queries.push(query),
             Request::Settings(settings) => {
                 self.settings = settings;
                 let all: Vec<String> = self.sessions.keys().cloned().collect();
@@ -512,6 +516,7 @@ impl HubTask {
             for (answer, result) in self.answers.drain(..) {
                 let _ = answer.send(result.and(Err(Rejected::Delayed)));
             }
+            self.queries.drain(..).for_each(|query| query(&self.state));
             if Instant::now() >= end {
                 return Ok(());
             }

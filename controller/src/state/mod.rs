@@ -31,7 +31,7 @@ mod splayds;
 mod spread;
 mod storage;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod view;
 mod views;
 mod wording;

@@ -43,7 +43,7 @@ pub(super) fn record(id: &str, seats: u32) -> SplaydRecord {
     }
 }
 
-pub(super) fn spec(id: &str, submission: Submission) -> JobSpec {
+pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
     let (owner, app) = ("ann".to_owned(), "a.lua".to_owned());
     JobSpec {
         ends_when_broken: true,
