@@ -65,15 +65,19 @@ try_history() {
 try_growth_of_histories_and_views_after_their_submission() {
   local failing=() free_pages
   has_small_disks || return 0
-  leave_room 2
-  # They count as room too. SQLite's header has their number at byte 36.
-  free_pages=$(od --endian=big -An -tu4 -j36 -N4 data/controller.db)
   for _ in $(seq 4); do seq -s ' ' 0 0.1 60; done >failing.trace
-  for _ in 1 2 3; do failing+=("$(mal_submits greedy.lua --churn failing.trace -- history)"); done
+  # Submissions can remove old records. So the room is measured after them, and before their jobs start.
+  kill -STOP "${splayd_pid[two]}"
+  for _ in 1 2 3; do failing+=("$(mal submit greedy.lua --detach --splayd two --churn failing.trace -- history)"); done
+  until_true 20 "a checkpoint" test ! -s data/controller.db-wal
+  leave_room 2
+  # Free pages count as room too. SQLite's header has their number at byte 36.
+  free_pages=$(od --endian=big -An -tu4 -j36 -N4 data/controller.db)
+  kill -CONT "${splayd_pid[two]}"
   for id in "${failing[@]}"; do until_true 60 "the bound of the histories" says 'the history is full' mal job "$id"; done
   mal_kills "${failing[@]}"
   for id in "${failing[@]}"; do mal_curl "/jobs/$id/events"; done >histories
-  (($(wc -c <histories) < (2 * 2 ** 20 + 4096 * free_pages) / 2)) || fail "the histories of a user have $(wc -c <histories) bytes"
+  (($(wc -c <histories) < (2 * 2 ** 20 + 4096 * free_pages) / 2)) || fail "the histories of a user have $(wc -c <histories) bytes, with $free_pages free pages"
   for id in "${failing[@]}"; do mal delete "$id" >/dev/null; done
   rm data/filler
 }
