@@ -111,11 +111,10 @@ impl State {
             let over = replay.next_at().is_none();
             let up = (1..=job.instances()).any(|position| match job.seat(position) {
                 Some((_, _, seat)) if seat.state == InstanceState::Running => true,
-                // The instance was lost with its jobd, and starts again.
+                // An instance that ended with its jobd or splayd starts again, when the splayd has sent its last report.
                 Some((splayd, _, seat)) if seat.state == InstanceState::Ended => {
-                    seat.ending == Some(Ending::Lost)
-                        && job.hosts[splayd].worker_lost
-                        && replay.is_live(position)
+                    let lost_jobd = seat.ending == Some(Ending::Lost) && job.hosts[splayd].worker_lost;
+                    (lost_jobd || seat.ending == Some(Ending::Stopped)) && replay.is_live(position)
                 }
                 // The instance is moving to a splayd, or waits for one.
                 _ => replay.is_live(position),

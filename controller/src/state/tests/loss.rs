@@ -196,6 +196,20 @@ fn running(sim: &Simulation) -> Vec<u32> {
 }
 
 #[test]
+fn the_last_instance_moves_if_its_splayd_stops_after_the_schedule() {
+    let mut sim = Simulation::new(2, 1);
+    sim.submit("j", Submission { churn: Some("0\n".to_owned()), factor: 2.0, ..ask(1) });
+    sim.sleep(20.0);
+    let host = sim.state.jobs()["j"].seat_index[0].clone().unwrap().0;
+    sim.report(&host, sim.now, Event::Ended(ended("j", 1, Ending::Stopped, 0, 0)));
+    // Its results take some time.
+    sim.sleep(1.0);
+    sim.report(&host, sim.now, Event::Done(JobReady { job: "j".into() }));
+    sim.sleep(1.0);
+    assert_eq!((sim.job("j").0, running(&sim)), (JobState::Running, vec![1]));
+}
+
+#[test]
 fn under_churn_the_instances_of_a_lost_jobd_start_again() {
     let mut sim = Simulation::new(1, 4);
     // The third instance is down when the jobd dies.
