@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2154 # scripts/check-lab sources this file, and sets `work`.
-# Four troubles at once, each on a testbed of its own: a leader that stops inside a transaction of PostgreSQL, a cut of a
-# controller's network, a splayd that is silent until it counts as lost, and a slow link that one user fills. Jobs lose no instance
-# and no line. Each testbed has a network namespace, which needs root.
+# Five troubles at once, each on a testbed of its own: a leader that stops inside a transaction of PostgreSQL, a cut of a
+# controller's network, a splayd that is silent until it counts as lost, a slow link that one user fills with files, and one with lines.
+# Jobs lose no instance and no line. Each testbed has a network namespace, which needs root.
 
 play_outage() {
   unshare --net true 2>/dev/null || { echo "NOTICE: the outages are left out: they need root"; return; }
   local part parts=() status=0
-  for part in stop_leader cut_network stop_splayd fill_link; do
+  for part in stop_leader cut_network stop_splayd fill_link flood_log; do
     mkdir "$work/$part"
     (
       cd "$work/$part" || exit
@@ -146,31 +146,62 @@ outage_stop_splayd() {
   step "a splayd counted as lost, and its instance was taken back"
 }
 
-# Each of the two large transfers takes 12 s, which is longer than `timing.deploy`.
-outage_fill_link() {
-  local large
+outage_start_shared_testbed() {
   printf '%s\n' 'listen = "127.0.0.1:0"' 'timing.deploy = 8' 'timing.start_margin = 0.2' >controller.toml
   outage_serve alone
   outage_start_job alone alone 3
   outage_splay users add val <<<password-of-val >/dev/null 2>&1
   outage_user=val outage_log_in alone <<<password-of-val
-  head -c 60000000 /dev/urandom >input.bin
   echo 'local file = io.open("results/a", "w") for _ = 1, arg[1] do file:write(("x"):rep(1e5)) end file:close()' >write.lua
+}
+
+outage_slow_down_link() { # rate
+  "${inside[@]}" ip link set lo mtu 1500
+  "${inside[@]}" tc qdisc add dev lo root tbf rate "$1" burst 64k latency 20ms
+}
+
+outage_has_large() { outage_has jobs ".[] | select(.id == \"$large\") | $1"; }
+
+outage_overtakes() { # condition on the large job
+  echo "-- not in the cache" >>write.lua
+  outage_user=val outage_splay submit write.lua --splayd far-2 --wait -q -- 1 2>small.log && outage_has_large "$1"
+}
+
+# Each of the two large transfers takes 12 s, which is longer than `timing.deploy`.
+outage_fill_link() {
+  local large
+  outage_start_shared_testbed
+  head -c 60000000 /dev/urandom >input.bin
   kill -STOP "$splayd"
   large=$(outage_splay submit write.lua -n 6 --splayd far-2 --file input.bin --detach -- 100)
-  "${inside[@]}" ip link set lo mtu 1500
-  "${inside[@]}" tc qdisc add dev lo root tbf rate 40mbit burst 64k latency 20ms
+  outage_slow_down_link 40mbit
   kill -CONT "$splayd"
-  has_large() { outage_has jobs ".[] | select(.id == \"$large\") | $1"; }
-  overtakes() { # condition on the large job
-    echo "-- not in the cache" >>write.lua
-    outage_user=val outage_splay submit write.lua --splayd far-2 --wait -q -- 1 2>small.log && has_large "$1"
-  }
-  overtakes '.state == "deploying"' || fail "a job waits for the input of another user: $(cat small.log)"
-  until_true 60 "the job with a large input" has_large '.finished > 0'
-  overtakes '.ended_at == null' || fail "a job waits for the results of another user: $(cat small.log)"
+  outage_overtakes '.state == "deploying"' || fail "a job waits for the input of another user: $(cat small.log)"
+  until_true 60 "the job with a large input" outage_has_large '.finished > 0'
+  outage_overtakes '.ended_at == null' || fail "a job waits for the results of another user: $(cat small.log)"
   "${inside[@]}" tc qdisc del dev lo root
-  until_true 60 "the large results" has_large '.state == "ended"'
+  until_true 60 "the large results" outage_has_large '.state == "ended"'
   outage_splay results "$large" -o got 2>/dev/null && [ "$(cat got/*/a | wc -c)" = 60000000 ] || fail "large results are cut"
   step "small jobs overtook the input and the results of another user on a slow link"
+}
+
+# The compressed lines have 50 MB, and take 20 s.
+outage_flood_log() {
+  local large
+  outage_start_shared_testbed
+  cat >flood.lua <<'LUA'
+require "splay.base"
+local letters = {}
+for i = 1, 40000 do letters[i] = string.char(math.random(33, 126)) end
+local first, second = table.concat(letters), table.concat(letters):reverse()
+events.run(function() for _ = 1, 100 do print(first) print(second) events.yield() end end)
+LUA
+  outage_slow_down_link 20mbit
+  large=$(outage_splay submit flood.lua -n 8 --splayd far-2 --detach)
+  until_true 60 "the job with a large log" outage_has_large '.finished == 8'
+  outage_overtakes '.ended_at == null' || fail "a job waits for the log of another user: $(cat small.log)"
+  "${inside[@]}" tc qdisc del dev lo root
+  until_true 60 "the large log" outage_has_large '.state == "ended"'
+  [ "$(outage_splay logs "$large" --kind out | wc -l)" = 1600 ] || fail "a large log is cut"
+  step "a small job overtook the log of another user on a slow link"
 }

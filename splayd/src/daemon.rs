@@ -188,10 +188,10 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                         let splayd = welcome.splayd.clone();
                         data.set_controller(&JoinedController { url, fingerprint, splayd })?;
                     }
-                    shared.pace_results(ending.is_none());
+                    shared.set_paced(ending.is_none());
                     host.session_opened(*welcome);
                 }
-                SessionEvent::Closed => shared.pace_results(false),
+                SessionEvent::Closed => shared.set_paced(false),
                 SessionEvent::Order(order) => host.handle_order(*order),
             },
             _ = ticks.tick() => host.tick(),
@@ -205,8 +205,9 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                     break;
                 }
                 tracing::info!("signal received: splayd stops its jobs and ends");
+                shared.set_paced(false);
+                shared.move_backlog();
                 host.stop_all();
-                shared.pace_results(false);
                 ending = Some(Instant::now());
             }
         }

@@ -105,7 +105,7 @@ impl JobHost {
     fn report_lost_jobs(&self) -> io::Result<()> {
         for entry in std::fs::read_dir(&self.folder)?.flatten() {
             let job = entry.file_name().to_string_lossy().into_owned();
-            let reported = self.shared.spool().next_number();
+            let reported = self.shared.spool().first_own_number();
             for event in ledger::lost_events(&entry.path(), &job, reported)? {
                 self.report(local_us(), event);
             }
@@ -261,6 +261,7 @@ impl JobHost {
                 job.enforce_stop(now);
             });
         }
+        self.publish_hosted_jobs();
         if let Some(groups) = &self.groups {
             groups.remove_ended();
         }
@@ -273,6 +274,7 @@ impl JobHost {
                 self.trim_cache();
             }
             self.shared.spool().retry_disk();
+            self.shared.spooled.notify_waiters();
             self.sync_spool();
         }
     }
@@ -291,9 +293,9 @@ impl JobHost {
     /// Synchronises the spool without blocking this task.
     fn sync_spool(&self) {
         match self.shared.spool().take_unsynced() {
-            Ok(None) => {}
-            Ok(Some(file)) => drop(tokio::task::spawn_blocking(move || {
-                if let Err(error) = file.sync_data() {
+            Ok(files) if files.is_empty() => {}
+            Ok(files) => drop(tokio::task::spawn_blocking(move || {
+                if let Err(error) = files.iter().try_for_each(std::fs::File::sync_data) {
                     tracing::warn!(%error, "the spool is not synchronised");
                 }
             })),
@@ -354,7 +356,8 @@ impl JobHost {
     /// Reports a job as done when no more reports can follow.
     fn report_if_done(&mut self, id: &str, job: &mut LocalJob) {
         job.finish_if_done();
-        if job.is_over() && job.phase != Phase::Ended {
+        let awaits_lines = !job.is_forgotten() && self.shared.spool().has_backlog(id);
+        if job.is_over() && !awaits_lines && job.phase != Phase::Ended {
             job.phase = Phase::Ended;
             self.report_counters(id, job.counters.finish());
             let sequence = self.shared.spool().next_number();

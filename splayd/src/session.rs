@@ -73,10 +73,16 @@ impl SharedState {
         self.spool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// See [`Spool::pace_results`].
-    pub fn pace_results(&self, is_paced: bool) {
-        self.spool().pace_results(is_paced);
+    /// See [`Spool::set_paced`].
+    pub fn set_paced(&self, is_paced: bool) {
+        self.spool().set_paced(is_paced);
         self.acknowledged.notify_waiters();
+    }
+
+    /// See [`Spool::move_backlog`].
+    pub fn move_backlog(&self) {
+        self.spool().move_backlog();
+        self.spooled.notify_waiters();
     }
 
     /// Address of the controller in the last session.
@@ -364,6 +370,7 @@ async fn read_messages(
             Ok(ToSplayd::Ack(ack)) => {
                 let stored = shared.spool().acknowledge(ack.sequence);
                 stored.map_err(|error| SessionEnd::Broken(format!("spool: {error}")))?;
+                shared.move_backlog();
                 shared.acknowledged.notify_waiters();
             }
             Ok(ToSplayd::ProbeReply(reply)) => shared.clock().add_sample(reply, local_us()),

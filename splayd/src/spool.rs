@@ -1,9 +1,8 @@
 //! Reports that the controller has not acknowledged, numbered and on disk. They survive a crash of
 //! splayd, and their numbers let the controller ignore duplicates.
 //!
-//! A segment is a file named after the number of its first record. A record has a length (u32), the
-//! CRC-32 of the rest, its number (u64) and its bytes; numbers are little-endian. When the spool
-//! opens, it removes a record that a crash cut short.
+//! A segment is a file named after the number of its first record. When the spool opens, it removes
+//! a record that a crash cut short.
 //!
 //! A written report survives the end of splayd at once. It survives a power failure after the next
 //! synchronisation, which happens about once a second for all new reports together. The controller
@@ -13,20 +12,24 @@
 //! On a full disk, log lines are dropped and counted. Other reports use a reserve on the disk, and wait in memory when that
 //! is used up. The session sends them from there.
 
+mod log_backlog;
+mod record;
 mod reserve;
-mod result_window;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use log_backlog::LogBacklog;
+use record::{HEADER_BYTES, encode_record, numbered_files, read_record};
 use reserve::Reserve;
-use result_window::ResultWindow;
 use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
+use window::Window;
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -35,13 +38,8 @@ const SEGMENT_BYTES: u64 = 4 << 20;
 const COMMON_FOR_RESULTS: f64 = 0.5;
 const COMMON_FOR_LINES: f64 = 0.75;
 
-const HEADER_BYTES: u64 = 16;
-
 /// Bytes of reports that are read at a time to get new numbers.
 const RENUMBER_BYTES: usize = 1 << 20;
-
-/// Every report fits a message, so no valid record is longer.
-const MAX_RECORD_BYTES: u32 = 5 << 20;
 
 #[derive(Debug)]
 struct Segment {
@@ -73,8 +71,9 @@ pub struct Spool {
     /// Dropped log lines, by job.
     dropped: BTreeMap<String, LogsDropped>,
     reserve: Reserve,
-    /// `None`: result files are added as fast as they fit.
-    window: Option<ResultWindow>,
+    /// `None`: result files and log lines are added as fast as they fit.
+    window: Option<Window>,
+    backlog: LogBacklog,
     /// Numbers and bytes of the last reports, for which the disk has no room.
     waiting: VecDeque<(u64, Vec<u8>)>,
 }
@@ -107,10 +106,7 @@ impl Spool {
 
     fn with_segments(folder: &Path, max_bytes: u64, segment_bytes: u64) -> io::Result<Spool> {
         std::fs::create_dir_all(folder)?;
-        let mut firsts: Vec<u64> = std::fs::read_dir(folder)?
-            .filter_map(|entry| entry.ok()?.file_name().to_str()?.strip_suffix(".spool")?.parse().ok())
-            .collect();
-        firsts.sort_unstable();
+        let mut firsts = numbered_files(folder, ".spool")?;
         if firsts.is_empty() {
             firsts.push(1);
         }
@@ -128,7 +124,7 @@ impl Spool {
         let last = segments.back().expect("one at least");
         let file = open_segment(&last.path)?;
         let (next, acknowledged) = (last.next, segments.front().expect("one at least").first - 1);
-        Ok(Spool {
+        let mut spool = Spool {
             folder: folder.to_owned(),
             segments,
             file,
@@ -141,8 +137,16 @@ impl Spool {
             dropped: BTreeMap::new(),
             reserve: Reserve::open(folder, segment_bytes),
             window: None,
+            backlog: LogBacklog::open(folder, segment_bytes / 4, next)?,
             waiting: VecDeque::new(),
-        })
+        };
+        spool.move_backlog();
+        Ok(spool)
+    }
+
+    /// Number of the first report of this process.
+    pub fn first_own_number(&self) -> u64 {
+        self.first_own
     }
 
     /// Number of the next report.
@@ -164,7 +168,7 @@ impl Spool {
 
     /// Size on disk, including acknowledged reports that are not deleted yet.
     pub fn bytes(&self) -> u64 {
-        self.segments.iter().map(|segment| segment.bytes).sum()
+        self.segments.iter().map(|segment| segment.bytes).sum::<u64>() + self.backlog.bytes()
     }
 
     /// Size of the reports that the controller has not acknowledged. Those in one segment count as equally large.
@@ -174,7 +178,7 @@ impl Spool {
             segment.bytes * reports / (segment.next - segment.first).max(1)
         };
         let in_memory = self.waiting.iter().map(|(_, body)| body.len() as u64);
-        self.segments.iter().map(waiting).chain(in_memory).sum()
+        self.segments.iter().map(waiting).chain(in_memory).sum::<u64>() + self.backlog.bytes()
     }
 
     /// True if the controller has acknowledged all reports.
@@ -182,27 +186,64 @@ impl Spool {
         self.acknowledged + 1 >= self.next_number()
     }
 
-    /// During a session, result files follow the acknowledgements. Otherwise they are safer here than in the folders of instances.
-    pub fn pace_results(&mut self, is_paced: bool) {
-        self.window = is_paced.then(ResultWindow::default);
+    /// During a session, result files and log lines follow the acknowledgements. Otherwise results are safer here than in the
+    /// folders of instances.
+    pub fn set_paced(&mut self, is_paced: bool) {
+        self.window = is_paced.then(Window::default);
     }
 
     /// True if a job may add result files. They can wait in the instance's folder.
     pub fn has_room_for_results(&self, job: &str, seat_fraction: f64) -> bool {
-        // On a full disk, one part at a time goes through memory.
-        self.admits(job, seat_fraction, COMMON_FOR_RESULTS)
-            && self.waiting.is_empty()
-            && self.window.as_ref().is_none_or(|window| window.admits(job))
+        self.admits(job, seat_fraction, COMMON_FOR_RESULTS) && self.has_turn(job)
+    }
+
+    fn has_turn(&self, job: &str) -> bool {
+        // On a full disk, one report at a time goes through memory.
+        self.waiting.is_empty() && self.window.as_ref().is_none_or(|window| window.admits(job))
+    }
+
+    /// True if log lines of a job wait for their turn.
+    pub fn has_backlog(&self, job: &str) -> bool {
+        self.backlog.job_bytes(job) > 0
+    }
+
+    /// Gives numbers to as many waiting log lines as the window admits. After an error, they wait for the next call.
+    pub fn move_backlog(&mut self) {
+        loop {
+            let in_flight = |job: &&String| self.window.as_ref().map(|window| window.job_bytes(job));
+            let next = self.backlog.jobs().filter(|job| self.has_turn(job)).min_by_key(in_flight);
+            let Some(job) = next.cloned() else { return };
+            if let Err(error) = self.move_lines(&job) {
+                return tracing::warn!(job, %error, "log lines stay in the backlog");
+            }
+        }
+    }
+
+    fn move_lines(&mut self, job: &str) -> io::Result<()> {
+        let (report, emptied) = self.backlog.pop(job, self.next)?;
+        if let Some(report) = report {
+            self.add(report.at_us, report.event);
+        }
+        if let Some(path) = emptied {
+            self.file.sync_data()?;
+            std::fs::remove_file(path)?;
+        }
+        Ok(())
     }
 
     /// True if the spool is filled to less than `common`, or the job has less than the part of its seats.
     fn admits(&self, job: &str, seat_fraction: f64, common: f64) -> bool {
-        let own: u64 = self.segments.iter().filter_map(|segment| segment.job_bytes.get(job)).sum();
+        let numbered: u64 = self.segments.iter().filter_map(|segment| segment.job_bytes.get(job)).sum();
+        let own = numbered + self.backlog.job_bytes(job);
         let fraction = |bytes: u64| bytes as f64 / self.max_bytes as f64;
         fraction(self.bytes()) < common || fraction(own) < seat_fraction * (1.0 - COMMON_FOR_LINES)
     }
 
+    /// Counts the last report.
     fn count_for_job(&mut self, job: String, bytes: u64) {
+        if let Some(window) = &mut self.window {
+            window.add(self.next - 1, &job, bytes);
+        }
         *self.segments.back_mut().expect("one at least").job_bytes.entry(job).or_default() += bytes;
     }
 
@@ -213,9 +254,8 @@ impl Spool {
             self.bytes() + bytes <= self.max_bytes && self.admits(&job, seat_fraction, COMMON_FOR_LINES);
         if fits && !self.is_disk_full() {
             self.report_dropped(at_us, &job);
-            let before = self.bytes();
-            if !self.is_disk_full() && self.write(at_us, Event::Logs(batch)).is_ok() {
-                return self.count_for_job(job, self.bytes() - before);
+            if !self.is_disk_full() && self.write_lines(at_us, batch).is_ok() {
+                return;
             }
         }
         let dropped = self.dropped.entry(job.clone());
@@ -225,17 +265,13 @@ impl Spool {
         dropped.disk_full |= u8::from(fits);
     }
 
-    /// Adds a report that has no log lines.
+    /// Adds a report, whatever its size. New log lines go through [`Spool::add_lines`].
     pub fn add(&mut self, at_us: u64, event: Event) {
         match event {
-            Event::Result(part) => {
-                let (job, before) = (part.job.clone(), self.bytes());
-                self.append(at_us, Event::Result(part));
-                let bytes = self.bytes() - before;
-                if let Some(window) = &mut self.window {
-                    window.add(self.next - 1, &job, bytes);
-                }
-                self.count_for_job(job, bytes);
+            Event::Result(_) | Event::Logs(_) => {
+                let (job, before) = (event.job().to_owned(), self.bytes());
+                self.append(at_us, event);
+                self.count_for_job(job, self.bytes() - before);
             }
             // They are nice to have.
             Event::Counters(_) | Event::Views(_) if self.is_disk_full() => {}
@@ -256,13 +292,13 @@ impl Spool {
 
     /// Adds a report that must not be lost.
     fn append(&mut self, at_us: u64, event: Event) {
-        // Files can take more than the reserve. They wait in the folder of their instance.
-        let is_file = matches!(event, Event::Result(_));
+        // Files and lines can take more than the reserve. They wait in the folder of their instance, and in the backlog.
+        let is_bulk = matches!(event, Event::Result(_) | Event::Logs(_));
         let body = encode_report(self.next, at_us, event);
         self.waiting.push_back((self.next, body));
         self.next += 1;
         if let Err(error) = self.write_waiting()
-            && !is_file
+            && !is_bulk
         {
             if self.reserve.release() {
                 tracing::error!(%error, "the disk is full: reports use the reserve, and log lines are dropped");
@@ -288,12 +324,22 @@ impl Spool {
         if self.is_disk_full() && self.write_waiting().is_ok() && self.reserve.refill() {
             tracing::info!("the disk has room again");
         }
+        // Without reports in flight, no acknowledgement would move it.
+        if self.is_delivered() && self.window.is_some() {
+            self.move_backlog();
+        }
     }
 
-    /// Writes a report, or uses no number for it.
-    fn write(&mut self, at_us: u64, event: Event) -> io::Result<()> {
-        self.write_record(self.next, &encode_report(self.next, at_us, event))?;
+    /// Writes log lines, or uses no number for them.
+    fn write_lines(&mut self, at_us: u64, batch: LogBatch) -> io::Result<()> {
+        let job = batch.job.clone();
+        let body = encode_report(self.next, at_us, Event::Logs(batch));
+        if self.has_backlog(&job) || !self.has_turn(&job) {
+            return self.backlog.push(&job, &body);
+        }
+        self.write_record(self.next, &body)?;
         self.next += 1;
+        self.count_for_job(job, HEADER_BYTES + body.len() as u64);
         Ok(())
     }
 
@@ -302,13 +348,7 @@ impl Spool {
             self.rotate(number)?;
         }
         let last = self.segments.back_mut().expect("one at least");
-        let mut record = Vec::with_capacity(HEADER_BYTES as usize + body.len());
-        record.extend_from_slice(&(body.len() as u32).to_le_bytes());
-        record.extend_from_slice(&[0; 4]);
-        record.extend_from_slice(&number.to_le_bytes());
-        record.extend_from_slice(body);
-        let check = crc32fast::hash(&record[8..]);
-        record[4..8].copy_from_slice(&check.to_le_bytes());
+        let record = encode_record(number, body);
         if let Err(error) = self.file.write_all(&record) {
             // A partial record must not hide the records after it.
             let _ = self.file.set_len(last.bytes);
@@ -320,9 +360,13 @@ impl Spool {
         Ok(())
     }
 
-    /// Returns the file to synchronise with `File::sync_data`, which can take long. `None` if all
-    /// reports would survive a power failure.
-    pub fn take_unsynced(&mut self) -> io::Result<Option<File>> {
+    /// Returns the files to synchronise with `File::sync_data`, which can take long.
+    pub fn take_unsynced(&mut self) -> io::Result<Vec<File>> {
+        Ok(self.take_unsynced_segment()?.into_iter().chain(self.backlog.take_unsynced()?).collect())
+    }
+
+    /// Returns `None` if all reports would survive a power failure.
+    fn take_unsynced_segment(&mut self) -> io::Result<Option<File>> {
         if !std::mem::take(&mut self.unsynced) || self.is_delivered() {
             return Ok(None);
         }
@@ -331,8 +375,8 @@ impl Spool {
 
     fn rotate(&mut self, first: u64) -> io::Result<()> {
         let path = segment_path(&self.folder, first);
-        // `take_unsynced` covers only the last file.
-        if let Some(file) = self.take_unsynced()? {
+        // `take_unsynced` covers only the last segment.
+        if let Some(file) = self.take_unsynced_segment()? {
             file.sync_data()?;
         }
         self.file = open_segment(&path)?;
@@ -393,6 +437,7 @@ impl Spool {
     /// Deletes all reports, because they are for another controller. Their numbers are not used again.
     pub fn discard(&mut self) -> io::Result<()> {
         self.waiting.clear();
+        self.backlog.clear()?;
         if self.segments.back().is_some_and(|last| last.bytes > 0) {
             self.rotate(self.next)?;
         }
@@ -448,33 +493,6 @@ fn segment_path(folder: &Path, first: u64) -> PathBuf {
 
 fn open_segment(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(path)
-}
-
-/// Returns the record at an offset; `None` if it is incomplete or damaged.
-fn read_record(file: &File, offset: u64) -> io::Result<Option<(u64, Vec<u8>)>> {
-    let whole = |result: io::Result<()>| match result {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-        Err(error) => Err(error),
-    };
-    let mut header = [0; HEADER_BYTES as usize];
-    if !whole(file.read_exact_at(&mut header, offset))? {
-        return Ok(None);
-    }
-    let word = |from: usize| u32::from_le_bytes(header[from..from + 4].try_into().expect("four bytes"));
-    let (length, check) = (word(0), word(4));
-    if length > MAX_RECORD_BYTES {
-        return Ok(None);
-    }
-    let mut body = vec![0; length as usize];
-    if !whole(file.read_exact_at(&mut body, offset + HEADER_BYTES))? {
-        return Ok(None);
-    }
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&header[8..]);
-    hasher.update(&body);
-    let number = u64::from_le_bytes(header[8..].try_into().expect("eight bytes"));
-    Ok((hasher.finalize() == check).then_some((number, body)))
 }
 
 /// Returns the number after the last intact record, and the size of the intact records.

@@ -203,6 +203,48 @@ async fn jobd_dies_with_splayd_and_the_lost_instances_are_reported() {
     assert_eq!(controller.ends()[&1].ending, Ending::Finished);
 }
 
+/// 6 MB that compress badly, which is more than splayd keeps in flight.
+const FLOOD: &str = r#"require "splay.base"
+local letters = {}
+for i = 1, 66000 do letters[i] = string.char(math.random(33, 126)) end
+local noise = table.concat(letters)
+events.run(function() for n = 1, 90 do print(n .. " " .. noise) events.yield() end end)
+"#;
+
+#[tokio::test]
+async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
+    for signal in [None, Some(libc::SIGTERM), Some(libc::SIGKILL)] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut controller = FakeController::new().await;
+        let mut splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+        let mut session = controller.welcome().await;
+        controller.acknowledges = false;
+        controller.start(&mut session, &job("flood", 1, FLOOD), FLOOD, Duration::ZERO).await;
+        controller.event(&mut session, ended).await;
+        controller.start(&mut session, &job("small", 1, HELLO), HELLO, Duration::ZERO).await;
+        controller.done(&mut session, "small").await;
+        let numbers = |controller: &FakeController| -> Vec<u32> {
+            controller.lines().iter().filter_map(|line| line.2.split_once(' ')?.0.parse().ok()).collect()
+        };
+        assert!(numbers(&controller).len() < 45, "the small job overtakes most lines");
+
+        controller.acknowledges = true;
+        let sequence = controller.reports.last().unwrap().sequence;
+        match signal {
+            None => session.send(ToSplayd::Ack(Ack { sequence })).await,
+            Some(signal) => splayd.signal(signal),
+        }
+        let _restarted;
+        if signal == Some(libc::SIGKILL) {
+            splayd.wait().await;
+            _restarted = SplaydProcess::start(folder.path(), CONFIG, None);
+            session = controller.welcome().await;
+        }
+        controller.done(&mut session, "flood").await;
+        assert_eq!(numbers(&controller), Vec::from_iter(1..=90), "signal {signal:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_killed_jobd_is_reported() {
     let folder = tempfile::tempdir().unwrap();

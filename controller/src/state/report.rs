@@ -104,7 +104,7 @@ impl State {
                 let logs = &mut job.progress.logs;
                 logs.dropped_lines = logs.dropped_lines.saturating_add(event.lines);
                 let why = match event.disk_full {
-                    0 => "while the controller was away, its spool got full",
+                    0 => "its spool got full, because the controller was away or the link is slow",
                     _ => "its disk is full",
                 };
                 let (name, lines, bytes) = (self.splayd_name(splayd), event.lines, event.bytes);

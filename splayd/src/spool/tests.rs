@@ -74,18 +74,18 @@ fn a_report_cut_short_is_cut_off() {
 fn reports_are_synchronised_together_unless_they_have_arrived() {
     let folder = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(folder.path(), 1 << 20).unwrap();
-    assert!(spool.take_unsynced().unwrap().is_none(), "nothing was written");
+    assert!(spool.take_unsynced().unwrap().pop().is_none(), "nothing was written");
     spool.add(1, ready("a"));
     spool.add(2, ready("b"));
-    let file = spool.take_unsynced().unwrap().expect("two were");
+    let file = spool.take_unsynced().unwrap().pop().expect("two were");
     assert_eq!(file.metadata().unwrap().len(), spool.bytes());
     file.sync_data().unwrap();
-    assert!(spool.take_unsynced().unwrap().is_none(), "once is enough");
+    assert!(spool.take_unsynced().unwrap().pop().is_none(), "once is enough");
     spool.add(3, ready("c"));
     spool.acknowledge(3).unwrap();
-    assert!(spool.take_unsynced().unwrap().is_none(), "the controller has stored all");
+    assert!(spool.take_unsynced().unwrap().pop().is_none(), "the controller has stored all");
     spool.add(4, ready("d"));
-    assert!(spool.take_unsynced().unwrap().is_some());
+    assert!(spool.take_unsynced().unwrap().pop().is_some());
 }
 
 #[test]
@@ -117,12 +117,105 @@ fn results_follow_the_acknowledgements_and_each_job_has_a_turn() {
         }
         spool.next_number() - first
     };
-    spool.pace_results(true);
+    spool.set_paced(true);
     assert_eq!([fill(&mut spool, "large"), fill(&mut spool, "later")], [8, 1]);
     spool.acknowledge(4).unwrap();
     assert_eq!(fill(&mut spool, "large"), 3);
-    spool.pace_results(false);
+    spool.set_paced(false);
     assert!(fill(&mut spool, "large") > 100);
+}
+
+/// Adds batches of 64 KiB. The count of lines identifies a batch.
+fn flood(spool: &mut Spool, job: &str, batches: std::ops::Range<u32>) {
+    batches.for_each(|lines| spool.add_lines(1, LogBatch { job: job.into(), ..logs(lines, 64 << 10) }, 0.1));
+}
+
+fn batches(reports: &[Report], job: &str) -> Vec<u32> {
+    let lines = |report: &Report| match &report.event {
+        Event::Logs(batch) if batch.job == job => Some(batch.lines),
+        _ => None,
+    };
+    reports.iter().filter_map(lines).collect()
+}
+
+/// Acknowledges up to `most` reports, and returns them.
+fn deliver(spool: &mut Spool, most: usize) -> Vec<Report> {
+    let mut reports = all(spool, spool.acknowledged + 1);
+    reports.truncate(most);
+    spool.acknowledge(spool.acknowledged + reports.len() as u64).unwrap();
+    spool.move_backlog();
+    reports
+}
+
+#[test]
+fn lines_overtake_the_flood_of_another_job() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut spool = Spool::open(folder.path(), 64 << 20).unwrap();
+    spool.set_paced(true);
+    flood(&mut spool, "large", 0..200);
+    flood(&mut spool, "small", 0..21);
+    // The window has 32 batches.
+    for expected in [[32, 1], [16, 16], [28, 4]] {
+        let reports = deliver(&mut spool, usize::MAX);
+        assert_eq!(["large", "small"].map(|job| batches(&reports, job).len()), expected);
+    }
+    assert!(spool.has_backlog("large") && !spool.has_backlog("small"));
+    assert!(spool.take_unsynced().unwrap().len() > 5, "6 MiB wait in files of 1 MiB");
+}
+
+#[test]
+fn waiting_lines_count_against_the_part_of_their_job() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut spool = Spool::open(folder.path(), 16 << 20).unwrap();
+    spool.set_paced(true);
+    flood(&mut spool, "first", 0..300);
+    flood(&mut spool, "second", 0..300);
+    // Three quarters, and a tenth of the last one.
+    let kept = ["first", "second"].map(|job| 300 - (spool.dropped[job].bytes >> 16));
+    assert_eq!(kept, [192, 7]);
+}
+
+#[test]
+fn waiting_lines_arrive_once_and_in_order_despite_crashes() {
+    use rand::{RngExt as _, SeedableRng as _};
+    let mut crashes_with_backlog = 0;
+    for seed in 0..8 {
+        let mut random = rand::rngs::StdRng::seed_from_u64(seed);
+        let folder = tempfile::tempdir().unwrap();
+        let open = || Spool::open(folder.path(), 256 << 20).unwrap();
+        let (mut spool, mut received, mut written) = (open(), Vec::new(), [("a", 0), ("b", 0)]);
+        spool.set_paced(true);
+        for _ in 0..24 {
+            let (job, count) = &mut written[random.random_range(0..2)];
+            let more = random.random_range(1..40);
+            match random.random_range(0..10) {
+                0..5 => {
+                    flood(&mut spool, job, *count..*count + more);
+                    *count += more;
+                }
+                5..7 => received.extend(deliver(&mut spool, more as usize)),
+                7 => spool.set_paced(random.random()),
+                _ => {
+                    if spool.has_backlog(job) {
+                        // The crash comes between the mark and the report.
+                        spool.backlog.pop(job, spool.next).unwrap();
+                        crashes_with_backlog += 1;
+                    }
+                    spool = open();
+                    spool.continue_after(received.len() as u64).unwrap();
+                    spool.set_paced(true);
+                }
+            }
+        }
+        while !spool.is_delivered() {
+            received.extend(deliver(&mut spool, usize::MAX));
+        }
+        for (job, count) in written {
+            assert_eq!(batches(&received, job), Vec::from_iter(0..count), "seed {seed}");
+        }
+        assert!(numbered_files(folder.path(), ".lines").unwrap().is_empty(), "seed {seed}");
+    }
+    assert!(crashes_with_backlog >= 3, "{crashes_with_backlog}");
 }
 
 #[test]
