@@ -353,11 +353,11 @@ impl JobHost {
         }
     }
 
-    /// Reports a job as done when no more reports can follow.
+    /// Reports a job as done when no more reports can follow, or the controller does not wait for them.
     fn report_if_done(&mut self, id: &str, job: &mut LocalJob) {
         job.finish_if_done();
-        let awaits_lines = !job.is_forgotten() && self.shared.spool().has_backlog(id);
-        if job.is_over() && !awaits_lines && job.phase != Phase::Ended {
+        let is_uploading = job.collecting > 0 || self.shared.spool().has_backlog(id);
+        if job.is_over() && (!is_uploading || job.is_forgotten()) && job.phase != Phase::Ended {
             job.phase = Phase::Ended;
             self.report_counters(id, job.counters.finish());
             let sequence = self.shared.spool().next_number();
@@ -387,7 +387,7 @@ impl JobHost {
 
     /// True if no instance runs.
     pub fn is_idle(&self) -> bool {
-        self.jobs.values().all(|job| job.phase == Phase::Ended || job.is_idle())
+        self.jobs.values().all(LocalJob::is_idle)
     }
 
     /// Longest time that a stopped job needs to end.

@@ -29,7 +29,7 @@ use log_backlog::LogBacklog;
 use record::{HEADER_BYTES, encode_record, numbered_files, read_record};
 use reserve::Reserve;
 use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
-use window::Window;
+use window::{Stream, Window};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -194,12 +194,12 @@ impl Spool {
 
     /// True if a job may add result files. They can wait in the instance's folder.
     pub fn has_room_for_results(&self, job: &str, seat_fraction: f64) -> bool {
-        self.admits(job, seat_fraction, COMMON_FOR_RESULTS) && self.has_turn(job)
+        self.admits(job, seat_fraction, COMMON_FOR_RESULTS) && self.has_turn(job, Stream::Results)
     }
 
-    fn has_turn(&self, job: &str) -> bool {
+    fn has_turn(&self, job: &str, stream: Stream) -> bool {
         // On a full disk, one report at a time goes through memory.
-        self.waiting.is_empty() && self.window.as_ref().is_none_or(|window| window.admits(job))
+        self.waiting.is_empty() && self.window.as_ref().is_none_or(|window| window.admits(job, stream))
     }
 
     /// True if log lines of a job wait for their turn.
@@ -210,8 +210,10 @@ impl Spool {
     /// Gives numbers to as many waiting log lines as the window admits. After an error, they wait for the next call.
     pub fn move_backlog(&mut self) {
         loop {
-            let in_flight = |job: &&String| self.window.as_ref().map(|window| window.job_bytes(job));
-            let next = self.backlog.jobs().filter(|job| self.has_turn(job)).min_by_key(in_flight);
+            let in_flight =
+                |job: &&String| self.window.as_ref().map(|window| window.stream_bytes(job, Stream::Lines));
+            let next =
+                self.backlog.jobs().filter(|job| self.has_turn(job, Stream::Lines)).min_by_key(in_flight);
             let Some(job) = next.cloned() else { return };
             if let Err(error) = self.move_lines(&job) {
                 return tracing::warn!(job, %error, "log lines stay in the backlog");
@@ -222,7 +224,7 @@ impl Spool {
     fn move_lines(&mut self, job: &str) -> io::Result<()> {
         let (report, emptied) = self.backlog.pop(job, self.next)?;
         if let Some(report) = report {
-            self.add(report.at_us, report.event);
+            self.add_to_stream(Stream::Lines, report.at_us, report.event);
         }
         if let Some(path) = emptied {
             self.file.sync_data()?;
@@ -240,9 +242,9 @@ impl Spool {
     }
 
     /// Counts the last report.
-    fn count_for_job(&mut self, job: String, bytes: u64) {
+    fn count_for_job(&mut self, job: String, stream: Stream, bytes: u64) {
         if let Some(window) = &mut self.window {
-            window.add(self.next - 1, &job, bytes);
+            window.add(self.next - 1, &job, stream, bytes);
         }
         *self.segments.back_mut().expect("one at least").job_bytes.entry(job).or_default() += bytes;
     }
@@ -265,14 +267,10 @@ impl Spool {
         dropped.disk_full |= u8::from(fits);
     }
 
-    /// Adds a report, whatever its size. New log lines go through [`Spool::add_lines`].
+    /// Adds a report that has no log lines.
     pub fn add(&mut self, at_us: u64, event: Event) {
         match event {
-            Event::Result(_) | Event::Logs(_) => {
-                let (job, before) = (event.job().to_owned(), self.bytes());
-                self.append(at_us, event);
-                self.count_for_job(job, self.bytes() - before);
-            }
+            Event::Result(_) => self.add_to_stream(Stream::Results, at_us, event),
             // They are nice to have.
             Event::Counters(_) | Event::Views(_) if self.is_disk_full() => {}
             event => {
@@ -282,6 +280,12 @@ impl Spool {
                 self.append(at_us, event);
             }
         }
+    }
+
+    fn add_to_stream(&mut self, stream: Stream, at_us: u64, event: Event) {
+        let (job, before) = (event.job().to_owned(), self.bytes());
+        self.append(at_us, event);
+        self.count_for_job(job, stream, self.bytes() - before);
     }
 
     fn report_dropped(&mut self, at_us: u64, job: &str) {
@@ -334,12 +338,12 @@ impl Spool {
     fn write_lines(&mut self, at_us: u64, batch: LogBatch) -> io::Result<()> {
         let job = batch.job.clone();
         let body = encode_report(self.next, at_us, Event::Logs(batch));
-        if self.has_backlog(&job) || !self.has_turn(&job) {
+        if self.has_backlog(&job) || !self.has_turn(&job, Stream::Lines) {
             return self.backlog.push(&job, &body);
         }
         self.write_record(self.next, &body)?;
         self.next += 1;
-        self.count_for_job(job, HEADER_BYTES + body.len() as u64);
+        self.count_for_job(job, Stream::Lines, HEADER_BYTES + body.len() as u64);
         Ok(())
     }
 

@@ -246,6 +246,30 @@ async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
 }
 
 #[tokio::test]
+async fn results_overtake_the_lines_of_their_job_and_outlive_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.acknowledges = false;
+    let files =
+        r#"for n = 1, 4 do local f = io.open("results/" .. n, "w") f:write(("x"):rep(1e5)) f:close() end"#;
+    let source = format!("{files}\n{FLOOD}");
+    controller.start(&mut session, &job("j1", 1, &source), &source, Duration::ZERO).await;
+    let result = |event: &Event| if let Event::Result(part) = event { Some(part.path.clone()) } else { None };
+    assert_eq!(controller.event(&mut session, result).await, "1");
+    session.send(ToSplayd::Forget(JobRef { job: "j1".into() })).await;
+    controller.done(&mut session, "j1").await;
+
+    controller.acknowledges = true;
+    session.send(ToSplayd::Ack(Ack { sequence: controller.reports.last().unwrap().sequence })).await;
+    for name in ["2", "3", "4"] {
+        assert_eq!(controller.event(&mut session, result).await, name);
+    }
+    wait_until("the folder is removed", || !folder.path().join("data/jobs/j1").exists()).await;
+}
+
+#[tokio::test]
 async fn a_killed_jobd_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;

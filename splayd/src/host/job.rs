@@ -364,9 +364,9 @@ impl LocalJob {
         self.collecting = self.collecting.saturating_sub(1);
     }
 
-    /// True if no more reports can follow.
+    /// True if no instance runs or will run again.
     pub fn is_over(&self) -> bool {
-        self.over && self.jobd.is_none() && self.collecting == 0
+        self.over && self.jobd.is_none()
     }
 
     /// True if the job has no jobd and all results are in the spool.
@@ -379,9 +379,9 @@ impl LocalJob {
         self.forgotten
     }
 
-    /// True if the job can be removed.
+    /// True if the job can be removed. Its folder has the results that wait, but a new deployment needs it at once.
     pub fn can_be_removed(&self) -> bool {
-        self.forgotten && self.jobd.is_none()
+        self.forgotten && self.jobd.is_none() && (self.collecting == 0 || self.redeploy.is_some())
     }
 
     pub fn remove_folder(&mut self) {

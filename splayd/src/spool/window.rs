@@ -5,34 +5,44 @@ use std::collections::{BTreeMap, VecDeque};
 /// Unacknowledged bytes of all jobs: 1.7 s of a link of 10 Mbit/s, and 20 MB/s with a round trip of 100 ms.
 const WINDOW_BYTES: u64 = 2 << 20;
 
-/// A job with less adds a report to a full window too, so that no job waits for the end of another one's data.
-const JOB_BYTES: u64 = 64 << 10;
+/// A stream with less adds a report to a full window too, so that none waits for the end of another one.
+const STREAM_BYTES: u64 = 64 << 10;
+
+/// Each job has these two streams.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Stream {
+    Lines,
+    Results,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
-    /// Number of the report, job and size.
-    reports: VecDeque<(u64, String, u64)>,
-    job_bytes: BTreeMap<String, u64>,
+    /// Number, job, stream and size.
+    reports: VecDeque<(u64, String, Stream, u64)>,
+    /// By job and stream.
+    bytes: BTreeMap<String, [u64; 2]>,
 }
 
 impl Window {
-    pub(super) fn job_bytes(&self, job: &str) -> u64 {
-        self.job_bytes.get(job).copied().unwrap_or(0)
+    pub(super) fn stream_bytes(&self, job: &str, stream: Stream) -> u64 {
+        self.bytes.get(job).map_or(0, |own| own[stream as usize])
     }
 
-    pub(super) fn admits(&self, job: &str) -> bool {
-        self.job_bytes(job) < JOB_BYTES || self.job_bytes.values().sum::<u64>() < WINDOW_BYTES
+    pub(super) fn admits(&self, job: &str, stream: Stream) -> bool {
+        self.stream_bytes(job, stream) < STREAM_BYTES
+            || self.bytes.values().flatten().sum::<u64>() < WINDOW_BYTES
     }
 
-    pub(super) fn add(&mut self, report: u64, job: &str, bytes: u64) {
-        *self.job_bytes.entry(job.to_owned()).or_default() += bytes;
-        self.reports.push_back((report, job.to_owned(), bytes));
+    pub(super) fn add(&mut self, report: u64, job: &str, stream: Stream, bytes: u64) {
+        self.bytes.entry(job.to_owned()).or_default()[stream as usize] += bytes;
+        self.reports.push_back((report, job.to_owned(), stream, bytes));
     }
 
     pub(super) fn acknowledge(&mut self, report: u64) {
-        while let Some((_, job, bytes)) = self.reports.pop_front_if(|(number, ..)| *number <= report) {
-            self.job_bytes.entry(job).and_modify(|own| *own -= bytes);
+        while let Some((_, job, stream, bytes)) = self.reports.pop_front_if(|(number, ..)| *number <= report)
+        {
+            self.bytes.entry(job).and_modify(|own| own[stream as usize] -= bytes);
         }
-        self.job_bytes.retain(|_, own| *own > 0);
+        self.bytes.retain(|_, own| *own != [0, 0]);
     }
 }
