@@ -222,8 +222,20 @@ impl State {
     pub(super) fn set_status(&mut self, now: Micros, id: &str, status: Status) -> Result<(), Rejected> {
         let splayd = self.splayds.get_mut(id).ok_or_else(|| Rejected::NoSplayd(id.to_owned()))?;
         let first = splayd.status.is_none();
+        let was_full = splayd.has_full_disk();
         splayd.status = Some((now, status));
-        if first {
+        let has_room_again = was_full && !splayd.has_full_disk();
+        if has_room_again {
+            // The disk may have been its reason to refuse jobs.
+            for (job_id, job) in
+                self.jobs.iter_mut().filter(|(_, job)| job.progress.state == JobState::Queued)
+            {
+                if job.progress.excluded.remove(id) {
+                    self.changed.progress.insert(job_id.clone());
+                }
+            }
+        }
+        if first || has_room_again {
             self.review_queue_soon(now);
         }
         Ok(())

@@ -275,6 +275,22 @@ proptest! {
 }
 
 #[test]
+fn a_job_that_a_full_disk_has_refused_starts_when_there_is_room() {
+    let mut sim = Simulation::new(1, 2);
+    sim.silent.push("s1".into());
+    sim.submit("j", ask(1));
+    sim.apply(Input::Status("s1".into(), Status { disk_full: 1, ..Status::default() }));
+    let refusal = DeployRefused { job: "j".into(), reason: "its disk is full".into() };
+    sim.report("s1", sim.now, Event::DeployRefused(refusal));
+    sim.sleep(30.0);
+    assert_eq!(sim.job("j").0, JobState::Queued);
+    sim.silent.clear();
+    sim.apply(Input::Status("s1".into(), Status::default()));
+    sim.sleep(15.0);
+    assert_eq!(sim.job("j").0, JobState::Running, "{}", sim.job("j").1);
+}
+
+#[test]
 fn a_job_waits_for_its_results_while_its_splayd_delivers() {
     let mut sim = running();
     for position in [1, 2] {
