@@ -27,6 +27,9 @@ const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for the controller to store the last reports before splayd exits.
 const FINAL_REPORTS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Further time to put the results that wait for the link into the spool.
+const SPOOLING_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Messages that can wait between two parts of the daemon.
 const QUEUE_LENGTH: usize = 256;
 
@@ -188,7 +191,7 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                         let splayd = welcome.splayd.clone();
                         data.set_controller(&JoinedController { url, fingerprint, splayd })?;
                     }
-                    shared.set_paced(ending.is_none());
+                    shared.set_paced(true);
                     host.session_opened(*welcome);
                 }
                 SessionEvent::Closed => shared.set_paced(false),
@@ -205,8 +208,6 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
                     break;
                 }
                 tracing::info!("signal received: splayd stops its jobs and ends");
-                shared.set_paced(false);
-                shared.move_backlog();
                 host.stop_all();
                 ending = Some(Instant::now());
             }
@@ -215,8 +216,20 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
             let delivered = shared.spool().is_delivered();
             let idle = host.is_idle();
             let limit = host.max_stop_time() + FINAL_REPORTS_TIMEOUT;
-            if idle && delivered || since.elapsed() > limit {
+            if idle && delivered {
                 break;
+            }
+            if let Some(late) = since.elapsed().checked_sub(limit) {
+                shared.set_paced(false);
+                shared.move_backlog();
+                if idle || late > SPOOLING_TIMEOUT {
+                    let bytes = shared.spool().waiting_bytes();
+                    tracing::warn!(
+                        bytes,
+                        "reports have not reached the controller, and wait for the next start"
+                    );
+                    break;
+                }
             }
         }
     }

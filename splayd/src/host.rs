@@ -274,6 +274,8 @@ impl JobHost {
                 self.trim_cache();
             }
             self.shared.spool().retry_disk();
+            let at_us = self.shared.clock().to_controller(local_us());
+            self.shared.spool().resume_if_idle(at_us);
             self.shared.spooled.notify_waiters();
             self.sync_spool();
         }
@@ -385,9 +387,9 @@ impl JobHost {
         self.publish_hosted_jobs();
     }
 
-    /// True if no instance runs.
+    /// True if all jobs have ended, and their reports are in the spool.
     pub fn is_idle(&self) -> bool {
-        self.jobs.values().all(LocalJob::is_idle)
+        self.jobs.values().all(|job| job.phase == Phase::Ended && job.is_idle())
     }
 
     /// Longest time that a stopped job needs to end.

@@ -29,6 +29,7 @@ use log_backlog::LogBacklog;
 use record::{HEADER_BYTES, encode_record, numbered_files, read_record};
 use reserve::Reserve;
 use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
+use splay_runtime::disk_share::DiskSpace;
 use window::{Stream, Window};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
@@ -235,10 +236,14 @@ impl Spool {
 
     /// True if the spool is filled to less than `common`, or the job has less than the part of its seats.
     fn admits(&self, job: &str, seat_fraction: f64, common: f64) -> bool {
-        let numbered: u64 = self.segments.iter().filter_map(|segment| segment.job_bytes.get(job)).sum();
-        let own = numbered + self.backlog.job_bytes(job);
+        let own = self.job_bytes(job);
         let fraction = |bytes: u64| bytes as f64 / self.max_bytes as f64;
         fraction(self.bytes()) < common || fraction(own) < seat_fraction * (1.0 - COMMON_FOR_LINES)
+    }
+
+    fn job_bytes(&self, job: &str) -> u64 {
+        let numbered: u64 = self.segments.iter().filter_map(|segment| segment.job_bytes.get(job)).sum();
+        numbered + self.backlog.job_bytes(job)
     }
 
     /// Counts the last report.
@@ -254,7 +259,10 @@ impl Spool {
         let (job, lines, bytes) = (batch.job.clone(), batch.lines, batch.data.len() as u64);
         let fits =
             self.bytes() + bytes <= self.max_bytes && self.admits(&job, seat_fraction, COMMON_FOR_LINES);
-        if fits && !self.is_disk_full() {
+        // The disk can be smaller than the spool.
+        let leaves_space =
+            DiskSpace::of(&self.folder).is_none_or(|disk| self.job_bytes(&job) + bytes <= disk.free);
+        if fits && leaves_space && !self.is_disk_full() {
             self.report_dropped(at_us, &job);
             if !self.is_disk_full() && self.write_lines(at_us, batch).is_ok() {
                 return;
@@ -328,9 +336,18 @@ impl Spool {
         if self.is_disk_full() && self.write_waiting().is_ok() && self.reserve.refill() {
             tracing::info!("the disk has room again");
         }
-        // Without reports in flight, no acknowledgement would move it.
-        if self.is_delivered() && self.window.is_some() {
-            self.move_backlog();
+    }
+
+    /// Continues on an idle link, where no acknowledgement or new line would. The host calls this regularly.
+    pub fn resume_if_idle(&mut self, at_us: u64) {
+        if !self.is_delivered() || self.window.is_none() {
+            return;
+        }
+        self.move_backlog();
+        if !self.is_disk_full() {
+            for dropped in std::mem::take(&mut self.dropped).into_values() {
+                self.append(at_us, Event::LogsDropped(dropped));
+            }
         }
     }
 

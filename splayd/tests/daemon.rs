@@ -216,7 +216,8 @@ async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
     for signal in [None, Some(libc::SIGTERM), Some(libc::SIGKILL)] {
         let folder = tempfile::tempdir().unwrap();
         let mut controller = FakeController::new().await;
-        let mut splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+        let config = format!("grace_seconds = 1\n{CONFIG}");
+        let mut splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
         let mut session = controller.welcome().await;
         controller.acknowledges = false;
         controller.start(&mut session, &job("flood", 1, FLOOD), FLOOD, Duration::ZERO).await;
@@ -235,7 +236,7 @@ async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
             Some(signal) => splayd.signal(signal),
         }
         let _restarted;
-        if signal == Some(libc::SIGKILL) {
+        if signal.is_some() {
             splayd.wait().await;
             _restarted = SplaydProcess::start(folder.path(), CONFIG, None);
             session = controller.welcome().await;
@@ -243,6 +244,22 @@ async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
         controller.done(&mut session, "flood").await;
         assert_eq!(numbers(&controller), Vec::from_iter(1..=90), "signal {signal:?}");
     }
+}
+
+#[tokio::test]
+async fn after_sigterm_the_end_of_a_job_overtakes_the_lines_of_another() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.acknowledges = false;
+    controller.start(&mut session, &job("flood", 1, FLOOD), FLOOD, Duration::ZERO).await;
+    controller.event(&mut session, ended).await;
+    controller.start(&mut session, &job("small", 1, TICKER), TICKER, Duration::ZERO).await;
+    controller.event(&mut session, started).await;
+    splayd.signal(libc::SIGTERM);
+    controller.done(&mut session, "small").await;
+    assert!(controller.lines().iter().all(|line| !line.2.starts_with("45 ")));
 }
 
 #[tokio::test]

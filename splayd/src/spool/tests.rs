@@ -245,6 +245,19 @@ fn dropped_lines_are_reported_before_the_job_is_done() {
 }
 
 #[test]
+fn dropped_lines_are_reported_without_a_further_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut spool = Spool::with_segments(folder.path(), 100, 100).unwrap();
+    spool.set_paced(true);
+    spool.add_lines(1, logs(10, 700), 1.0);
+    spool.resume_if_idle(2);
+    assert!(matches!(
+        all(&spool, 1)[..],
+        [Report { event: Event::LogsDropped(LogsDropped { lines: 10, .. }), .. }]
+    ));
+}
+
+#[test]
 fn a_spool_behind_the_controller_continues_after_it() {
     let folder = tempfile::tempdir().unwrap();
     let mut spool = Spool::open(folder.path(), 1 << 20).unwrap();
@@ -312,6 +325,16 @@ impl Drop for SmallDisk {
     fn drop(&mut self) {
         let _ = std::process::Command::new("umount").arg("--lazy").arg(self.0.path()).status();
     }
+}
+
+#[test]
+fn the_lines_of_a_job_leave_as_much_disk_space_as_they_take() {
+    let Some(disk) = SmallDisk::mount() else { return };
+    let mut spool = Spool::open(disk.0.path(), 1 << 30).unwrap();
+    flood(&mut spool, "large", 0..20);
+    flood(&mut spool, "small", 0..2);
+    let reports = all(&spool, 1);
+    assert_eq!(["large", "small"].map(|job| batches(&reports, job).len()), [8, 2]);
 }
 
 #[test]

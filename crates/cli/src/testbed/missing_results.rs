@@ -59,7 +59,7 @@ impl Missing {
     pub fn interruption(&self) -> Option<String> {
         let names = self.interrupted_splayds.join(", ");
         (!names.is_empty()).then(|| {
-            format!("{names} failed or fell silent during the job: result files from there may be missing")
+            format!("{names} failed or fell silent during the job, or reported too late: log lines and result files from there may be missing")
         })
     }
 
