@@ -157,7 +157,7 @@ outage_start_shared_testbed() {
 
 outage_slow_down_link() { # rate
   "${inside[@]}" ip link set lo mtu 1500
-  "${inside[@]}" tc qdisc add dev lo root tbf rate "$1" burst 64k latency 20ms
+  "${inside[@]}" tc qdisc replace dev lo root tbf rate "$1" burst 64k latency 20ms
 }
 
 outage_has_large() { outage_has jobs ".[] | select(.id == \"$large\") | $1"; }
@@ -196,9 +196,11 @@ for i = 1, 40000 do letters[i] = string.char(math.random(33, 126)) end
 local first, second = table.concat(letters), table.concat(letters):reverse()
 events.run(function() for _ = 1, 100 do print(first) print(second) events.yield() end end)
 LUA
-  outage_slow_down_link 20mbit
+  # A busy machine compresses slowly, and a faster link would leave no backlog.
+  outage_slow_down_link 4mbit
   large=$(outage_splay submit flood.lua -n 8 --splayd far-2 --detach)
   until_true 60 "the job with a large log" outage_has_large '.finished == 8'
+  outage_slow_down_link 20mbit
   outage_overtakes '.ended_at == null' || fail "a job waits for the log of another user: $(cat small.log)"
   "${inside[@]}" tc qdisc del dev lo root
   until_true 60 "the large log" outage_has_large '.state == "ended"'
