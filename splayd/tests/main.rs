@@ -12,3 +12,4 @@ mod moves;
 mod native;
 mod perimeter;
 mod rates;
+mod slow_link;
