@@ -86,7 +86,7 @@ fn the_leader_stops_at_random_moments() {
     let seed =
         std::env::var("SPLAY_TAKEOVER_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
     let again = format!("SPLAY_TAKEOVER_SEED={seed} repeats it");
-    let mut numbers = SplitMix64::stream(seed, 0);
+    let mut numbers = SplitMix64::new(seed);
     // A busy leader is inside a transaction most of the time.
     for _ in 0..3 {
         let stop = |()| {

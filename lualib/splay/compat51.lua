@@ -5,8 +5,10 @@ string.gfind = string.gfind or string.gmatch
 table.setn = table.setn or function() error("'setn' is obsolete", 2) end
 
 -- LuaJIT takes an empty interval.
-if not jit.status() then
-  math.random, math.randomseed = require("splay.lists_core").random(math.randomseed)
+local is_compiled, checked = jit.status(), nil
+checked, math.randomseed = require("splay.lists_core").random(math.randomseed)
+if not is_compiled then
+  math.random = checked
   return true
 end
 

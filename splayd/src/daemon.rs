@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use splay_model::seed::Seeding;
 use splay_protocol::join::JoinToken;
 use splay_protocol::session::{RefusedCode, SplaydInfo};
 use splay_runtime::perimeter::is_elsewhere;
@@ -74,6 +75,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         native: config.native_libraries.clone(),
         degraded: confine::degraded(config),
         proofs: 1,
+        seeding: Seeding::default().into(),
     }
 }
 

@@ -19,6 +19,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use splay_model::seed::Seed;
 use splay_model::topology::placement;
 use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
@@ -49,7 +50,7 @@ pub(crate) struct JobContext {
     lists: RwLock<Arc<NodeLists>>,
     /// Hosts that instances may not contact.
     pub blacklist: RwLock<Vec<String>>,
-    pub seed: u64,
+    pub seed: Seed,
     /// Files of the job, which the program can read.
     pub sent: Arc<SentFiles>,
     pub disk: Arc<JobDisk>,
@@ -236,6 +237,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     let directory = file.parent().map(Path::to_owned);
     let program = Program::from_source(&setup.app, &source, directory).map_err(|error| error.to_string())?;
     let seed = setup.seed.parse().map_err(|_| format!("seed `{}`: not a number", setup.seed))?;
+    let seed = setup.seeding.seed(seed);
     let lists = RwLock::new(Arc::new(build_lists(&setup, nodes, seed)?));
     let blacklist = RwLock::new(setup.blacklist.clone());
     let traffic = build_traffic(&setup, nodes, seed)?;
@@ -264,7 +266,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     })
 }
 
-fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<NodeLists, String> {
+fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<NodeLists, String> {
     let size = (nodes.list_size > 0).then_some(nodes.list_size);
     let lists = NodeLists::new(setup.job.as_str(), nodes.nodes.clone(), nodes.list_type, size, seed)
         .map_err(|error: ListError| error.to_string())?
@@ -295,7 +297,7 @@ fn set_members(perimeter: &Perimeter, nodes: &JobNodes) {
 }
 
 /// Sets up the rate limits and the emulated network; `None` if the job has neither.
-fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: u64) -> Result<Option<Arc<JobTraffic>>, String> {
+fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Option<Arc<JobTraffic>>, String> {
     let limits = &setup.limits;
     let emulation = match &setup.topology {
         None => None,

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
+use splay_model::seed::Seeding;
 use splay_protocol::session::{
     Ending, InstanceView, JobKey, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile,
     TopologyOrder, UsageTotals, decode, encode,
@@ -75,6 +76,8 @@ pub struct JobSetup {
     /// Limits of each instance.
     pub limits: Limits,
     pub seed: String,
+    #[serde(default = "Seeding::unnamed")]
+    pub seeding: Seeding,
     /// Hosts that instances may not contact.
     pub blacklist: Vec<String>,
     /// Number of workers.

@@ -95,7 +95,7 @@ async fn submit_spec(
 /// Expands the churn script of a job. That can take long, so it runs on a thread of its own.
 async fn expand_churn(spec: &JobSpec) -> ApiResult<Option<ChurnSchedule>> {
     let Some(text) = spec.submission.churn.clone() else { return Ok(None) };
-    let seed = spec.seed;
+    let seed = spec.seed();
     let expanding = tokio::task::spawn_blocking(move || expand_schedule(&text, seed));
     let expanded = tokio::time::timeout(CHURN_EXPANSION_TIMEOUT, expanding).await;
     let took = |_| {
@@ -127,7 +127,9 @@ pub async fn resubmit(
     spec.owner = caller.user.name.clone();
     spec.by_admin = caller.user.role == Role::Admin;
     spec.submitted_us = now_us();
-    spec.seed = spec.submission.seed.unwrap_or_else(random_seed);
+    if spec.submission.seed.is_none() {
+        (spec.seed, spec.seeding) = (random_seed(), spec.submission.seeding.unwrap_or_default());
+    }
     // A start time in the past would mean "now".
     spec.submission.scheduled_at =
         spec.submission.scheduled_at.filter(|at| *at * 1e6 > spec.submitted_us as f64);
@@ -277,6 +279,7 @@ async fn build_spec(
         id,
         owner: caller.user.name.clone(),
         seed: submission.seed.unwrap_or_else(random_seed),
+        seeding: submission.seeding.unwrap_or_default(),
         ends_when_broken: !submission.keep_broken,
         by_admin: caller.user.role == Role::Admin,
         submission,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
+use splay_model::seed::Seed;
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
@@ -344,7 +345,7 @@ impl State {
 const LAST_REPORTS_TIME: Micros = 3_000_000;
 
 /// Parses and expands the churn of a submission.
-pub fn expand_schedule(churn: &str, seed: u64) -> Result<ChurnSchedule, String> {
+pub fn expand_schedule(churn: &str, seed: Seed) -> Result<ChurnSchedule, String> {
     use splay_model::churn::{ExpandOptions, expand};
     use splay_model::script::{Script, SourceError};
     let wrong = |error: SourceError| format!("churn {error}");
@@ -356,6 +357,10 @@ pub fn expand_schedule(churn: &str, seed: u64) -> Result<ChurnSchedule, String> 
         let error = rule.span.error(format!("{}: faults are for `splay sim`", rule.fault.name()));
         return Err(wrong(error));
     }
-    let settings = ExpandOptions { seed: script.seed.or(Some(seed)), ..ExpandOptions::default() };
+    let settings = ExpandOptions {
+        seed: script.seed.or(Some(seed.number)),
+        seeding: seed.seeding,
+        ..ExpandOptions::default()
+    };
     Ok(expand(&script, &settings).map_err(wrong)?.trace.schedule())
 }

@@ -28,7 +28,7 @@ impl State {
         }
         let churn = match &spec.submission.churn {
             Some(text) if churn.is_none() => {
-                Some(expand_schedule(text, spec.seed).map_err(Rejected::Submission)?)
+                Some(expand_schedule(text, spec.seed()).map_err(Rejected::Submission)?)
             }
             Some(_) => churn,
             None => None,
@@ -197,6 +197,7 @@ impl State {
             environment: spec.submission.environment.clone(),
             limits: spec.submission.limits.clone(),
             seed: spec.seed.to_string(),
+            seeding: spec.seeding,
             max_seconds: left.saturating_add(60).min(i64::MAX as u64),
             grace_ms: micros(spec.submission.grace_time) / 1000,
             churn: job.churn.is_some().into(),
@@ -208,6 +209,13 @@ impl State {
             key: spec.key.clone().map(JobKey),
             private: spec.private.into(),
         };
+        if self.splayds.get(splayd).is_some_and(|known| !spec.is_seeded_by(&known.record.info)) {
+            let text = format!(
+                "{} has an earlier release, so its instances draw the random numbers of `--seeding 1`",
+                self.splayd_name(splayd)
+            );
+            self.add_event(now, id, JobEventKind::Note { text });
+        }
         self.send(splayd, ToSplayd::Deploy(order));
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_model::seed::SplitMix64;
+use splay_model::seed::Purpose;
 use splay_protocol::api::SplaydState;
 
 use super::matching::Survey;
@@ -24,9 +24,6 @@ pub struct ExclusiveLimits {
     /// Seats that other jobs of the user hold.
     pub held: u32,
 }
-
-/// Identifies the random stream of the choice among those of the job's seed.
-const CHOICE_STREAM: u64 = 0x6578_636c;
 
 /// A splayd that an exclusive job may take.
 struct Machine<'a> {
@@ -95,7 +92,7 @@ fn choose<'a>(
     most: usize,
     budget: u64,
 ) -> Option<Vec<&'a Splayd>> {
-    let mut numbers = SplitMix64::stream(request.spec.seed, CHOICE_STREAM);
+    let mut numbers = request.spec.seed().stream(Purpose::ExclusivePlacement);
     let mandatory = |splayd: &Splayd| {
         request.mandatory && request.spec.submission.mandatory.iter().any(|word| splayd.has_name(word))
     };

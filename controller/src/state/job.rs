@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use splay_model::Node;
 use splay_model::churn::{ChurnProgress, ChurnSchedule};
 use splay_model::message_kind::CountsByKind;
+use splay_model::seed::{Seed, Seeding};
 use splay_protocol::api::{FileInfo, InstanceState, JobState, LogsInfo};
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
 use splay_protocol::submission::Submission;
@@ -30,6 +31,8 @@ pub struct JobSpec {
     pub submission: Submission,
     /// Seed of all random choices.
     pub seed: u64,
+    #[serde(default = "Seeding::unnamed", skip_serializing_if = "Seeding::is_unnamed")]
+    pub seeding: Seeding,
     /// Path of the program among the files.
     pub app: String,
     /// Files for every splayd.
@@ -59,6 +62,17 @@ pub struct JobSpec {
     /// It is private, by its submission or by the testbed's default.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
+}
+
+impl JobSpec {
+    pub fn seed(&self) -> Seed {
+        self.seeding.seed(self.seed)
+    }
+
+    /// Whether a splayd derives the random numbers of instances as the job asks.
+    pub fn is_seeded_by(&self, splayd: &splay_protocol::session::SplaydInfo) -> bool {
+        self.seeding.is_unnamed() || u8::from(self.seeding) <= splayd.seeding
+    }
 }
 
 /// A build of a native library.

@@ -128,6 +128,12 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         return Some(format!("allow {} up to {allowed}, not {asked}", exceeds.limit));
     }
     let info = &splayd.record.info;
+    // All splayds of a job must compute the same sites.
+    if request.spec.submission.topology_places == splay_protocol::submission::PlaceOrder::Shuffled
+        && !request.spec.is_seeded_by(info)
+    {
+        return Some("are too old for shuffled sites without `--seeding 1`".to_owned());
+    }
     if request.spec.private && info.proofs == 0 {
         return Some("are too old for a private job".to_owned());
     }

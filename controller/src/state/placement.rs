@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 
-use splay_model::seed::SplitMix64;
+use splay_model::seed::Purpose;
 
 use super::Micros;
 use super::exclusive::{ExclusiveLimits, choose_machines};
@@ -195,7 +195,7 @@ fn assign(
             take(id, &mut chosen);
         }
     }
-    let mut numbers = SplitMix64::stream(request.spec.seed, PLACEMENT_STREAM);
+    let mut numbers = request.spec.seed().stream(Purpose::Placement);
     let mut heap: BinaryHeap<Reverse<(u64, u64, &str, u32)>> = BinaryHeap::new();
     let mut given: HashMap<&str, u32> = HashMap::new();
     chosen.iter().for_each(|id| {
@@ -218,9 +218,6 @@ fn assign(
     }
     Ok(chosen)
 }
-
-/// Identifies the random stream of the placement among those of the job's seed.
-const PLACEMENT_STREAM: u64 = 0x0070_6c61_6365;
 
 fn count(request: &PlacementRequest<'_>, id: &str) -> usize {
     request.same.unwrap_or(&[]).iter().filter(|same| *same == id).count()

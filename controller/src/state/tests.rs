@@ -11,6 +11,7 @@ mod reports;
 use std::collections::BTreeMap;
 
 use splay_model::Limits;
+use splay_model::seed::Seeding;
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{
     Action as StepAction, AgendaStep, DeployRefused, Deployed, Ending, Event, HostedJob, InstanceEnded,
@@ -52,6 +53,7 @@ pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
         owner,
         submission,
         seed: 7,
+        seeding: Seeding::V2,
         app,
         files: vec![],
         native: vec![],

@@ -407,7 +407,7 @@ impl Store {
             let progress = parse_record::<JobProgress>("job_states", row.try_get(1)?);
             let (Some(spec), Some(progress)) = (set_aside(spec), set_aside(progress)) else { continue };
             let churn =
-                spec.submission.churn.as_ref().map(|churn| expand_schedule(churn, spec.seed)).transpose();
+                spec.submission.churn.as_ref().map(|churn| expand_schedule(churn, spec.seed())).transpose();
             let Some(churn) = set_aside(churn.map_err(|error| StoreError::Record("jobs", error))) else {
                 continue;
             };

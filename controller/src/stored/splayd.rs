@@ -39,6 +39,8 @@ pub struct StoredSplaydInfo {
     degraded: Vec<String>,
     #[serde(skip_serializing_if = "is_zero")]
     proofs: u8,
+    #[serde(skip_serializing_if = "is_zero")]
+    seeding: u8,
 }
 
 fn is_zero(flag: &u8) -> bool {

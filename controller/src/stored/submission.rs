@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType};
 use splay_protocol::submission::Submission;
 use splay_protocol::submission::{Filters, Near, PlaceOrder};
@@ -39,6 +40,8 @@ pub struct StoredSubmission {
     #[serde(with = "StoredPlaceOrder")]
     topology_places: PlaceOrder,
     seed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seeding: Option<Seeding>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     etcd: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -20,9 +20,10 @@ pub trait CommandLine {
 }
 
 /// Options that the experiment itself gives its runs.
-const DECIDED: [&str; 16] = [
+const DECIDED: [&str; 17] = [
     "seed",
     "seeds",
+    "seeding",
     "independent",
     "runs",
     "churn_seed",

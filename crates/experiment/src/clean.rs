@@ -39,16 +39,11 @@ pub fn note_file(loaded: &Loaded) -> Result<(), Failure> {
 
 pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     let loaded = Loaded::open(&args.file, cli)?;
-    let mut wanted: BTreeSet<String> = loaded.planned.iter().map(|run| run.id.clone()).collect();
+    let mut wanted: BTreeSet<String> = loaded.all_ids()?.into_iter().collect();
     for file in files(&loaded.store).iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.
         let store = Store::new(&args.file.runs, &loaded.store.name());
-        wanted.extend(
-            Loaded::of(Experiment::load(file, Variant::default())?, store, cli)?
-                .planned
-                .into_iter()
-                .map(|run| run.id),
-        );
+        wanted.extend(Loaded::of(Experiment::load(file, Variant::default())?, store, cli)?.all_ids()?);
     }
     let runs = loaded.store.run("");
     let stale = fs::read_dir(&runs).into_iter().flatten().flatten().map(|entry| entry.path());

@@ -91,6 +91,7 @@ fn group(mut variants: Vec<Variant>) -> Vec<Family> {
 #[cfg(test)]
 mod tests {
     use splay_model::script::Script;
+    use splay_model::seed::Seed;
 
     use super::*;
 
@@ -105,7 +106,7 @@ mod tests {
             "at 0s loss 2%",
         ];
         let variant = |(run, script)| {
-            let faults = FaultPlan::new(&Script::parse(script).unwrap(), 3, Some(1)).unwrap();
+            let faults = FaultPlan::new(&Script::parse(script).unwrap(), 3, Seed::new(1)).unwrap();
             Variant { run, faults, limit: Duration::from_secs(60) }
         };
         let times = |family: &Family| family.forks.iter().map(|(at, run)| (*run, at.as_secs())).collect();

@@ -52,6 +52,7 @@ use std::str::FromStr;
 use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
+use splay_model::seed::Seeding;
 
 use estimate::RunTimes;
 use loaded::Loaded;
@@ -117,6 +118,10 @@ struct FileArgs {
     /// Keep the results in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
     runs: PathBuf,
+    /// Derive random numbers from the seeds by this version; 1 gives those of releases up to 0.3.0
+    /// [default: that of the stored runs, or 2].
+    #[arg(long, value_name = "VERSION", hide_short_help = true)]
+    seeding: Option<Seeding>,
 }
 
 #[derive(Debug, Args)]
@@ -363,6 +368,9 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         return Err(Failure::NotFound(message));
     }
     loaded.warn_of_default_limit(&report.records);
+    if file.seeding.is_none() {
+        loaded.warn_of_earlier_seeding();
+    }
     let (page, comparisons) = report.write(output.matplotlib)?;
     let text = report.printed(&comparisons, output.table.as_deref(), output.format)?;
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;

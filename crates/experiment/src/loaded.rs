@@ -12,6 +12,7 @@ use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use splay_engines::shipped;
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_engines::sim::release;
+use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
 use crate::engine::Engine;
@@ -40,6 +41,7 @@ pub struct Loaded {
     pub experiment: Experiment,
     pub store: Store,
     pub planned: Vec<PlannedRun>,
+    seeding: Seeding,
     pub inputs: Vec<Input>,
     pub cli: &'static dyn CommandLine,
 }
@@ -67,7 +69,34 @@ impl Loaded {
         let (path, name) = find(&args.file)?;
         let mut experiment = Experiment::load(&path, selection.variant)?;
         selection.apply(&mut experiment)?;
-        Loaded::of(experiment, Store::new(&args.runs, &selection.variant.folder(&name)), cli)
+        let mut loaded =
+            Loaded::of(experiment, Store::new(&args.runs, &selection.variant.folder(&name)), cli)?;
+        match args.seeding {
+            Some(seeding) => loaded.set_seeding(seeding)?,
+            None => loaded.follow_seeding(|store, run| store.read(run).is_some())?,
+        }
+        Ok(loaded)
+    }
+
+    /// Plans the runs with another derivation of random numbers. They have other identifiers, so no table mixes the two.
+    pub fn set_seeding(&mut self, seeding: Seeding) -> Result<(), Failure> {
+        (self.planned, self.seeding) = (plan(&self.experiment, seeding)?, seeding);
+        Ok(())
+    }
+
+    /// Takes the seeding of earlier releases if only such runs exist.
+    pub fn follow_seeding(&mut self, exists: impl Fn(&Store, &PlannedRun) -> bool) -> Result<(), Failure> {
+        let has_runs = |runs: &[PlannedRun]| runs.iter().any(|run| exists(&self.store, run));
+        if !has_runs(&self.planned) && has_runs(&plan(&self.experiment, Seeding::V1)?) {
+            self.set_seeding(Seeding::V1)?;
+        }
+        Ok(())
+    }
+
+    /// The identifiers of its runs with either seeding.
+    pub fn all_ids(&self) -> Result<Vec<String>, Failure> {
+        let runs = [plan(&self.experiment, Seeding::V1)?, plan(&self.experiment, Seeding::V2)?];
+        Ok(runs.into_iter().flatten().map(|run| run.id).collect())
     }
 
     /// For a control: the runs of the protocol itself with the same seeds and levels.
@@ -82,6 +111,7 @@ impl Loaded {
         let varied: Vec<String> =
             experiment.plots.iter().flat_map(Plot::factors).map(str::to_owned).collect();
         let mut protocol = Loaded::of(experiment, Store::new(&args.runs, &variant.folder(&name)), self.cli)?;
+        protocol.set_seeding(self.seeding)?;
         let place =
             |run: &PlannedRun| varied.iter().map(|name| run.levels.get(name).cloned()).collect::<Vec<_>>();
         let places: BTreeSet<_> = self.planned.iter().map(place).collect();
@@ -97,8 +127,9 @@ impl Loaded {
     ) -> Result<Loaded, Failure> {
         check::check_keys(&experiment, cli)?;
         let inputs = keep_inputs(&mut experiment, &store)?;
-        let planned = plan(&experiment)?;
-        Ok(Loaded { experiment, store, planned, inputs, cli })
+        let seeding = Seeding::default();
+        let planned = plan(&experiment, seeding)?;
+        Ok(Loaded { experiment, store, planned, seeding, inputs, cli })
     }
 
     /// Puts another version of the program in its place.
@@ -116,7 +147,7 @@ impl Loaded {
             replace(factor);
             factor.levels.iter_mut().flat_map(|level| &mut level.sets).for_each(replace);
         }
-        self.planned = plan(&self.experiment)?;
+        self.planned = plan(&self.experiment, self.seeding)?;
         Ok(())
     }
 
@@ -214,6 +245,15 @@ impl Loaded {
         }
     }
 
+    pub fn warn_of_earlier_seeding(&self) {
+        if self.seeding == Seeding::V1 {
+            print_status(
+                "warning: the stored runs have --seeding 1, whose random numbers are not all independent; \
+                 `splay experiment run` with --seeding 2 runs them again",
+            );
+        }
+    }
+
     /// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
     pub fn warn_of_default_limit(&self, records: &[RunRecord]) {
         let is_cut = |record: &&RunRecord| {
@@ -257,11 +297,11 @@ fn find(file: &Path) -> Result<(PathBuf, String), Failure> {
 }
 
 /// All runs of an experiment.
-fn plan(experiment: &Experiment) -> Result<Vec<PlannedRun>, Failure> {
+fn plan(experiment: &Experiment, seeding: Seeding) -> Result<Vec<PlannedRun>, Failure> {
     let apps = experiment.apps();
     let hash = |app: &&Path| Ok((app.to_path_buf(), ProgramFiles::load(app)?.hash()));
     let programs: Programs = apps.iter().map(hash).collect::<Result<_, Failure>>()?;
-    let mut runs = all_runs(experiment, &programs);
+    let mut runs = all_runs(experiment, &programs, seeding);
     for run in &mut runs {
         // Copies of a program in other folders can find other files there, so they share no runs.
         let earlier = apps.iter().take_while(|app| **app != run.app);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
-use splay_engines::sim::args::independent_seed;
+use splay_model::seed::{Seed, Seeding};
 
 use crate::design::Combination;
 use crate::engine::Engine;
@@ -22,6 +22,7 @@ pub struct PlannedRun {
     /// Name of its folder: a hash of the program and everything that decides the run.
     pub id: String,
     pub seed: u64,
+    pub seeding: Seeding,
     /// Repeats a run of an earlier release, whose seeds were not independent.
     pub has_plain_seed: bool,
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
@@ -36,7 +37,7 @@ pub struct PlannedRun {
 }
 
 /// All runs. The first seed of every combination comes first, so that a first answer comes early.
-pub fn all_runs(experiment: &Experiment, programs: &Programs) -> Vec<PlannedRun> {
+pub fn all_runs(experiment: &Experiment, programs: &Programs, seeding: Seeding) -> Vec<PlannedRun> {
     let mut combinations: Vec<Vec<&Setting>> = vec![Vec::new()];
     for factor in &experiment.factors {
         combinations = combinations
@@ -47,7 +48,8 @@ pub fn all_runs(experiment: &Experiment, programs: &Programs) -> Vec<PlannedRun>
     let planned = |levels: &Vec<&Setting>| planned(experiment, programs, levels);
     let mut combinations: Vec<PlannedRun> = combinations.iter().map(planned).collect();
     combinations.sort_by_key(PlannedRun::instances);
-    let with_seed = |seed: u64| combinations.iter().map(move |run| run.with_seed(experiment.engine, seed));
+    let with_seed =
+        |seed: u64| combinations.iter().map(move |run| run.with_seed(experiment.engine, seeding.seed(seed)));
     experiment.seeds.iter().flat_map(|&seed| with_seed(seed)).collect()
 }
 
@@ -103,24 +105,28 @@ impl PlannedRun {
 
     /// The options that give the engine its seed.
     pub fn seed_words(&self, engine: Engine) -> Vec<String> {
-        let seed = if self.has_plain_seed { self.seed } else { independent_seed(self.seed) };
-        if engine == Engine::Sim && seed != self.seed {
-            vec![format!("--seed={}", self.seed), "--independent".to_owned()]
+        let plain = self.seeding.seed(self.seed);
+        let seed = if self.has_plain_seed { plain } else { plain.independent() };
+        let mut words = if engine == Engine::Sim && seed != plain {
+            vec![format!("--seed={plain}"), "--independent".to_owned()]
         } else {
             vec![format!("--seed={seed}")]
-        }
+        };
+        words.extend((self.seeding != Seeding::default()).then(|| format!("--seeding={}", self.seeding)));
+        words
     }
 
-    fn with_seed(&self, engine: Engine, seed: u64) -> PlannedRun {
-        let decides = [
+    fn with_seed(&self, engine: Engine, seed: Seed) -> PlannedRun {
+        let mut decides = [
             &[engine.command().to_owned(), self.program.clone(), seed.to_string()],
             &self.options[..],
             &self.arguments,
         ]
         .concat();
+        decides.extend((!seed.seeding.is_unnamed()).then(|| format!("seeding {}", seed.seeding)));
         let id = hex::encode(Sha256::digest(decides.join("\0")))[..16].to_owned();
 
-        PlannedRun { id, seed, ..self.clone() }
+        PlannedRun { id, seed: seed.number, seeding: seed.seeding, ..self.clone() }
     }
 }
 
@@ -171,7 +177,7 @@ mod tests {
             ..Experiment::default()
         };
         experiment.design = Design::of(&experiment.factors);
-        let runs = all_runs(&experiment, &Programs::new());
+        let runs = all_runs(&experiment, &Programs::new(), Seeding::default());
         let plain = |run: &PlannedRun| {
             (run.options.join(" "), run.arguments.join(" "), run.levels["instances"].clone())
         };

@@ -71,6 +71,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
     };
     experiment.archived_metrics.extend(archived.index.iter().flat_map(|index| index.figures.clone()));
     let mut loaded = Loaded::of(experiment, store, cli)?;
+    loaded.follow_seeding(|_, run| archived.rows.contains_key(&run.id))?;
     if loaded.experiment.engine != Engine::Sim {
         let message = "only simulations repeat exactly: these runs used real sockets";
         return Err(Failure::Usage(message.to_owned()));

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::churn::LiveSet;
-use crate::seed::{SplitMix64, draw};
+use crate::seed::{Purpose, Seed, draw};
 use crate::{Job, ListType, Node};
 
 /// An error that prevents the node lists of a job.
@@ -62,7 +62,7 @@ pub(crate) struct JobData {
     addresses: Addresses,
     pub list_type: ListType,
     list_size: u32,
-    seed: u64,
+    seed: Seed,
     pub name: String,
     pub environment: BTreeMap<String, String>,
     pub etcd: String,
@@ -103,7 +103,7 @@ impl NodeLists {
         nodes: Vec<Node>,
         list_type: ListType,
         list_size: Option<u32>,
-        seed: u64,
+        seed: Seed,
     ) -> Result<NodeLists, ListError> {
         let addresses = Addresses::Listed { nodes: nodes.into(), positions: OnceLock::new() };
         NodeLists::of(reference.into(), addresses, list_type, list_size, seed)
@@ -115,7 +115,7 @@ impl NodeLists {
         (first, total): (SocketAddrV4, u32),
         list_type: ListType,
         list_size: Option<u32>,
-        seed: u64,
+        seed: Seed,
     ) -> Result<NodeLists, ListError> {
         NodeLists::of(reference, Addresses::Consecutive { first, total }, list_type, list_size, seed)
     }
@@ -125,7 +125,7 @@ impl NodeLists {
         addresses: Addresses,
         list_type: ListType,
         list_size: Option<u32>,
-        seed: u64,
+        seed: Seed,
     ) -> Result<NodeLists, ListError> {
         let data = Arc::new(JobData {
             reference,
@@ -173,7 +173,7 @@ impl NodeLists {
     }
 
     /// The job's seed.
-    pub fn seed(&self) -> u64 {
+    pub fn seed(&self) -> Seed {
         self.data().seed
     }
 
@@ -261,9 +261,7 @@ impl NodeLists {
         if list_type == ListType::Head {
             return members.shortened(list_size);
         }
-        // An odd factor gives every instant another seed.
-        let seed = seed.wrapping_add(instant.wrapping_mul(0xd134_2543_de82_ef95));
-        let mut numbers = SplitMix64::stream(seed, u64::from(position - 1));
+        let mut numbers = seed.stream(Purpose::NodeList { position, instant });
         let Ok(chosen) = members.draw_others::<Infallible>(position, list_size, |from, bound| {
             Ok(from + numbers.below(bound - from))
         });
@@ -353,7 +351,7 @@ mod tests {
 
     fn lists(total: u32, list_type: ListType, size: Option<u32>, seed: u64) -> NodeLists {
         let nodes = loopback_nodes(total, 20000).expect("ports fit");
-        NodeLists::new("test", nodes, list_type, size, seed).expect("not empty")
+        NodeLists::new("test", nodes, list_type, size, Seed::new(seed)).expect("not empty")
     }
 
     fn ports(job: &Job) -> Vec<u16> {
@@ -379,8 +377,9 @@ mod tests {
         let nodes = ["10.0.0.254", "10.0.0.255", "10.0.1.0"].map(node).to_vec();
         let first = "10.0.0.254:7".parse().unwrap();
         for lists in [
-            NodeLists::new("test", nodes.clone(), ListType::Head, None, 1).unwrap(),
-            NodeLists::consecutive("test".to_owned(), (first, 3), ListType::Head, None, 1).unwrap(),
+            NodeLists::new("test", nodes.clone(), ListType::Head, None, Seed::new(1)).unwrap(),
+            NodeLists::consecutive("test".to_owned(), (first, 3), ListType::Head, None, Seed::new(1))
+                .unwrap(),
         ] {
             assert_eq!(lists.job(2).nodes(), nodes);
             assert_eq!(lists.address(3), "10.0.1.0:7".parse().ok());
@@ -419,7 +418,10 @@ mod tests {
     #[test]
     fn impossible_jobs_are_refused() {
         assert_eq!(loopback_nodes(0, 20000), Err(ListError::Empty));
-        assert!(matches!(NodeLists::new("x", vec![], ListType::Head, None, 0), Err(ListError::Empty)));
+        assert!(matches!(
+            NodeLists::new("x", vec![], ListType::Head, None, Seed::new(0)),
+            Err(ListError::Empty)
+        ));
         assert_eq!(
             loopback_nodes(2, 65535).unwrap_err().to_string(),
             "2 instances from port 65535 need ports up to 65536, and the last port is 65535"

@@ -1,8 +1,12 @@
 //! Pseudo-random numbers that are the same on every machine and in every version, so that an old seed repeats
 //! its run.
 
+mod derivation;
+
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
+
+pub use derivation::{Purpose, Seed, Seeding};
 
 /// The SplitMix64 generator: one word of state, and every seed is good.
 #[derive(Debug, Clone)]
@@ -16,12 +20,11 @@ impl SplitMix64 {
         SplitMix64 { state: seed }
     }
 
-    /// Makes a generator for one of many users of a seed. Different streams are unrelated.
-    ///
-    /// The two arguments are interchangeable, so runs are independent only if their seeds are no numbers of streams.
-    pub fn stream(seed: u64, stream: u64) -> Self {
-        let mut outer = SplitMix64::new(seed);
-        SplitMix64::new(outer.next_u64() ^ mix(stream.wrapping_add(GAMMA)))
+    /// Makes the generator with a number among those of a random key. The two arguments are interchangeable, so the seed of a
+    /// run needs [`Seed::stream`].
+    pub fn keyed(key: u64, number: u64) -> Self {
+        let mut outer = SplitMix64::new(key);
+        SplitMix64::new(outer.next_u64() ^ mix(number.wrapping_add(GAMMA)))
     }
 
     /// Returns 64 random bits.
@@ -101,11 +104,6 @@ pub fn draw<E>(
     Ok(numbers)
 }
 
-/// Derives the seed of an instance's `math.random` from the job's seed and the instance's position.
-pub fn instance_seed(job_seed: u64, position: u32) -> u64 {
-    SplitMix64::stream(job_seed, u64::from(position)).next_u64()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,8 +148,8 @@ mod tests {
 
     #[test]
     fn instances_have_seeds_of_their_own() {
-        let mut seeds: Vec<u64> = (1..=1000).map(|position| instance_seed(1, position)).collect();
-        assert_ne!(seeds[0], instance_seed(2, 1));
+        let mut seeds: Vec<u64> = (1..=1000).map(|position| Seed::new(1).of_instance(position, 0)).collect();
+        assert_ne!(seeds[0], Seed::new(2).of_instance(1, 0));
         seeds.sort_unstable();
         seeds.dedup();
         assert_eq!(seeds.len(), 1000);

@@ -107,6 +107,7 @@ fn fitted(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
+    use splay_model::seed::Seed;
     use std::time::Duration;
 
     use splay_model::topology::{Generator, Routes, Vertex};
@@ -115,7 +116,7 @@ mod tests {
 
     #[test]
     fn every_vertex_and_link_is_drawn_once() {
-        let graph = "dumbbell:n=6".parse::<Generator>().unwrap().generate(6, 1).unwrap();
+        let graph = "dumbbell:n=6".parse::<Generator>().unwrap().generate(6, Seed::new(1)).unwrap();
         let mut routes = Routes::new(graph);
         let sites = routes.graph().sites().to_vec();
         let path = routes.route(sites[0], sites[5]).unwrap();

@@ -17,6 +17,7 @@ pub use table::read_toml;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType};
 
 /// Options of a job. Headers may use the names of the original SPLAY for the same options (`nb_splayds` for
@@ -72,6 +73,10 @@ pub struct Submission {
     /// Seed of placement, node lists, churn and `math.random`; absent: the controller chooses one and reports
     /// it.
     pub seed: Option<u64>,
+    /// Version of the derivation of random numbers from the seed: 2, or 1 for that of releases up to 0.3.0; absent: 2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<u8>", range(min = 1, max = 2))]
+    pub seeding: Option<Seeding>,
     /// The job gets a key store that its instances share (`job.etcd`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub etcd: bool,
@@ -127,6 +132,7 @@ impl Default for Submission {
             topology: None,
             topology_places: PlaceOrder::Ordered,
             seed: None,
+            seeding: None,
             etcd: false,
             keep_broken: false,
             exclusive: false,

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
+use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
 use splay_protocol::session::*;
 
@@ -43,6 +44,7 @@ fn a_job_order_is_golden() {
         environment: Default::default(),
         limits: Limits::default(),
         seed: "7".into(),
+        seeding: Seeding::V1,
         max_seconds: 9,
         grace_ms: 5000,
         churn: 1,

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_model::{Job, ListType, Node, NodeLists, loopback_nodes};
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
@@ -24,7 +25,7 @@ fn run_limited(programs: &[&str], max_memory_bytes: Option<usize>) -> Vec<String
 /// Runs a program as the first instance of a job of `total` instances.
 fn run_job(total: u16, program: &str) -> Vec<String> {
     let nodes = (0..total).map(|n| Node { ip: "127.0.0.1".to_owned(), port: 20_000 + n }).collect();
-    let lists = NodeLists::new("test", nodes, ListType::Head, None, 1).expect("not empty");
+    let lists = NodeLists::new("test", nodes, ListType::Head, None, Seed::new(1)).expect("not empty");
     run_with(&[program], Some(lists.job(1)), None)
 }
 
@@ -218,7 +219,7 @@ fn a_memory_limit_is_an_error_that_can_be_caught() {
 /// A worker with one instance of a job of three, and what it reports.
 fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
     let nodes = (0..3).map(|n| Node { ip: "127.0.0.1".to_owned(), port: 20_000 + n }).collect();
-    let lists = NodeLists::new("test", nodes, ListType::Head, None, 1).expect("not empty");
+    let lists = NodeLists::new("test", nodes, ListType::Head, None, Seed::new(1)).expect("not empty");
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
     let sink = move |report: Report| match report {
@@ -272,7 +273,7 @@ fn live_nodes_change_while_an_instance_runs() {
     );
     steps(&mut worker, Duration::from_millis(50));
     let nodes = loopback_nodes(3, 20_001).unwrap();
-    let lists = NodeLists::new("job", nodes, ListType::Head, None, 0).unwrap();
+    let lists = NodeLists::new("job", nodes, ListType::Head, None, Seed::new(0)).unwrap();
     worker.set_live_nodes(1, lists.among(vec![2], 1));
     worker.set_live_nodes(7, lists.among(vec![], 1));
     steps(&mut worker, Duration::from_millis(200));

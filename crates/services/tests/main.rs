@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::driver::Driver;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
@@ -85,7 +86,7 @@ fn libraries_work_in_simulation() {
     splay_services::init();
     // Only the delay limits a stream to oneself. With the usual one, the tests of traffic copy memory for a minute.
     let network = NetworkConfig { loopback: Duration::from_millis(1), ..NetworkConfig::default() };
-    let driver = || Box::new(VirtualDriver::new(1, &network));
+    let driver = || Box::new(VirtualDriver::new(Seed::new(1), &network));
     let run = |file: &PathBuf| failure(file, driver(), Duration::from_secs(3600));
     let failures: Vec<String> = test_files().iter().filter_map(run).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -18,6 +18,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 use splay_model::scenario::Twin;
+use splay_model::seed::{Purpose, Seed};
 use splay_runtime::disk::SimulatedDisk;
 use splay_runtime::driver::{
     Cause, Coming, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption,
@@ -78,11 +79,11 @@ pub struct VirtualDriver {
 
 impl VirtualDriver {
     /// Makes a driver at time 0. Two drivers with the same seed and the same calls behave the same.
-    pub fn new(seed: u64, config: &NetworkConfig) -> VirtualDriver {
+    pub fn new(seed: Seed, config: &NetworkConfig) -> VirtualDriver {
         VirtualDriver {
             now: 0,
             network: Network::new(config, seed),
-            random: Xoshiro256PlusPlus::seed_from_u64(seed),
+            random: Xoshiro256PlusPlus::seed_from_u64(seed.derive(Purpose::RandomBytes)),
             waker: VirtualWaker::default(),
             clock_stood: false,
             busy: Vec::new(),

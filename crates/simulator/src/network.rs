@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use slab::Slab;
 use smallvec::SmallVec;
+use splay_model::seed::Seed;
 use splay_runtime::driver::{Family, Owner, SocketId, Transport, Wake, WatchMode};
 
 use connections::Connections;
@@ -157,7 +158,7 @@ pub struct Network {
     counters: Counters,
     /// Records packets, if the run is recorded.
     recorder: Option<SharedRecorder>,
-    seed: u64,
+    seed: Seed,
     model: Option<Box<NetworkModel>>,
     tcp: TcpModel,
     connections: Connections,
@@ -216,7 +217,7 @@ fn record(
 
 impl Network {
     /// Makes an empty network at time 0 with this seed.
-    pub fn new(config: &NetworkConfig, seed: u64) -> Network {
+    pub fn new(config: &NetworkConfig, seed: Seed) -> Network {
         Network {
             now: 0,
             sockets: Slab::new(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use splay_model::faults::Fault;
 use splay_model::scenario::{FaultPlan, OccurrenceId, StepFault};
 use splay_model::script::FaultRule;
+use splay_model::seed::Seed;
 use splay_runtime::driver::{Cause, Owner, Step};
 
 use crate::model::FaultId;
@@ -95,7 +96,7 @@ impl StepTracker {
         let due = self.planned.extract_if(.., is_due);
         let mut faults: Vec<_> = due.map(|due| (ReachedRule::Planned(due.id), due.fault)).collect();
         if let Some(rule) = self.striker.as_mut().and_then(|striker| striker(step)) {
-            let mut alone = FaultPlan::empty(self.population, 0);
+            let mut alone = FaultPlan::empty(self.population, Seed::new(0));
             alone.add(rule.clone());
             faults.extend(alone.step_faults().pop().map(|due| (ReachedRule::New(Box::new(rule)), due.fault)));
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
+use splay_model::seed::Seed;
 use splay_runtime::host::{InstanceMode, Report, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
@@ -19,13 +20,13 @@ fn run(program: &str, instances: u32, faults: &str, seed: u64, sandbox: bool) ->
     let folder = tempfile::tempdir().unwrap();
     let program = format!("local events = require 'splay.events' {program}");
     let program = Arc::new(Program::from_source("app.lua", program.as_bytes(), None).unwrap());
-    let plan = FaultPlan::new(&Script::parse(faults).unwrap(), instances, Some(seed)).unwrap();
+    let plan = FaultPlan::new(&Script::parse(faults).unwrap(), instances, Seed::new(seed)).unwrap();
     let root = folder.path().to_owned();
     let sandboxed =
         move |position: u32| InstanceMode::Sandboxed(SandboxConfig::new(root.join(position.to_string())));
     let config = SimulationConfig {
         instances,
-        seed,
+        seed: Seed::new(seed),
         modes: if sandbox { Modes(Arc::new(sandboxed)) } else { Modes::default() },
         own_folders: (!sandbox).then(|| folder.path().to_owned()),
         scenario: ScenarioConfig { churn: None, faults: Some(plan), grace: Duration::from_secs(1) },

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use splay_model::Node;
 use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
+use splay_model::seed::Seed;
 use splay_model::topology::Topology;
 use splay_runtime::driver::{Driver, Family, Owner, OwnerLimits, SocketId, Transport, Wake, WatchMode};
 use splay_runtime::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
@@ -26,7 +27,7 @@ fn milliseconds(n: u64) -> Duration {
 fn world(send: u64, receive: u64, job: u64, topology: Option<&str>) -> EmulatedDriver {
     let net = topology.map(|text| {
         let topology = Arc::new(Topology::parse(text).unwrap());
-        EmulatedNetwork::new(topology, &nodes(), 10, vec![0, 1], 3)
+        EmulatedNetwork::new(topology, &nodes(), 10, vec![0, 1], Seed::new(3))
     });
     world_of(send, receive, job, net)
 }
@@ -37,12 +38,12 @@ fn nodes() -> [Node; 2] {
 
 /// Two instances on a network that only faults affect.
 fn troubled() -> EmulatedDriver {
-    world_of(0, 0, 0, Some(EmulatedNetwork::for_faults(&nodes(), 10, 3)))
+    world_of(0, 0, 0, Some(EmulatedNetwork::for_faults(&nodes(), 10, Seed::new(3))))
 }
 
 fn world_of(send: u64, receive: u64, job: u64, net: Option<EmulatedNetwork>) -> EmulatedDriver {
     let config = NetworkConfig { loopback: Duration::ZERO, ..NetworkConfig::default() };
-    let inner = VirtualDriver::new(1, &config);
+    let inner = VirtualDriver::new(Seed::new(1), &config);
     let mut driver = EmulatedDriver::new(Box::new(inner), Arc::new(JobTraffic::new(job, 0, net)));
     for (owner, position) in [(A, 1), (B, 2)] {
         let tenant = OwnerLimits { position, send_bytes_per_second: send, receive_bytes_per_second: receive };

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_simulator::NetworkConfig;
@@ -56,7 +57,7 @@ fn run(file: &Path, seed: u64) -> (Vec<String>, Vec<EndReason>, Duration, u128) 
     };
     // A library test runs without a job, on a network of one machine.
     let config = SimulationConfig {
-        seed,
+        seed: Seed::new(seed),
         alone: true,
         network: NetworkConfig::default(),
         ..SimulationConfig::new(program)

@@ -11,6 +11,7 @@ use std::time::Duration;
 use splay_model::churn::ChurnTrace;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
+use splay_model::seed::Seed;
 use splay_runtime::host::{InstanceMode, Report, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::EPOCH;
@@ -60,7 +61,7 @@ fn record(setting: &Setting<'_>, recorder: Recorder) -> (LogLines, u128) {
     let script = Script::parse(setting.script).expect("a script");
     let schedule = setting.churn.map(|churn| ChurnTrace::parse(churn).expect("a trace").schedule());
     let instances = schedule.as_ref().map_or(setting.instances, |schedule| schedule.nodes());
-    let plan = FaultPlan::new(&script, instances, Some(5)).expect("a plan");
+    let plan = FaultPlan::new(&script, instances, Seed::new(5)).expect("a plan");
     let modes = match setting.folder.clone() {
         None => Modes::default(),
         Some(folder) => Modes(Arc::new(move |position| {
@@ -364,7 +365,7 @@ fn every_rule_of_the_reference_is_read() {
         let block = block.split("```").next().unwrap_or_default();
         let script = Script::parse(block).unwrap_or_else(|error| panic!("{error}\n{}", error.excerpt()));
         rules += script.faults.len();
-        FaultPlan::new(&script, 50, None).expect("a plan");
+        FaultPlan::new(&script, 50, Seed::new(1)).expect("a plan");
     }
     assert!(rules >= 28, "{rules}");
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::ListType;
+use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_simulator::network::Network;
@@ -24,7 +25,7 @@ struct Run {
 fn config(program: Program, instances: u32, shared: bool) -> SimulationConfig {
     SimulationConfig {
         instances,
-        seed: 7,
+        seed: Seed::new(7),
         share_state_beyond: if shared { 0 } else { u32::MAX },
         ..SimulationConfig::new(Arc::new(program))
     }

@@ -5,13 +5,14 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::driver::{
     Driver, Family, KnownMarks, LocalNetwork, Mark, Owner, Query, SocketId, Transport, Wake, WatchMode,
 };
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
 fn driver() -> VirtualDriver {
-    VirtualDriver::new(7, &NetworkConfig::default())
+    VirtualDriver::new(Seed::new(7), &NetworkConfig::default())
 }
 
 fn tcp(driver: &mut VirtualDriver, owner: Owner) -> SocketId {
@@ -55,7 +56,7 @@ fn reports_a_waker() {
 fn a_packet_takes_the_latency() {
     let latency = Duration::from_millis(40);
     let config = NetworkConfig { loopback: latency, ..NetworkConfig::default() };
-    let mut driver = VirtualDriver::new(1, &config);
+    let mut driver = VirtualDriver::new(Seed::new(1), &config);
     let receiver = driver.open(Owner(0), Transport::Udp, Family::V4).unwrap();
     let address: SocketAddr = "127.0.0.1:5000".parse().unwrap();
     driver.bind(receiver, address).unwrap();
@@ -112,8 +113,8 @@ fn two_runs_are_the_same() {
         }
         trace
     };
-    assert_eq!(run(3), run(3));
-    assert_ne!(run(3), run(4));
+    assert_eq!(run(Seed::new(3)), run(Seed::new(3)));
+    assert_ne!(run(Seed::new(3)), run(Seed::new(4)));
 }
 
 #[test]
@@ -121,7 +122,7 @@ fn has_addresses_and_names_of_its_own() {
     let ip: IpAddr = "10.0.0.5".parse().unwrap();
     let names = vec![("Server.example".to_owned(), vec![ip])];
     let config = NetworkConfig { addresses: vec![ip], names, ..NetworkConfig::default() };
-    let mut driver = VirtualDriver::new(1, &config);
+    let mut driver = VirtualDriver::new(Seed::new(1), &config);
     let home: IpAddr = "10.0.0.9".parse().unwrap();
     driver.set_home(Owner(1), home);
     let server = tcp(&mut driver, Owner(0));

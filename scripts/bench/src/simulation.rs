@@ -6,6 +6,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use splay_model::seed::Seed;
 use splay_runtime::driver::{Driver as _, Family, Owner, SocketId, Transport, Wake, WatchMode};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::address;
@@ -65,7 +66,7 @@ fn plain(nodes: u32) -> f64 {
 /// Events per second of the simulator's loop without Lua.
 fn driver(nodes: u32, recorded: bool) -> anyhow::Result<f64> {
     let config = NetworkConfig { loopback: LATENCY, ..NetworkConfig::default() };
-    let mut driver = VirtualDriver::new(1, &config);
+    let mut driver = VirtualDriver::new(Seed::new(1), &config);
     if recorded {
         driver.record(std::rc::Rc::new(std::cell::RefCell::new(Recorder::new())));
     }

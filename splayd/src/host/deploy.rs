@@ -283,6 +283,7 @@ impl JobHost {
             environment: order.environment.clone(),
             limits: order.limits.clone(),
             seed: order.seed.clone(),
+            seeding: order.seeding,
             blacklist: self.blacklist(),
             threads: worker_count(),
             seats: job.seats.len() as u32,

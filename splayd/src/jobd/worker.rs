@@ -11,7 +11,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use splay_model::Job;
 use splay_model::list::NodeLists;
-use splay_model::seed::instance_seed;
 use splay_protocol::session::{Ending, LiveNodes};
 use splay_runtime::host::{InstanceConfig, InstanceMode, SandboxConfig, WorkerConfig};
 use splay_runtime::real::Waker;
@@ -115,6 +114,7 @@ pub fn start(
             context,
             planned: BTreeMap::new(),
             plan_count: 0,
+            starts: BTreeMap::new(),
             last_steps: BTreeMap::new(),
             orders: received,
             look: Look::default(),
@@ -165,6 +165,8 @@ struct JobWorker {
     context: Arc<JobContext>,
     planned: BTreeMap<(Instant, u64), PlannedAction>,
     plan_count: u64,
+    /// By position: the instances that were loaded here.
+    starts: BTreeMap<u32, u32>,
     /// For each position, the key in `planned` of its last step of churn.
     last_steps: BTreeMap<u32, (Instant, u64)>,
     orders: Receiver<WorkerOrder>,
@@ -237,6 +239,10 @@ impl JobWorker {
             perimeter: Some(self.context.perimeter.clone()),
             ..SandboxConfig::new(setup.instances_folder.join(format!("{position}.{number}")))
         };
+        let starts = self.starts.entry(position).or_default();
+        // The first seeding repeats the numbers of a position at each start on a testbed.
+        let earlier_starts = if setup.seeding.is_unnamed() { 0 } else { *starts };
+        *starts += 1;
         let config = InstanceConfig {
             program: self.context.program.clone(),
             arguments: setup.arguments.clone(),
@@ -244,7 +250,7 @@ impl JobWorker {
             mode: InstanceMode::Sandboxed(sandbox),
             jit: false,
             compact: true,
-            seed: Some(instance_seed(self.context.seed, position)),
+            seed: Some(self.context.seed.of_instance(position, earlier_starts)),
             max_memory_bytes: usize::try_from(limits.max_memory_bytes).ok(),
         };
         self.worker.load(position, config);

@@ -11,6 +11,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde_bytes::ByteBuf;
 use sha2::{Digest as _, Sha256};
+use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
 use splay_protocol::join::JoinToken;
 use splay_protocol::log_lines::{self, LineKind};
@@ -326,6 +327,7 @@ pub fn job(id: &str, seats: u32, source: &str) -> JobOrder {
         environment: BTreeMap::new(),
         limits: Limits::default(),
         seed: "1".into(),
+        seeding: Seeding::V2,
         max_seconds: 600,
         grace_ms: 5000,
         churn: 0,

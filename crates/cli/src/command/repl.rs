@@ -15,6 +15,7 @@ use splay_engines::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompt
 use splay_engines::run::input::DispatcherInput;
 use splay_engines::run::preflight;
 use splay_engines::shipped;
+use splay_model::seed::Seed;
 use splay_model::{Job, ListType, NodeLists, loopback_nodes};
 use splay_runtime::host::{
     Completion, EndReason, EvaluationReport, InstanceConfig, InstanceMode, OutputStream, WorkerConfig,
@@ -73,7 +74,8 @@ const INSTANCE: u32 = 1;
 pub fn execute(args: ReplArgs) -> Result<ExitCode, Failure> {
     let program = Arc::new(program(args.app.as_deref())?);
     let (port, _kept) = preflight::reserve_free(FIRST_PORT, 1, "a `splay repl`")?;
-    let lists = NodeLists::new("repl".to_owned(), loopback_nodes(1, port)?, ListType::Head, None, 0)?;
+    let lists =
+        NodeLists::new("repl".to_owned(), loopback_nodes(1, port)?, ListType::Head, None, Seed::new(0))?;
     let job = lists.job(INSTANCE);
     let banner = format!(
         "Lua 5.1 (LuaJIT), splay {}; this is {}:{}; Tab completes, Ctrl-D leaves",
@@ -134,7 +136,13 @@ impl Local {
             instances: 1,
             worker: WorkerConfig { slice: Some(SLICE) },
             // The instance does not receive these: its `job` is the given one, or none.
-            lists: NodeLists::new("repl", loopback_nodes(INSTANCE, FIRST_PORT)?, ListType::Head, None, 0)?,
+            lists: NodeLists::new(
+                "repl",
+                loopback_nodes(INSTANCE, FIRST_PORT)?,
+                ListType::Head,
+                None,
+                Seed::new(0),
+            )?,
             scenario: None,
             trace_calls: false,
             keep: true,

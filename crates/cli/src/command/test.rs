@@ -10,9 +10,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED};
+use splay_engines::input::run_args::SeedingArgs;
 use splay_engines::report::options::shell_line;
 use splay_engines::report::source_errors::ProgramSources;
 use splay_engines::shipped::{argument_of, program};
+use splay_model::seed::{Seed, Seeding};
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, run_program};
@@ -62,6 +64,8 @@ pub struct TestArgs {
     /// Seed math.random and the simulated network [default: random, printed with each failure].
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
+    #[command(flatten)]
+    seeding: SeedingArgs,
     /// Use real sockets and real time.
     #[arg(long)]
     real: bool,
@@ -80,7 +84,7 @@ pub fn execute(args: TestArgs) -> Result<ExitCode, Failure> {
         return Err(Failure::NotFound(format!("no file named *{SUFFIX} here or below")));
     }
     // 32 random bits are enough to differ, and short enough to retype.
-    let seed = args.seed.unwrap_or_else(|| rand::random::<u32>().into());
+    let seed = args.seeding.version.seed(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
     let (mut passed, mut failed) = (0, 0);
     for file in &files {
         let outcome = run(file, &args, seed)?;
@@ -181,7 +185,7 @@ impl FileResult {
     }
 
     /// Formats the result of the file.
-    fn summary(&self, file: &Path, args: &TestArgs, seed: u64) -> String {
+    fn summary(&self, file: &Path, args: &TestArgs, seed: Seed) -> String {
         let failed = self.failed();
         let word = if failed == 0 { "ok  " } else { "FAIL" };
         let kind = if args.real { "s" } else { "s of virtual time" };
@@ -217,19 +221,22 @@ fn indented(text: &str) -> String {
 
 /// The command that repeats one file. It keeps the filter: with another selection, a test would draw other
 /// random numbers.
-fn repeat_command(file: &Path, args: &TestArgs, seed: u64) -> String {
+fn repeat_command(file: &Path, args: &TestArgs, seed: Seed) -> String {
     let mut words = vec!["splay".to_owned(), "test".to_owned(), file.to_string_lossy().into_owned()];
     if let Some(text) = &args.filter {
         words.extend(["--filter".to_owned(), text.clone()]);
     }
     words.extend(["--seed".to_owned(), seed.to_string()]);
+    if seed.seeding != Seeding::default() {
+        words.extend(["--seeding".to_owned(), seed.seeding.to_string()]);
+    }
     if args.real {
         words.push("--real".to_owned());
     }
     shell_line(&words)
 }
 
-fn run(file: &Path, args: &TestArgs, seed: u64) -> Result<FileResult, Failure> {
+fn run(file: &Path, args: &TestArgs, seed: Seed) -> Result<FileResult, Failure> {
     let arguments = args.filter.iter().flat_map(|text| ["--filter".to_owned(), text.clone()]).collect();
     let program = Program::load(file)?;
     let sources = ProgramSources::of(&program);
@@ -240,7 +247,7 @@ fn run(file: &Path, args: &TestArgs, seed: u64) -> Result<FileResult, Failure> {
         mode: InstanceMode::Hosted,
         jit: true,
         compact: false,
-        seed: Some(seed),
+        seed: Some(seed.number),
         max_memory_bytes: None,
     };
     let outcome = std::cell::RefCell::new(FileResult::default());

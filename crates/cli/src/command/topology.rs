@@ -10,6 +10,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_engines::failure::Failure;
 use splay_engines::input::network_options::{load_topology, parse_topology_file, read_topology_file};
+use splay_engines::input::run_args::SeedingArgs;
 use splay_import::latency::named_csv;
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
@@ -129,11 +130,19 @@ struct Source {
     /// Seed the generated topology.
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
+    #[command(flatten)]
+    seeding: SeedingArgs,
 }
 
 impl Source {
     fn load(&self) -> Result<Topology, Failure> {
-        Ok(load_topology(&self.topology, self.instances, &Default::default(), self.seed)?.topology)
+        Ok(load_topology(
+            &self.topology,
+            self.instances,
+            &Default::default(),
+            self.seeding.version.seed(self.seed),
+        )?
+        .topology)
     }
 
     /// Loads a topology to describe it. The description of a table ends with the returned text, which says how it was understood.

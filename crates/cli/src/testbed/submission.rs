@@ -168,7 +168,7 @@ pub fn collect_options(
     if let Some(topology) = topology {
         // As for churn.
         let churn = submission.churn.is_some();
-        let seed = submission.seed.unwrap_or_else(rand::random);
+        let seed = submission.seeding.unwrap_or_default().seed(submission.seed.unwrap_or_else(rand::random));
         let loaded = load_topology(
             &topology,
             if groups.is_empty() { submission.instances } else { nodes },

@@ -8,5 +8,5 @@ pub mod network_options;
 pub mod opened_files;
 pub mod password;
 pub mod program_files;
-pub(crate) mod run_args;
+pub mod run_args;
 pub mod scenario;

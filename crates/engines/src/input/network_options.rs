@@ -11,6 +11,7 @@ use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
+use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::network::LOOPBACK_LATENCY;
@@ -167,7 +168,7 @@ impl NetworkOptions {
     }
 
     /// The network for this number of instances. The seed determines a generated topology.
-    pub fn config(&self, instances: u32, groups: &Groups, seed: u64) -> Result<NetworkConfig, Failure> {
+    pub fn config(&self, instances: u32, groups: &Groups, seed: Seed) -> Result<NetworkConfig, Failure> {
         let base = match &self.topology {
             Some(topology) => {
                 DelaySource::Topology(Arc::new(read_topology(topology, instances, groups, seed)?.topology))
@@ -238,7 +239,7 @@ pub fn load_topology(
     topology: &str,
     sites: u32,
     groups: &Groups,
-    seed: u64,
+    seed: Seed,
 ) -> Result<LoadedTopology, Failure> {
     check_generator_units(topology)?;
     read_topology(topology, sites, groups, seed)
@@ -264,7 +265,7 @@ fn tell_once(message: String) {
 }
 
 /// Reads a topology's file, or makes the one that a text like `star:n=5` describes.
-fn read_topology(topology: &str, sites: u32, groups: &Groups, seed: u64) -> Result<LoadedTopology, Failure> {
+fn read_topology(topology: &str, sites: u32, groups: &Groups, seed: Seed) -> Result<LoadedTopology, Failure> {
     if Generator::is_named(topology) {
         let generate = |generator| Generator { groups: groups.clone(), ..generator }.generate(sites, seed);
         let made = topology.parse().and_then(generate);
@@ -320,7 +321,7 @@ mod tests {
     fn config(options: &[&str]) -> Result<NetworkConfig, String> {
         let line = ["x"].iter().chain(options);
         let line = Line::try_parse_from(line).map_err(|error| error.to_string())?;
-        line.network.config(10, &Groups::default(), 1).map_err(|error| error.to_string())
+        line.network.config(10, &Groups::default(), Seed::new(1)).map_err(|error| error.to_string())
     }
 
     #[test]

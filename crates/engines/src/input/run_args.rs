@@ -7,9 +7,18 @@ use clap::{Args, ValueEnum, ValueHint};
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{positive_duration, size};
+use splay_model::seed::Seeding;
 use splay_plot::PictureKind;
 
 use crate::input::instance_set::InstanceSet;
+
+/// `--seeding`, for every command that has a seed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Args)]
+pub struct SeedingArgs {
+    /// Derive random numbers from the seed by this version; 1 gives those of releases up to 0.3.0.
+    #[arg(id = "seeding", long = "seeding", value_name = "VERSION", default_value_t, hide_short_help = true)]
+    pub version: Seeding,
+}
 
 /// Properties of each instance.
 #[derive(Debug, Clone, Args)]

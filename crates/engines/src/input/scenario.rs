@@ -9,6 +9,7 @@ use splay_model::faults::Fault;
 use splay_model::quantity::duration;
 use splay_model::scenario::FaultPlan;
 use splay_model::script::Script;
+use splay_model::seed::Seed;
 use splay_runtime::vm::compile_in_new_state;
 
 use crate::failure::Failure;
@@ -50,7 +51,7 @@ pub struct ScenarioSource<'a> {
     pub faults: Option<&'a Path>,
     /// `--churn-seed`. Without it the script's seed counts, and without that the run's.
     pub churn_seed: Option<u64>,
-    pub run_seed: u64,
+    pub run_seed: Seed,
     /// Nodes that a script finds at its start (`-n` beside `--churn`); `None`: the script starts all nodes.
     pub initial: Option<u32>,
 }
@@ -92,8 +93,12 @@ impl Scenario {
         let has_churn = script.as_ref().is_none_or(|script| !script.churn.is_empty());
         if has_churn || Some(path) == source.churn {
             let script_seed = script.as_ref().and_then(|script| script.seed);
-            let seed = source.churn_seed.or(script_seed).unwrap_or(source.run_seed);
-            let settings = ExpandOptions { seed: Some(seed), ..ExpandOptions::default() };
+            let seed = source.churn_seed.or(script_seed).unwrap_or(source.run_seed.number);
+            let settings = ExpandOptions {
+                seed: Some(seed),
+                seeding: source.run_seed.seeding,
+                ..ExpandOptions::default()
+            };
             if script.is_none() && source.initial.is_some() {
                 let message = format!("{}: a trace has its own nodes; leave out -n", path.display());
                 return Err(Failure::Usage(message));
@@ -147,7 +152,7 @@ impl Scenario {
     }
 
     /// The faults of a run of `instances` nodes. Random choices use the script's seed, or else `seed`.
-    pub fn fault_plan(&self, instances: u32, seed: u64) -> Result<Option<FaultPlan>, Failure> {
+    pub fn fault_plan(&self, instances: u32, seed: Seed) -> Result<Option<FaultPlan>, Failure> {
         let Some((path, script)) = &self.faults else { return Ok(None) };
         for rule in &script.faults {
             if let Fault::Call(_, code) = &rule.fault
@@ -156,12 +161,12 @@ impl Scenario {
                 return Err(Failure::Source { path: path.clone(), error: rule.span.error(message) });
             }
         }
-        let plan = FaultPlan::new(script, instances, Some(script.seed.unwrap_or(seed)));
+        let plan = FaultPlan::new(script, instances, seed);
         plan.map(Some).map_err(|error| Failure::Source { path: path.clone(), error })
     }
 
     /// As [`Scenario::fault_plan`], also without faults.
-    pub fn plan_or_empty(&self, instances: u32, seed: u64) -> Result<FaultPlan, Failure> {
+    pub fn plan_or_empty(&self, instances: u32, seed: Seed) -> Result<FaultPlan, Failure> {
         Ok(self.fault_plan(instances, seed)?.unwrap_or_else(|| FaultPlan::empty(instances, seed)))
     }
 

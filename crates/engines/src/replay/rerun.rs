@@ -53,8 +53,9 @@ impl Setup {
         {
             words.insert(0, release::EARLIER_TCP.to_owned());
         }
-        let sim =
+        let mut sim =
             SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
+        sim.world.seeding.version = header.seed.seeding;
         let program = Arc::new(Program::load(&sim.world.app)?);
         if !release::has_earlier_bytecode(&header.version)
             && recording::fingerprint(&program) != header.application

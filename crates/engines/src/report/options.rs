@@ -8,6 +8,7 @@ use serde::Serialize;
 use splay_model::ListType;
 use splay_model::groups::Groups;
 use splay_model::quantity::duration_text;
+use splay_model::seed::Seed;
 use splay_plot::PictureKind;
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::SandboxConfig;
@@ -48,7 +49,8 @@ pub struct Options {
     /// Greatest length of a node list; `None`: all nodes.
     pub list_size: Option<u32>,
     /// Seed of all random choices of the run.
-    pub seed: u64,
+    #[serde(flatten)]
+    pub seed: Seed,
     pub churn: Option<PathBuf>,
     /// Initial nodes of a churn script; `None`: the script starts all nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -142,6 +144,7 @@ impl Options {
             option("--list-size", size.to_string());
         }
         option("--seed", self.seed.to_string());
+        option("--seeding", self.seed.seeding.to_string());
         if let Some(limit) = self.time_limit {
             option("--for", duration_text(limit));
         }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
 use splay_model::quantity::positive_duration;
+use splay_model::seed::Seed;
 use splay_protocol::submission::PlaceOrder;
 
 use crate::failure::STATUSES;
-use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs};
+use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::{ScenarioArgs, initial_instances};
 use crate::shipped::program;
 
@@ -87,6 +88,8 @@ pub struct RunArgs {
     /// Seed math.random and random node lists [default: random, recorded in options.json].
     #[arg(long, value_name = "S", help_heading = "Run")]
     pub seed: Option<u64>,
+    #[command(flatten)]
+    pub seeding: SeedingArgs,
     /// Run the instances on W OS threads [default: one per CPU core].
     #[arg(long, value_name = "W", value_parser = clap::value_parser!(u32).range(1..=1024))]
     #[arg(help_heading = "Run", hide_short_help = true)]
@@ -122,6 +125,10 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
+    pub fn seed(&self) -> Seed {
+        self.seeding.version.seed(self.seed.unwrap_or_default())
+    }
+
     /// Nodes that a churn script finds at its start.
     pub fn initial_instances(&self) -> Option<u32> {
         initial_instances(self.scenario.churn.churn.as_deref(), self.instances)

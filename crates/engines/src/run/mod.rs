@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
-use splay_model::seed::instance_seed;
 use splay_model::topology::placement;
 use splay_model::{Job, Node, NodeLists, loopback_nodes};
 use splay_protocol::submission::PlaceOrder;
@@ -47,8 +46,8 @@ use reservation::Reservation;
 
 pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
     // 32 random bits are enough to differ, and short enough to retype.
-    let seed = *args.seed.get_or_insert_with(|| rand::random::<u32>().into());
-    let (scenario, mut options, plan) = prepare(&args, seed)?;
+    args.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    let (scenario, mut options, plan) = prepare(&args)?;
     scenario.warn();
     let program = Arc::new(Program::load(&options.app)?);
     preflight::raise_descriptor_limit(options.instances)?;
@@ -138,13 +137,13 @@ fn scenario_run(scenario: &Scenario, plan: Option<FaultPlan>, options: &Options)
 }
 
 /// Reads the files of churn and faults, and fills in the options.
-fn prepare(args: &RunArgs, seed: u64) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
+fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
     let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, .. }, faults } = &args.scenario;
     let scenario = Scenario::load(&ScenarioSource {
         churn: churn.as_deref(),
         faults: faults.as_deref(),
         churn_seed: *churn_seed,
-        run_seed: seed,
+        run_seed: args.seed(),
         initial: args.initial_instances(),
     })?;
     scenario.check_real(args.instance.sandbox)?;
@@ -156,7 +155,7 @@ fn prepare(args: &RunArgs, seed: u64) -> Result<(Scenario, Options, Option<Fault
 
 /// Checks the options and the files that they name. Runs nothing.
 pub fn check(args: &RunArgs) -> Result<(), Failure> {
-    let (_, options, _) = prepare(args, args.seed.unwrap_or_default())?;
+    let (_, options, _) = prepare(args)?;
     let Some(name) = &options.topology else { return Ok(()) };
     let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
     check_sites(name, &loaded.topology, options.instances)
@@ -222,7 +221,7 @@ fn configuration(
             jit: options.jit,
             compact: options.instances > MANY_INSTANCES,
             // A restarted instance gets other random numbers.
-            seed: Some(instance_seed(options.seed.wrapping_add(u64::from(starts_before) << 32), instance)),
+            seed: Some(options.seed.of_instance(instance, starts_before)),
             max_memory_bytes: options.max_memory_bytes.map(|bytes| bytes as usize),
         }
     })

@@ -33,7 +33,7 @@ impl Options {
             first_port: args.first_port.unwrap_or(DEFAULT_FIRST_PORT),
             list_type: args.instance.list_type.into(),
             list_size: args.instance.list_size.filter(|&size| size > 0),
-            seed: args.seed.unwrap_or_default(),
+            seed: args.seed(),
             churn: args.scenario.churn.churn.clone(),
             initial_instances: args.initial_instances(),
             faults: args.scenario.faults.clone(),

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use clap::{Args, Parser, ValueHint};
 use splay_model::quantity::positive_duration;
+use splay_model::seed::Seed;
 use splay_simulator::simulation::MAX_INSTANCES;
 
 use crate::input::network_options::NetworkOptions;
-use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs};
+use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::ScenarioArgs;
 use crate::shipped::program;
 
@@ -93,6 +94,8 @@ pub struct WorldArgs {
     #[arg(long, value_name = "S", default_value_t = 1, help_heading = "Run")]
     pub seed: u64,
     #[command(flatten)]
+    pub seeding: SeedingArgs,
+    #[command(flatten)]
     pub scenario: ScenarioArgs,
     #[command(flatten)]
     pub network: NetworkOptions,
@@ -119,10 +122,14 @@ pub struct WorldArgs {
     pub results: ResultsArgs,
 }
 
-/// Instance p of seed s draws the numbers of instance s of seed p. So runs are independent only if at most one of their seeds is
-/// the number of an instance.
-pub fn independent_seed(seed: u64) -> u64 {
-    if seed == 1 { seed } else { seed.wrapping_add(1_000_000_000) }
+impl WorldArgs {
+    pub fn seed(&self) -> Seed {
+        self.seeding.version.seed(self.seed)
+    }
+
+    pub fn set_seed(&mut self, seed: Seed) {
+        (self.seed, self.seeding.version) = (seed.number, seed.seeding);
+    }
 }
 
 /// The default of `--for`.
@@ -172,9 +179,9 @@ pub struct SimArgs {
     /// Each CPU core executes one run at a time.
     #[arg(long, value_name = "LIST", conflicts_with = "seed", help_heading = "Run")]
     pub seeds: Option<Seeds>,
-    /// Add 1000000000 to each seed but 1, as experiments do.
+    /// With --seeding 1, add 1000000000 to each seed but 1, as experiments do.
     ///
-    /// Runs with different small seeds otherwise share some random numbers.
+    /// Runs with different small seeds otherwise share some random numbers there. The default seeding needs no such option.
     #[arg(long, help_heading = "Run", hide_short_help = true)]
     pub independent: bool,
     /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.

@@ -13,7 +13,7 @@ use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
-use super::args::{SimArgs, independent_seed};
+use super::args::SimArgs;
 use super::folders::InstanceFolders;
 use crate::failure::Failure;
 use crate::input::groups::{check_regions, divide};
@@ -29,7 +29,7 @@ impl Options {
     /// Fills in the options of a simulated run.
     pub fn simulated(args: &SimArgs) -> Result<Options, Failure> {
         let world = &args.world;
-        let seed = if args.independent { independent_seed(world.seed) } else { world.seed };
+        let seed = if args.independent { world.seed().independent() } else { world.seed() };
         let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, grace }, faults } = &world.scenario;
         // Other processes and replays read the files again.
         if let Some(path) = [churn, faults].into_iter().flatten().find(|path| is_pipe(path)) {

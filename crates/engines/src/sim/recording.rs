@@ -5,6 +5,7 @@ use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 use splay_simulator::recording::{Reader, Recorder};
 
@@ -22,7 +23,8 @@ pub struct Header {
     pub version: String,
     pub name: String,
     pub instances: u32,
-    pub seed: u64,
+    #[serde(flatten)]
+    pub seed: Seed,
     pub command_line: Vec<String>,
     pub working_directory: Option<PathBuf>,
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioReport;
+use splay_model::seed::Seed;
 use splay_runtime::host::{Report, ResourceUsage};
 use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;
@@ -30,7 +31,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// The content of simulation.json.
 #[derive(Debug, Serialize)]
 struct Figures {
-    seed: u64,
+    #[serde(flatten)]
+    seed: Seed,
     recording: String,
     /// Hash of the samples, and of what `math.random` gave.
     results: String,

@@ -9,7 +9,7 @@ use super::UptimeOptions;
 use super::observation::{self, Observed};
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::script::{LeaveMode, MAX_TIME, SourceError};
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, Seed};
 
 /// A measurement: the times at which each node was up.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,7 +30,7 @@ pub struct TraceSelection {
     /// Number of nodes, chosen at random among those that are up in the window; `None`: all.
     pub nodes: Option<u32>,
     /// Seed of the choice.
-    pub seed: u64,
+    pub seed: Seed,
     /// Beginning of the window, counted from the measurement's beginning: time 0 of the trace.
     pub from: Duration,
     /// Length of the window; `None`: up to the measurement's end.
@@ -41,7 +41,7 @@ pub struct TraceSelection {
 
 impl Default for TraceSelection {
     fn default() -> Self {
-        TraceSelection { nodes: None, seed: 1, from: Duration::ZERO, length: None, speed: 1.0 }
+        TraceSelection { nodes: None, seed: Seed::new(1), from: Duration::ZERO, length: None, speed: 1.0 }
     }
 }
 
@@ -136,7 +136,7 @@ impl AvailabilityMeasurement {
             if wanted > found {
                 return Err(TraceSelectionError::Nodes { wanted, found });
             }
-            let mut numbers = SplitMix64::new(selection.seed);
+            let mut numbers = selection.seed.stream(Purpose::TraceNodes);
             for index in 0..wanted {
                 lines.swap(index as usize, (index + numbers.below(found - index)) as usize);
             }
@@ -276,8 +276,8 @@ mod tests {
         let of = |seed| {
             measured.trace(&TraceSelection { nodes: Some(10), seed, ..TraceSelection::default() }).unwrap()
         };
-        assert_eq!((of(1).nodes(), of(1)), (10, of(1)));
-        assert_ne!(of(1), of(2));
+        assert_eq!((of(Seed::new(1)).nodes(), of(Seed::new(1))), (10, of(Seed::new(1))));
+        assert_ne!(of(Seed::new(1)), of(Seed::new(2)));
         let many = TraceSelection { nodes: Some(101), ..TraceSelection::default() };
         let error = measured.trace(&many).unwrap_err();
         assert_eq!(error.to_string(), "101 nodes are asked for, and 100 are there in the window");

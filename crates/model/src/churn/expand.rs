@@ -18,6 +18,7 @@ use crate::script::{
     ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SourceError, SourceSpan,
     seconds_text,
 };
+use crate::seed::Seeding;
 
 /// Percentage of joining nodes that are new, where the script sets none.
 const DEFAULT_REPLACEMENT_PERCENT: f64 = 20.0;
@@ -42,6 +43,7 @@ const DEFAULT_SEED: u64 = 1;
 pub struct ExpandOptions {
     /// Seed of the random choices; `None`: the script's seed, or 1.
     pub seed: Option<u64>,
+    pub seeding: Seeding,
     /// Where churn of two rules overlaps, only the rule that began last counts.
     pub latest_wins: bool,
     /// Correct contradictory rules with a warning, instead of an error.
@@ -79,7 +81,7 @@ pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript
             allow_creation: options.allow_creation,
             min_online: options.min_online,
         },
-        seed,
+        options.seeding.seed(seed),
     );
     let mut run = Expander {
         options,

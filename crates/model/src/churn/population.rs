@@ -8,7 +8,7 @@ use pool::Pool;
 
 use super::{ChurnTrace, NodeSession};
 use crate::script::LeaveMode;
-use crate::seed::SplitMix64;
+use crate::seed::{Purpose, Seed, SplitMix64};
 
 /// Bounds of joining and leaving.
 #[derive(Debug, Clone)]
@@ -55,10 +55,10 @@ pub(super) struct Population {
 
 impl Population {
     /// Starts with no nodes.
-    pub fn new(rules: PopulationRules, seed: u64) -> Population {
+    pub fn new(rules: PopulationRules, seed: Seed) -> Population {
         Population {
             rules,
-            numbers: SplitMix64::new(seed),
+            numbers: seed.stream(Purpose::Churn),
             nodes: Vec::new(),
             live: Pool::default(),
             offline: Pool::default(),

@@ -7,10 +7,7 @@ use std::time::Duration;
 use super::Twin;
 use crate::faults::{Fault, NodeSet};
 use crate::script::{FaultRule, NodeAmount, NodeSelector, Script, SourceError, SourceSpan};
-use crate::seed::SplitMix64;
-
-/// Seed where neither the caller nor the script sets one.
-const DEFAULT_SEED: u64 = 1;
+use crate::seed::{Purpose, Seed, SplitMix64};
 
 /// Scripts have times in this unit. A fault `before step N` begins at the end of it at the latest.
 const INSTANT: Duration = Duration::from_micros(1);
@@ -70,12 +67,12 @@ pub struct FaultPlan {
     next: usize,
     active: BTreeMap<OccurrenceId, Fault>,
     population: u32,
-    seed: u64,
+    seed: Seed,
 }
 
 impl FaultPlan {
     /// A plan without faults.
-    pub fn empty(population: u32, seed: u64) -> FaultPlan {
+    pub fn empty(population: u32, seed: Seed) -> FaultPlan {
         FaultPlan {
             rules: Vec::new(),
             groups: BTreeMap::new(),
@@ -90,15 +87,15 @@ impl FaultPlan {
     }
 
     /// Plans the faults of a script for a run of `population` instances, twins included. `seed` replaces the script's seed.
-    pub fn new(script: &Script, population: u32, seed: Option<u64>) -> Result<FaultPlan, SourceError> {
-        let seed = seed.or(script.seed).unwrap_or(DEFAULT_SEED);
+    pub fn new(script: &Script, population: u32, seed: Seed) -> Result<FaultPlan, SourceError> {
+        let seed = seed.seeding.seed(script.seed.unwrap_or(seed.number));
         let mut plan = FaultPlan { rules: script.faults.clone(), ..FaultPlan::empty(population, seed) };
         plan.twins = script.twins(population.saturating_sub(script.twin_count()))?;
         let all: Vec<u32> = (1..=population).collect();
         for (index, group) in script.groups.iter().enumerate() {
             plan.check(&group.nodes, &group.span)?;
             // Groups take random streams from the end of the range, occurrences from its beginning.
-            let mut random = SplitMix64::stream(seed, u64::MAX - index as u64);
+            let mut random = seed.stream(Purpose::FaultGroup(index as u64));
             let nodes = plan.choose(&group.nodes, &all, &mut random);
             plan.groups.insert(group.name.clone(), nodes);
         }
@@ -213,7 +210,7 @@ impl FaultPlan {
     }
 
     /// Seed of the random choices.
-    pub fn seed(&self) -> u64 {
+    pub fn seed(&self) -> Seed {
         self.seed
     }
 
@@ -269,7 +266,7 @@ impl FaultPlan {
     /// Chooses the nodes of an occurrence.
     fn choose_targets(&self, id: OccurrenceId, live: &[u32]) -> Fault {
         let fault = &self.rule(id).fault;
-        let mut random = SplitMix64::stream(self.seed, u64::from(id.0));
+        let mut random = self.seed.stream(Purpose::FaultTargets(id.0));
         let sets = fault.targets();
         let mut drawn: Vec<Option<NodeSet>> = Vec::new();
         let mut taken = BTreeSet::new();

@@ -3,6 +3,7 @@ use std::time::Duration;
 use super::{Due, FaultEvent, FaultPlan, OccurrenceId, Order, Scenario, ScenarioConfig};
 use crate::faults::{Fault, NodeSet};
 use crate::script::Script;
+use crate::seed::Seed;
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 
@@ -75,7 +76,7 @@ fn every_kind_is_read_and_written() {
 #[test]
 fn errors_name_their_place() {
     let of = |text: &str| {
-        let error = Script::parse(text).map(|script| FaultPlan::new(&script, 9, None));
+        let error = Script::parse(text).map(|script| FaultPlan::new(&script, 9, Seed::new(1)));
         let error = match error {
             Ok(planned) => planned.err().unwrap_or_else(|| panic!("{text} is accepted")),
             Err(error) => error,
@@ -125,7 +126,7 @@ fn churn_and_faults_share_a_script() {
 /// All events of a script while every node is live.
 fn followed(text: &str, population: u32) -> Vec<(u64, FaultEvent)> {
     let script = Script::parse(text).unwrap();
-    let mut plan = FaultPlan::new(&script, population, None).unwrap();
+    let mut plan = FaultPlan::new(&script, population, Seed::new(1)).unwrap();
     let mut happened = Vec::new();
     while let Some(at) = plan.next_at() {
         while let Some(strike) = plan.due(at, || (1..=population).collect()) {
@@ -154,7 +155,7 @@ fn faults_begin_and_end_in_their_order() {
 fn a_node_starts_again_after_the_last_of_its_crashes() {
     for (second, expected) in [("from 2s to 6s", 6), ("from 2s to 4s", 4), ("from 2s to 3s", 4)] {
         let script = parse(&format!("from 1s to 4s crash {{1}}\n{second} crash {{1}}"));
-        let faults = Some(FaultPlan::new(&script, 3, None).unwrap());
+        let faults = Some(FaultPlan::new(&script, 3, Seed::new(1)).unwrap());
         let mut scenario = Scenario::new(ScenarioConfig { faults, ..ScenarioConfig::default() });
         let (mut is_live, mut starts) = (true, Vec::new());
         while let Some(now) = scenario.next_at() {
@@ -189,13 +190,14 @@ fn nodes_are_drawn_among_live_nodes() {
     let script = Script::parse("group g = 3\nat 1s crash 50%\nat 2s partition 4 from g from rest\n").unwrap();
     let up: Vec<u32> = (10..20).collect();
     let draw = |seed| {
-        let mut plan = FaultPlan::new(&script, 30, Some(seed)).unwrap();
+        let mut plan = FaultPlan::new(&script, 30, seed).unwrap();
         let crash = plan.due(S(1), || up.clone());
         let partition = plan.due(S(2), || up.clone());
         assert!(plan.due(S(9), || up.clone()).is_none());
         (crash.unwrap(), partition.unwrap())
     };
-    let (FaultEvent::Begin(_, Fault::Crash { nodes: NodeSet::Numbers(crashed), .. }), partition) = draw(7)
+    let (FaultEvent::Begin(_, Fault::Crash { nodes: NodeSet::Numbers(crashed), .. }), partition) =
+        draw(Seed::new(7))
     else {
         panic!("a crash of some nodes");
     };
@@ -206,8 +208,8 @@ fn nodes_are_drawn_among_live_nodes() {
     assert_eq!(sizes, [4, 3, 23]);
     let all: std::collections::BTreeSet<u32> = groups.iter().flat_map(|group| group.members(30)).collect();
     assert_eq!(all.len(), 30, "no node is in two groups");
-    assert_eq!(draw(7), draw(7));
-    assert_ne!(draw(7), draw(8));
+    assert_eq!(draw(Seed::new(7)), draw(Seed::new(7)));
+    assert_ne!(draw(Seed::new(7)), draw(Seed::new(8)));
     // A small percentage of few nodes is still one node.
     let one = followed("at 1s pause 1%", 3);
     assert!(

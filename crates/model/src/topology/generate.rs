@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Graph, TopologyError};
 use crate::groups::Groups;
 use crate::quantity::{duration, rate, share};
+use crate::seed::Seed;
 
 pub use shapes::{REGIONS, region_rtt_ms};
 
@@ -128,7 +129,7 @@ impl Generator {
     }
 
     /// Makes the topology. It has `sites` sites unless the parameters set their number.
-    pub fn generate(&self, sites: u32, seed: u64) -> Result<Graph, TopologyError> {
+    pub fn generate(&self, sites: u32, seed: Seed) -> Result<Graph, TopologyError> {
         let sites = self.sites.unwrap_or(sites);
         let wrong = |field: &str, problem: &str| Err(TopologyError::new(None, field, problem));
         if sites == 0 {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Routes, Topology};
-use crate::seed::SplitMix64;
+use crate::seed::{Purpose, Seed};
 
 /// Datagrams that a limited link queues, where neither the topology nor an option says how many.
 pub const DEFAULT_QUEUE_PACKETS: u32 = 100;
@@ -85,10 +85,10 @@ impl PathTable {
 
 /// Assigns sites, numbered from 0, to the positions from 1 on. Position n gets site n; with more instances than
 /// sites, the sites repeat. `shuffled_by`: the sites are shuffled by this seed first.
-pub fn placement(instances: usize, sites: usize, shuffled_by: Option<u64>) -> Vec<u32> {
+pub fn placement(instances: usize, sites: usize, shuffled_by: Option<Seed>) -> Vec<u32> {
     let mut order: Vec<u32> = (0..sites as u32).collect();
     if let Some(seed) = shuffled_by {
-        let mut random = SplitMix64::stream(seed, 0x706c_6163_6573);
+        let mut random = seed.stream(Purpose::Sites);
         for index in (1..order.len()).rev() {
             order.swap(index, random.below(index as u32 + 1) as usize);
         }
@@ -127,9 +127,9 @@ mod tests {
     fn sites_are_in_order_or_shuffled_by_the_seed() {
         assert_eq!(placement(5, 3, None), [0, 1, 2, 0, 1]);
         assert_eq!(placement(5, 0, None), [0u32; 0]);
-        let shuffled = placement(20, 40, Some(7));
-        assert_eq!(shuffled, placement(20, 40, Some(7)));
-        assert_ne!(shuffled, placement(20, 40, Some(8)));
+        let shuffled = placement(20, 40, Some(Seed::new(7)));
+        assert_eq!(shuffled, placement(20, 40, Some(Seed::new(7))));
+        assert_ne!(shuffled, placement(20, 40, Some(Seed::new(8))));
         let mut distinct = shuffled.clone();
         distinct.sort_unstable();
         distinct.dedup();

@@ -1,5 +1,6 @@
 use super::*;
 use crate::quantity::duration;
+use crate::seed::Seed;
 use crate::seed::SplitMix64;
 
 const MODELNET: &str = r#"<?xml version="1.0"?>
@@ -218,7 +219,7 @@ fn routes_are_the_shortest_and_break_ties_by_one_rule() {
 #[test]
 fn hosts_of_one_router_share_its_routes() {
     for (text, searches) in [("star", 0), ("dumbbell", 0), ("regions:regions=4", 4)] {
-        let graph = text.parse::<Generator>().unwrap().generate(40, 1).unwrap();
+        let graph = text.parse::<Generator>().unwrap().generate(40, Seed::new(1)).unwrap();
         let hosts = graph.sites().to_vec();
         let mut routes = Routes::new(graph);
         for &from in &hosts {
@@ -238,21 +239,21 @@ fn generators_follow_their_parameters() {
         ("regions:regions=4", 9, 13),
     ] {
         let made: Generator = text.parse().unwrap();
-        let graph = made.generate(9, 3).unwrap();
+        let graph = made.generate(9, Seed::new(3)).unwrap();
         assert_eq!((graph.sites().len(), graph.vertices().len()), (sites, vertices), "{text}");
         assert_eq!(graph.unreachable(), None, "{text}");
-        assert_eq!(graph, made.generate(9, 3).unwrap(), "{text}");
+        assert_eq!(graph, made.generate(9, Seed::new(3)).unwrap(), "{text}");
         // The written text is parsed into the same graph, except for names and coordinates.
         let again = self::graph(&graph.to_modelnet());
         assert_eq!((again.links(), again.sites()), (graph.links(), graph.sites()), "{text}");
     }
     let seeded = |seed| "scale-free:n=30".parse::<Generator>().unwrap().generate(1, seed).unwrap();
-    assert_ne!(seeded(1), seeded(2));
+    assert_ne!(seeded(Seed::new(1)), seeded(Seed::new(2)));
 }
 
 #[test]
 fn scale_free_graphs_have_hubs() {
-    let graph = "scale-free:n=2000,m=2".parse::<Generator>().unwrap().generate(1, 1).unwrap();
+    let graph = "scale-free:n=2000,m=2".parse::<Generator>().unwrap().generate(1, Seed::new(1)).unwrap();
     let mut degrees: Vec<usize> = (0..2000).map(|router| graph.leaving(router).len() - 1).collect();
     degrees.sort_unstable();
     // Of 2 (n - 2) + 1 links each counts twice: 4 per router on average. In a random graph of that mean
@@ -273,7 +274,7 @@ fn regions_are_as_far_apart_as_documented() {
             }
         }
     }
-    let graph = "regions".parse::<Generator>().unwrap().generate(16, 1).unwrap();
+    let graph = "regions".parse::<Generator>().unwrap().generate(16, Seed::new(1)).unwrap();
     let sites = graph.sites().to_vec();
     let mut routes = Routes::new(graph);
     // us-east to eu-west: 68 ms for a round trip, and four times a quarter of a millisecond.
@@ -297,5 +298,5 @@ fn bad_generators_are_errors() {
         let error = text.parse::<Generator>().unwrap_err().to_string();
         assert!(error.starts_with(reported), "{text}: {error}");
     }
-    assert!("scale-free:n=9000000".parse::<Generator>().unwrap().generate(1, 1).is_err());
+    assert!("scale-free:n=9000000".parse::<Generator>().unwrap().generate(1, Seed::new(1)).is_err());
 }

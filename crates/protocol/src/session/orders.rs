@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::LinkLoads;
+use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
 
 /// A message to a splayd.
@@ -160,9 +161,12 @@ pub struct JobOrder {
     pub environment: BTreeMap<String, String>,
     /// Limits of each instance.
     pub limits: Limits,
-    /// Seed of the job, from which each instance's seed is derived ([`splay_model::seed::instance_seed`]). It is
+    /// Seed of the job, from which each instance's seed is derived ([`splay_model::seed::Seed::of_instance`]). It is
     /// text because bencode's numbers are signed.
     pub seed: String,
+    /// Version of that derivation. Needs [`super::SplaydInfo::seeding`].
+    #[serde(default = "Seeding::unnamed", skip_serializing_if = "Seeding::is_unnamed")]
+    pub seeding: Seeding,
     /// Time limit of the job on this splayd, which holds without a session too.
     pub max_seconds: u64,
     /// Time for `job.on_stop` hooks when a churn step lets an instance leave.

@@ -108,6 +108,9 @@ pub struct SplaydInfo {
     /// 1: its instances send and check proofs of [`super::JobOrder::key`], and it hosts private jobs.
     #[serde(default)]
     pub proofs: u8,
+    /// The latest [`super::JobOrder::seeding`] that it knows; 0: it ignores the field.
+    #[serde(default)]
+    pub seeding: u8,
 }
 
 /// A job on a splayd.

@@ -157,6 +157,7 @@ impl Draft {
             "name" => asked.name = value.to_owned(),
             "description" => asked.description = value.to_owned(),
             "seed" => asked.seed = Some(whole(value)?),
+            "seeding" => asked.seeding = Some(value.parse()?),
             "churn" => {
                 if value.contains('\n') {
                     self.set_churn(value.to_owned());

@@ -78,6 +78,13 @@ pub const KEYS: &[Key] = &[
         "S",
         "Seed placement, node lists, churn and math.random [default: the controller's choice]",
     ),
+    one(
+        RUN,
+        "seeding",
+        "seeding",
+        "VERSION",
+        "Derive random numbers from the seed by this version; 1 gives those of releases up to 0.3.0 [default: 2]",
+    ),
     one(RUN, "etcd", "etcd", "", "Give the instances a shared key store: `etcd.new()`, job.etcd"),
     one(RUN, "max_time", "max-time", "TIME", "Kill the job after this running time [default: 10000s]"),
     one(

@@ -98,18 +98,10 @@ pub(crate) fn install(cx: &Ctx, stack: Stack, config: &InstanceConfig) {
     sandbox::install(cx, config);
 }
 
-/// Seeds `math.random`. LuaJIT's first numbers are alike for similar seeds, so the seed is mixed first. A
-/// seed that a program gives to `math.randomseed` is not mixed.
+/// Seeds `math.random`. LuaJIT's first numbers are alike for similar seeds, so the seed is mixed first.
 pub(crate) fn seed_random(cx: &Ctx, stack: Stack, seed: u64) {
     // A double holds 53 bits exactly.
-    let seed = (SplitMix64::new(seed).next_u64() >> 11) as f64;
-    if !lists::seed_random(cx, stack, seed) {
-        stack.global(c"math");
-        stack.field(-1, c"randomseed");
-        stack.push_number(seed);
-        stack.call(1, 0);
-        stack.pop(1);
-    }
+    lists::seed_random(cx, stack, (SplitMix64::new(seed).next_u64() >> 11) as f64);
 }
 
 /// Pushes a table of native functions.

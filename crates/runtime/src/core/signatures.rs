@@ -26,7 +26,7 @@ pub const MODULE: NativeModule = NativeModule {
 struct KeyPairs(std::cell::RefCell<rustc_hash::FxHashMap<u32, Ed25519KeyPair>>);
 
 fn private_key(cx: &Ctx, position: u32) -> [u8; 32] {
-    let seed = cx.job.as_ref().map_or(0, |job| job.lists.seed());
+    let seed = cx.job.as_ref().map_or(0, |job| job.lists.seed().number);
     let key = Sha256::new_with_prefix("splay.signatures").chain_update(seed.to_be_bytes());
     key.chain_update(position.to_be_bytes()).finalize().into()
 }

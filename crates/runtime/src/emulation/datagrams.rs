@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use splay_model::faults::{Fault, packets};
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, SplitMix64};
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
 use splay_model::topology::NetworkPath;
 use splay_transport::link_queue::{datagram_loss, datagram_size};
@@ -64,7 +64,7 @@ pub(super) struct DatagramPath {
 
 impl DatagramPath {
     pub(super) fn new(network: &EmulatedNetwork, from: u32, to: u32) -> DatagramPath {
-        let random = SplitMix64::stream(network.seed() ^ 0x6c69_6e6b, u64::from(from) << 32 | u64::from(to));
+        let random = network.seed().stream(Purpose::Path { from, to });
         DatagramPath {
             ends: (from, to),
             way: Rc::new(network.way(from, to)),

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use splay_model::Node;
+use splay_model::seed::Seed;
 use splay_model::token_bucket::TokenBucket;
 use splay_model::topology::{LinkLoad, NetworkPath, PathTable, Topology};
 
@@ -136,7 +137,7 @@ pub struct EmulatedNetwork {
     book: RwLock<AddressBook>,
     ports: u16,
     sites: Vec<u32>,
-    seed: u64,
+    seed: Seed,
     /// `None`: only faults affect the instances.
     ways: Option<Mutex<PathTable>>,
     /// Faults may affect every connection.
@@ -155,7 +156,7 @@ impl EmulatedNetwork {
         nodes: &[Node],
         ports: u16,
         sites: Vec<u32>,
-        seed: u64,
+        seed: Seed,
     ) -> EmulatedNetwork {
         let ways = Some(Mutex::new(PathTable::new(topology)));
         EmulatedNetwork { ways, sites, follows_all: false, ..EmulatedNetwork::for_faults(nodes, ports, seed) }
@@ -167,7 +168,7 @@ impl EmulatedNetwork {
     }
 
     /// Makes a perfect network that faults may affect.
-    pub fn for_faults(nodes: &[Node], ports: u16, seed: u64) -> EmulatedNetwork {
+    pub fn for_faults(nodes: &[Node], ports: u16, seed: Seed) -> EmulatedNetwork {
         EmulatedNetwork {
             book: RwLock::new(AddressBook::new(nodes)),
             ports: ports.max(1),
@@ -236,7 +237,7 @@ impl EmulatedNetwork {
         lock(&self.accepted).get(&canonical(key)).copied()
     }
 
-    pub(super) fn seed(&self) -> u64 {
+    pub(super) fn seed(&self) -> Seed {
         self.seed
     }
 
@@ -264,7 +265,7 @@ mod tests {
     fn instances_are_known_by_all_their_ports() {
         let topology = Arc::new(Topology::parse("0,5,9\n5,0,7\n9,7,0").unwrap());
         let nodes = [node("192.0.2.1", 100), node("192.0.2.1", 110), node("192.0.2.2", 100), node("name", 1)];
-        let network = EmulatedNetwork::new(topology, &nodes, 3, vec![2, 0, 1, 0], 1);
+        let network = EmulatedNetwork::new(topology, &nodes, 3, vec![2, 0, 1, 0], Seed::new(1));
         let at = |text: &str| network.position_of(text.parse().unwrap(), 1);
         assert_eq!((at("192.0.2.1:100"), at("192.0.2.1:102"), at("192.0.2.1:103")), (Some(1), Some(1), None));
         assert_eq!((at("192.0.2.1:112"), at("192.0.2.2:101"), at("192.0.2.2:99")), (Some(2), Some(3), None));
@@ -278,7 +279,7 @@ mod tests {
         let topology = Arc::new(Topology::parse("0,5,9\n5,0,7\n9,7,0").unwrap());
         let nodes =
             |third: (&str, u16)| [node("192.0.2.1", 100), node("192.0.2.2", 100), node(third.0, third.1)];
-        let network = EmulatedNetwork::new(topology, &nodes(("0.0.0.0", 1)), 1, vec![0, 1, 2], 1);
+        let network = EmulatedNetwork::new(topology, &nodes(("0.0.0.0", 1)), 1, vec![0, 1, 2], Seed::new(1));
         let traffic = JobTraffic::new(0, 0, Some(network));
         let at = |text: &str| traffic.emulation().unwrap().position_of(text.parse().unwrap(), 1);
         assert_eq!((traffic.site(3), at("127.0.0.1:1")), (None, None), "nobody hosts it");
@@ -302,7 +303,7 @@ mod tests {
             <specs><client-stub dbl_plr="0" dbl_kbps="800" int_delayms="1" int_qlen="10"/></specs></topology>"#;
         let nodes = [node("192.0.2.1", 1), node("192.0.2.2", 1), node("192.0.2.3", 1)];
         let topology = Arc::new(Topology::parse(star).unwrap());
-        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1, 2], 1);
+        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1, 2], Seed::new(1));
         let (second, third, now) = (network.way(1, 2), network.way(1, 3), Duration::from_secs(1));
         assert_eq!(network.reserve(&second, (1, 2), now, 10_000), now + Duration::from_millis(100));
         // Both paths cross the first link.

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use splay_model::scenario::MachineConditions;
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, SplitMix64};
 
 use super::Ctx;
 
@@ -30,11 +30,11 @@ pub(super) struct MachineState {
 
 impl MachineState {
     /// Makes a machine without faults.
-    fn new(seed: u64) -> MachineState {
+    fn new(random: SplitMix64) -> MachineState {
         MachineState {
             conditions: Cell::new(MachineConditions::default()),
             since: Cell::default(),
-            random: RefCell::new(SplitMix64::new(seed)),
+            random: RefCell::new(random),
             disk_time: Cell::default(),
         }
     }
@@ -45,7 +45,11 @@ impl Ctx {
         if conditions == self.conditions() {
             return;
         }
-        let machine = self.rare().machine.get_or_init(|| MachineState::new(self.seed));
+        let seed = self.job.as_ref().map(|job| job.lists.seed()).unwrap_or_default();
+        let machine = self
+            .rare()
+            .machine
+            .get_or_init(|| MachineState::new(seed.stream(Purpose::DiskErrors(self.seed))));
         if conditions.clock_drift != machine.conditions.get().clock_drift {
             machine.since.set(self.now());
         }

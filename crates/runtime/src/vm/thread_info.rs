@@ -62,7 +62,7 @@ impl Ctx {
         stack.stored(self.modules.get());
     }
 
-    /// Registry reference of LuaJIT's `math.randomseed`, which makes states for [`Ctx::generator`]; 0: the program has it.
+    /// Registry reference of LuaJIT's `math.randomseed`, which makes states for [`Ctx::generator`].
     pub(crate) fn seeder(&self) -> &Cell<i32> {
         self.member.as_ref().map_or_else(|| &self.rare().seeder, |member| member.seeder())
     }

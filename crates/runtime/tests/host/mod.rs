@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splay_model::Job;
-use splay_model::seed::instance_seed;
+use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::real::RealDriver;
@@ -54,7 +54,7 @@ pub fn run(file: &Path, arguments: &[&str], jobs: Vec<Option<Job>>, limit: Durat
             mode: InstanceMode::Hosted,
             jit: false,
             compact: false,
-            seed: Some(instance_seed(1, number)),
+            seed: Some(Seed::new(1).of_instance(number, 0)),
             max_memory_bytes: None,
         };
         worker.start(number, config);

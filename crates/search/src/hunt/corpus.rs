@@ -1,11 +1,12 @@
 //! Runs that are kept from one hunt to the next: `--corpus FOLDER`. Each is a fault script whose first line has the rest
-//! of the run: `# seed 17, instances 5, latency uniform(5ms,60ms)`.
+//! of the run: `# seed 17, seeding 2, instances 5, latency uniform(5ms,60ms)`.
 
 use std::path::{Path, PathBuf};
 
 use splay_engines::failure::Failure;
 use splay_engines::input::churn;
 use splay_model::script::Script;
+use splay_model::seed::Seeding;
 use splay_simulator::recording::hash;
 
 use super::TestCase;
@@ -49,7 +50,10 @@ impl Corpus {
 
 fn write(case: &TestCase) -> String {
     let latency = case.latency.map_or(String::new(), |latency| format!(", latency {latency}"));
-    format!("# seed {}, instances {}{latency}\n{}", case.seed, case.instances, case.script)
+    format!(
+        "# seed {}, seeding {}, instances {}{latency}\n{}",
+        case.seed, case.seed.seeding, case.instances, case.script
+    )
 }
 
 fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
@@ -63,12 +67,17 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
             None => (words, None),
         };
         let (seed, instances) = run.split_once(", instances ")?;
-        Some((seed.parse().ok()?, instances.trim().parse().ok()?, latency))
+        let (number, seeding) = match seed.split_once(", seeding ") {
+            Some((number, seeding)) => (number, seeding.parse().ok()?),
+            None => (seed, Seeding::unnamed()),
+        };
+        Some((seeding.seed(number.parse().ok()?), instances.trim().parse().ok()?, latency))
     };
     let (seed, instances, latency) = first().ok_or_else(|| Failure::Options {
         path: path.to_owned(),
         line: 1,
-        message: "a run of a corpus begins with a line such as `# seed 17, instances 5`".to_owned(),
+        message: "a run of a corpus begins with a line such as `# seed 17, seeding 2, instances 5`"
+            .to_owned(),
     })?;
     let script = if text.lines().skip(1).all(|line| line.trim().is_empty()) {
         Script::default()
@@ -80,6 +89,7 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use splay_model::seed::Seed;
     use std::time::Duration;
 
     use super::*;
@@ -88,7 +98,7 @@ mod tests {
     fn runs_are_found_again() {
         let folder = tempfile::tempdir().unwrap();
         let like = TestCase {
-            seed: 1,
+            seed: Seed::new(1),
             instances: 3,
             limit: Duration::from_secs(9),
             script: Script::default(),
@@ -96,7 +106,7 @@ mod tests {
             targeted: Vec::new(),
         };
         let case = TestCase {
-            seed: 17,
+            seed: Seed::new(17),
             script: Script::parse("at 1s crash {2}\n").unwrap(),
             latency: LATENCIES[1],
             ..like.clone()

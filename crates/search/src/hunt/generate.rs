@@ -303,6 +303,7 @@ pub fn only_reorders(fault: &Fault<NodeSelector>) -> bool {
 mod tests {
     use clap::ValueEnum;
     use splay_model::scenario::FaultPlan;
+    use splay_model::seed::Seed;
 
     use super::*;
     use crate::hunt::kind::REORDERING_KINDS;
@@ -324,7 +325,8 @@ mod tests {
                     assert!(periods.all(|(_, to)| to.is_some_and(|to| to <= until)), "{text}");
                     let read = Script::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
                     assert_eq!(read.to_string(), text);
-                    FaultPlan::new(&read, nodes, None).unwrap_or_else(|error| panic!("{text}: {error}"));
+                    FaultPlan::new(&read, nodes, Seed::new(1))
+                        .unwrap_or_else(|error| panic!("{text}: {error}"));
                 }
             }
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_model::seed::Seed;
 
 use super::generate::FaultGenerator;
 use super::injection::PointKind;
@@ -11,7 +12,7 @@ use crate::monitor::Outcome;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RunRequest {
-    pub seed: u64,
+    pub seed: Seed,
     pub instances: u32,
     /// Virtual time at which the run stops.
     pub limit: Duration,

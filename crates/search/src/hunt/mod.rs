@@ -35,6 +35,7 @@ use splay_engines::sim;
 use splay_engines::viewer::Words;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
+use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 
 use args::{DEFAULT_RUNS, HuntArgs};
@@ -56,7 +57,7 @@ pub const STATUS_UNCHECKED: u8 = 5;
 /// Everything that determines a run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TestCase {
-    pub seed: u64,
+    pub seed: Seed,
     pub instances: u32,
     /// Virtual time at which the run stops.
     pub limit: Duration,
@@ -254,7 +255,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
     let Some(path) = &args.world.scenario.faults else { return Ok(None) };
     let loaded = Scenario::load(&ScenarioSource {
         faults: Some(path),
-        run_seed: args.world.seed,
+        run_seed: args.world.seed(),
         ..ScenarioSource::default()
     })?;
     if loaded.churn.is_some() {
@@ -269,7 +270,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
             path.display()
         )));
     }
-    loaded.fault_plan(nodes + twins, args.world.seed)?;
+    loaded.fault_plan(nodes + twins, args.world.seed())?;
     Ok(loaded.faults().cloned())
 }
 

@@ -19,6 +19,7 @@ use splay_engines::sim::command;
 use splay_engines::temporary::TemporaryFolder;
 use splay_engines::viewer::explanation::Explanation;
 use splay_engines::viewer::{PageHead, write_page};
+use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 
@@ -45,7 +46,8 @@ pub struct HuntReport<'a> {
 /// Size of a run, before and after shrinking.
 #[derive(Debug, Clone, Serialize)]
 struct RunSize {
-    seed: u64,
+    #[serde(flatten)]
+    seed: Seed,
     instances: u32,
     virtual_seconds: f64,
     events: FaultEvents,
@@ -143,7 +145,8 @@ impl<'a> HuntReport<'a> {
         let found: FoundViolation =
             after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
         let mut sim = self.args.simulation();
-        (sim.world.seed, sim.world.instances, sim.time_limit) = (small.seed, small.instances, small.limit);
+        sim.world.set_seed(small.seed);
+        (sim.world.instances, sim.time_limit) = (small.instances, small.limit);
         sim.judge_after = self.judge_after;
         // The run may have waited for its verdict.
         if found.at > small.limit {

@@ -46,7 +46,8 @@ pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
 
 fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<RunOutcome, Failure> {
     let mut sim = args.simulation();
-    (sim.world.seed, sim.world.instances, sim.time_limit) = (request.seed, request.instances, request.limit);
+    sim.world.set_seed(request.seed);
+    (sim.world.instances, sim.time_limit) = (request.instances, request.limit);
     sim.judge_after = request.judge_after;
     if let Some(latency) = &request.latency {
         sim.world.network = sim.world.network.with_latency(latency);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use splay_engines::failure::Failure;
 use splay_engines::report::check_results::VerdictState;
 use splay_model::script::Script;
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, SplitMix64};
 
 use super::generate::{FaultGenerator, active_periods, is_twin, only_reorders};
 use super::injection::PointKind;
@@ -129,14 +129,14 @@ impl Search<'_> {
         if let Some(kept) = self.kept.get(number as usize - 1) {
             return kept.clone();
         }
-        let mut random = SplitMix64::stream(first.seed, number);
+        let mut random = first.seed.stream(Purpose::HuntRun(number));
         let plain = self.random_case(number, corpus, &mut random);
         if number < UNTARGETED_RUNS {
             return plain;
         }
         let targeted = match random.below(8) {
             0..4 => {
-                let (seed, script) = (first.seed.wrapping_add(number), first.script.clone());
+                let (seed, script) = (first.seed.plus(number), first.script.clone());
                 Some(TestCase { seed, script, targeted: targets.usual_faults(&mut random), ..plain.clone() })
             }
             4 => Some(TestCase { targeted: targets.usual_faults(&mut random), ..plain.clone() }),
@@ -158,7 +158,7 @@ impl Search<'_> {
     /// A run with new faults at random times, or a variation of an earlier run.
     fn random_case(&self, number: u64, corpus: &Corpus, random: &mut SplitMix64) -> TestCase {
         let first = &self.start;
-        let seed = first.seed.wrapping_add(number);
+        let seed = first.seed.plus(number);
         let latency =
             if self.varies_latency { LATENCIES[random.below(LATENCIES.len() as u32) as usize] } else { None };
         if corpus.cases.is_empty() || random.unit() >= MUTATION_FRACTION {

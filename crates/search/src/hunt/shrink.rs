@@ -9,7 +9,7 @@ use std::time::Duration;
 use splay_engines::failure::Failure;
 use splay_model::faults::{Fault, LinkSet};
 use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
-use splay_model::seed::SplitMix64;
+use splay_model::seed::Purpose;
 use splay_runtime::host::VERDICT;
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
@@ -122,7 +122,7 @@ impl Shrinker<'_> {
         for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_POINTS) {
             candidates.extend(targeted.iter().rev().copied().map(|mut fault| {
                 fault.skip = skip;
-                let seed = case.seed.wrapping_add(skip.into());
+                let seed = case.seed.plus(skip.into());
                 TestCase { seed, latency, script: bare.clone(), targeted: vec![fault], ..case.clone() }
             }));
         }
@@ -195,7 +195,7 @@ impl Shrinker<'_> {
 
     /// Tries random runs with fewer faults until one violates the same check with fewer fault events.
     fn try_simpler_runs(&mut self, mut case: TestCase, max_limit: Duration) -> Result<TestCase, Failure> {
-        let mut random = SplitMix64::stream(case.seed, u64::from(self.runs));
+        let mut random = case.seed.stream(Purpose::Shrinking(self.runs));
         let mut idle = 0;
         while self.events > 1 && idle < MAX_IDLE_RUNS && self.runs < MAX_RUNS {
             let limit = (case.limit * 3 / 2).min(max_limit);
@@ -204,7 +204,7 @@ impl Shrinker<'_> {
             let generator = FaultGenerator { until, ..self.generator.for_run(case.instances, &case.script) };
             // Half of them keep the seed: they equal the run up to the first changed fault.
             let candidates = (0..BATCH_RUNS).map(|number| TestCase {
-                seed: case.seed.wrapping_add(u64::from(number % 2 * random.below(MAX_IDLE_RUNS))),
+                seed: case.seed.plus(u64::from(number % 2 * random.below(MAX_IDLE_RUNS))),
                 script: generator.simplify(&case.script, &mut random),
                 limit,
                 ..case.clone()
@@ -343,7 +343,7 @@ impl Shrinker<'_> {
             let (case, seeds) = (&case, 0..SEEDS_PER_SIZE);
             seeds.map(move |more| TestCase {
                 instances,
-                seed: case.seed.wrapping_add(more),
+                seed: case.seed.plus(more),
                 script: script.clone(),
                 limit: case.limit * 2,
                 ..case.clone()

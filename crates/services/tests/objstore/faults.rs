@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
+use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_simulator::NetworkConfig;
@@ -38,11 +39,18 @@ fn run(faults: &str, seed: u64) -> (Vec<String>, Vec<EndReason>, u128) {
     };
     let network = NetworkConfig { loopback: Duration::from_millis(10), ..NetworkConfig::default() };
     let script = Script::parse(faults).expect("a script");
-    let plan = FaultPlan::new(&script, INSTANCES, Some(seed)).expect("a plan");
+    let plan = FaultPlan::new(&script, INSTANCES, Seed::new(seed)).expect("a plan");
     let scenario = ScenarioConfig { faults: Some(plan), ..ScenarioConfig::default() };
     let arguments = ["rounds=20", "pause=1", "timeout=1"].map(str::to_owned).to_vec();
     let base = SimulationConfig::new(program);
-    let config = SimulationConfig { arguments, instances: INSTANCES, seed, network, scenario, ..base };
+    let config = SimulationConfig {
+        arguments,
+        instances: INSTANCES,
+        seed: Seed::new(seed),
+        network,
+        scenario,
+        ..base
+    };
     let mut simulation = Simulation::new(config, Recorder::new(), sink).expect("instances");
     simulation.run(seconds(600.0)).expect("runs");
     let (_, hash) = simulation.fingerprint();

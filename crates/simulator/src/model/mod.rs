@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_model::faults::{Fault, packets};
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, Seed, SplitMix64};
 use splay_model::topology::{NetworkPath, PathTable, Topology};
 use splay_runtime::driver::Owner;
 use splay_transport::link_queue::datagram_loss;
@@ -115,7 +115,7 @@ pub(crate) struct NetworkModel {
 /// The random generators of the pairs of hosts that have needed one. A large run has millions.
 #[derive(Debug)]
 struct Generators {
-    seed: u64,
+    seed: Seed,
     /// Never iterated.
     used: FxHashMap<u64, SplitMix64>,
 }
@@ -123,7 +123,7 @@ struct Generators {
 impl Generators {
     fn of(&mut self, from: Owner, to: Owner) -> &mut SplitMix64 {
         let pair = u64::from(from.0) << 32 | u64::from(to.0);
-        self.used.entry(pair).or_insert_with(|| SplitMix64::stream(self.seed ^ 0x6c69_6e6b, pair))
+        self.used.entry(pair).or_insert_with(|| self.seed.stream(Purpose::Path { from: from.0, to: to.0 }))
     }
 }
 
@@ -138,7 +138,7 @@ fn more(least: Duration, most: Duration) -> Latency {
 }
 
 impl NetworkModel {
-    pub(crate) fn new(seed: u64, config: ModelConfig) -> NetworkModel {
+    pub(crate) fn new(seed: Seed, config: ModelConfig) -> NetworkModel {
         let paths = match &config.base {
             DelaySource::Topology(topology) if matches!(**topology, Topology::Graph(_)) => {
                 Some(PathTable::new(topology.clone()))

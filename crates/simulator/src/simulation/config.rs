@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::scenario::ScenarioConfig;
+use splay_model::seed::Seed;
 use splay_model::{ListType, Node};
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
@@ -55,7 +56,7 @@ pub struct SimulationConfig {
     /// Greatest length of a node list; `None`: all nodes.
     pub list_size: Option<u32>,
     /// Seed of all random choices.
-    pub seed: u64,
+    pub seed: Seed,
     /// Lua heap limit of an instance in bytes.
     pub max_memory_bytes: Option<usize>,
     /// Hosted or in a sandbox.
@@ -99,7 +100,7 @@ impl SimulationConfig {
             port: 20_000,
             list_type: ListType::Head,
             list_size: None,
-            seed: 1,
+            seed: Seed::new(1),
             max_memory_bytes: None,
             modes: Modes::default(),
             own_folders: None,

@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use splay_model::seed::SplitMix64;
+use splay_model::seed::{Purpose, Seed};
 use splay_runtime::disk::{FileUse, OwnFolder, SimulatedDisk};
-
-/// Random stream of power failures; those of instances are far below it.
-const STREAM: u64 = 1 << 40;
 
 /// A disk exists from its first use on.
 pub(crate) struct InstanceDisks {
-    seed: u64,
+    seed: Seed,
     /// See [`super::SimulationConfig::own_folders`].
     own_folders: Option<PathBuf>,
     /// Disks by position of the instance, and the number of their power failures.
@@ -20,7 +17,7 @@ pub(crate) struct InstanceDisks {
 }
 
 impl InstanceDisks {
-    pub(crate) fn new(seed: u64, own_folders: Option<PathBuf>) -> InstanceDisks {
+    pub(crate) fn new(seed: Seed, own_folders: Option<PathBuf>) -> InstanceDisks {
         InstanceDisks { seed, own_folders, disks: BTreeMap::new() }
     }
 
@@ -61,7 +58,7 @@ impl InstanceDisks {
     /// Loses a part of what the killed instance has not synced.
     pub(super) fn fail_power(&mut self, position: u32) {
         let Some((disk, failures)) = self.disks.get_mut(&position) else { return };
-        let mut random = SplitMix64::stream(self.seed, STREAM * (*failures + 1) + u64::from(position));
+        let mut random = self.seed.stream(Purpose::PowerFailure { position, earlier_failures: *failures });
         *failures += 1;
         // The files are in a folder of the run. If they cannot be changed, the program finds more data than
         // after a real failure, which is no error of the program.

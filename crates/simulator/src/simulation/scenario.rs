@@ -7,7 +7,6 @@ use splay_model::faults::{CrashMode, Fault};
 use splay_model::scenario::{
     Due, FaultEvent, OccurrenceId, Order, ScenarioChange, ScenarioReport, StartOrder,
 };
-use splay_model::seed::instance_seed;
 use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 
@@ -113,7 +112,7 @@ impl ScenarioEngine for Simulation {
 
     fn configure(&mut self, position: u32) -> InstanceConfig {
         let starts = &mut self.starts[position as usize - 1];
-        let seed = self.config.seed.wrapping_add(u64::from(*starts) << 32);
+        let seed = self.config.seed.of_instance(position, *starts);
         *starts += 1;
         let node = self.twins.iter().find(|pair| pair.twin == position).map_or(position, |pair| pair.node);
         let job = self.live_lists.as_ref().unwrap_or(&self.lists).job(node);
@@ -130,7 +129,7 @@ impl ScenarioEngine for Simulation {
             mode: (self.config.modes.0)(position),
             jit: self.config.jit,
             compact: self.config.instances > MANY_INSTANCES,
-            seed: Some(instance_seed(seed, position)),
+            seed: Some(seed),
             max_memory_bytes: self.config.max_memory_bytes,
         }
     }

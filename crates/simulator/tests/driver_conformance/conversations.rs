@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use splay_model::faults::{Fault, LinkSet};
+use splay_model::seed::Seed;
 use splay_model::seed::SplitMix64;
 use splay_model::topology::Generator;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
@@ -290,7 +291,8 @@ fn check_simulated(tcp: TcpModel) {
     check_on(|seed, &Conditions { latency, jitter, loss, bandwidth_bps }| {
         let plain = ModelConfig::new(DelaySource::AllPairs(Latency::Constant(latency)));
         let model = Some(ModelConfig { jitter, loss, bandwidth_bps, ..plain });
-        let mut driver = VirtualDriver::new(seed, &NetworkConfig { model, tcp, ..NetworkConfig::default() });
+        let mut driver =
+            VirtualDriver::new(Seed::new(seed), &NetworkConfig { model, tcp, ..NetworkConfig::default() });
         OWNERS.into_iter().for_each(|owner| driver.set_home(owner, [10, 0, 0, 1 + owner.0 as u8].into()));
         (Box::new(driver), ([10, 0, 0, 2], 5000).into())
     });
@@ -325,10 +327,11 @@ fn the_emulation_keeps_them() {
         let bandwidth =
             conditions.bandwidth_bps.map_or(String::new(), |rate| format!(",bandwidth={rate}bps"));
         let star = format!("star:latency={}us{bandwidth}", conditions.latency.as_micros() / 2);
-        let topology = Arc::new(Topology::Graph(star.parse::<Generator>().unwrap().generate(2, 1).unwrap()));
+        let topology =
+            Arc::new(Topology::Graph(star.parse::<Generator>().unwrap().generate(2, Seed::new(1)).unwrap()));
         let nodes = [4000, 5000].map(|port| Node { ip: "127.0.0.1".into(), port });
-        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1], seed);
-        let system = Box::new(VirtualDriver::new(seed, &NetworkConfig::default()));
+        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1], Seed::new(seed));
+        let system = Box::new(VirtualDriver::new(Seed::new(seed), &NetworkConfig::default()));
         let mut driver = EmulatedDriver::new(system, Arc::new(JobTraffic::new(0, 0, Some(network))));
         for owner in OWNERS {
             driver.register_owner(owner, &OwnerLimits { position: owner.0 + 1, ..OwnerLimits::default() });

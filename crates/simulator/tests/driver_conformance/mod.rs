@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::Node;
+use splay_model::seed::Seed;
 use splay_model::topology::Topology;
 use splay_runtime::driver::{
     Driver, Family, OptionName, Owner, OwnerLimits, Query, Resolved, SocketId, SocketOption, Transport, Wake,
@@ -35,7 +36,7 @@ macro_rules! on_every_driver {
         mod simulated {
             $(#[test] fn $name() {
                 let config = splay_simulator::NetworkConfig::default();
-                super::$name(&mut splay_simulator::VirtualDriver::new(1, &config))
+                super::$name(&mut splay_simulator::VirtualDriver::new(super::Seed::new(1), &config))
             })*
         }
     };
@@ -47,7 +48,7 @@ fn shaped() -> EmulatedDriver {
     let topology = Arc::new(Topology::parse("0,1\n1,0").unwrap());
     // The second node has only the last port.
     let nodes = [65_535, 1].map(|port| Node { ip: "192.0.2.1".into(), port });
-    let net = EmulatedNetwork::new(topology, &nodes, 65_534, vec![0, 1], 1);
+    let net = EmulatedNetwork::new(topology, &nodes, 65_534, vec![0, 1], Seed::new(1));
     let traffic = Arc::new(JobTraffic::new(1 << 40, 1 << 40, Some(net)));
     let mut driver = EmulatedDriver::new(Box::new(RealDriver::new().unwrap()), traffic);
     driver.register_owner(ME, &OwnerLimits { position: 1, ..OwnerLimits::default() });

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, prop, prop_assert_eq, prop_oneof, proptest};
 use proptest::test_runner::RngSeed;
+use splay_model::seed::Seed;
 use splay_runtime::real::RealDriver;
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
@@ -378,7 +379,7 @@ proptest! {
     #[test]
     fn scripts_end_the_same(script in prop::collection::vec(call(), 1..30)) {
         let real = outcomes(&mut RealDriver::new().unwrap(), Duration::from_millis(1), &script);
-        let mut simulated = VirtualDriver::new(1, &NetworkConfig::default());
+        let mut simulated = VirtualDriver::new(Seed::new(1), &NetworkConfig::default());
         let simulated = outcomes(&mut simulated, ARRIVAL_TIME, &script);
         for (number, call) in script.iter().enumerate() {
             prop_assert_eq!(&real[number], &simulated[number], "call {}, {:?}, real before simulated", number, call);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use splay_model::seed::Seed;
 use splay_model::seed::SplitMix64;
 use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{FairShares, FlowId, LinkId};
@@ -211,7 +212,7 @@ fn ideal_streams_get_their_shares() {
 #[test]
 fn a_dumbbell_is_shared_in_its_middle() {
     let text = "dumbbell:n=4,bottleneck=8Mbps,latency=1ms,bottleneck-latency=5ms";
-    let graph = text.parse::<Generator>().unwrap().generate(4, 1).unwrap();
+    let graph = text.parse::<Generator>().unwrap().generate(4, Seed::new(1)).unwrap();
     let model = ModelConfig::new(DelaySource::Topology(Arc::new(Topology::Graph(graph))));
     let mut driver = ideal(4, model);
     // Nodes 0 and 1 are on the left, 2 and 3 on the right. Traffic within a side is not limited.

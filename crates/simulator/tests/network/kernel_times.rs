@@ -6,6 +6,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use splay_model::seed::Seed;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
@@ -26,7 +27,7 @@ fn simulate(program: &Arc<Program>, arguments: &[&str], model: &ModelConfig, see
     let config = SimulationConfig {
         arguments: arguments.iter().map(ToString::to_string).collect(),
         instances: 2,
-        seed,
+        seed: Seed::new(seed),
         network: NetworkConfig { model: Some(model.clone()), ..NetworkConfig::default() },
         ..SimulationConfig::new(program.clone())
     };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Topology};
 
 use super::*;
@@ -79,7 +80,8 @@ fn a_tenth_is_overtaken() {
 #[test]
 fn paths_of_a_topology_add_up() {
     // Star: 10 ms to the hub and 10 ms from it; each of two links loses 2 %: 1 - 0.98^2 = 3.96 %.
-    let graph = "star:n=4,latency=10ms,loss=2%".parse::<Generator>().unwrap().generate(4, 1).unwrap();
+    let graph =
+        "star:n=4,latency=10ms,loss=2%".parse::<Generator>().unwrap().generate(4, Seed::new(1)).unwrap();
     let base = DelaySource::Topology(Arc::new(Topology::Graph(graph)));
     let mut driver = world(4, ModelConfig::new(base));
     let arrivals = stream_of_datagrams(&mut driver, 50_000, 10, Duration::from_micros(100));

@@ -13,6 +13,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::driver::{Driver, Family, Owner, SocketId, Transport};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
@@ -52,7 +53,7 @@ fn seeded(hosts: u32, model: ModelConfig, seed: u64) -> VirtualDriver {
 
 fn world_of(hosts: u32, model: ModelConfig, seed: u64, tcp: TcpModel) -> VirtualDriver {
     let config = NetworkConfig { model: Some(model), tcp, ..NetworkConfig::default() };
-    let mut driver = VirtualDriver::new(seed, &config);
+    let mut driver = VirtualDriver::new(Seed::new(seed), &config);
     (0..hosts).for_each(|host| driver.set_home(Owner(host), ip(host)));
     driver
 }

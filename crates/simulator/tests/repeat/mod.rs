@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
@@ -24,7 +25,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub fn simulate(program: Program, seed: u64, instances: u32) -> (String, Vec<String>) {
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
-    let config = SimulationConfig { instances, seed, ..SimulationConfig::new(Arc::new(program)) };
+    let config =
+        SimulationConfig { instances, seed: Seed::new(seed), ..SimulationConfig::new(Arc::new(program)) };
     let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report {
         Report::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
         Report::ThreadDied { error, .. } => heard.borrow_mut().push(error),

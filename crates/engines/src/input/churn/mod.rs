@@ -11,6 +11,7 @@ use splay_model::quantity::duration;
 use splay_model::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, SourceError, SourceSpan};
 
 use crate::failure::{Failure, print_status};
+use crate::input::run_args::SeedingArgs;
 
 /// Settings for the expansion of a script. A trace needs none.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -18,6 +19,8 @@ pub struct SettingsArgs {
     /// Seed the script's random choices [default: `seed` of the script, or 1].
     #[arg(long, value_name = "S")]
     pub seed: Option<u64>,
+    #[command(flatten)]
+    pub seeding: SeedingArgs,
     /// Apply only the later rule where the churn of two rules overlaps.
     #[arg(long)]
     pub latest_wins: bool,
@@ -42,6 +45,7 @@ impl From<&SettingsArgs> for ExpandOptions {
     fn from(args: &SettingsArgs) -> Self {
         ExpandOptions {
             seed: args.seed,
+            seeding: args.seeding.version,
             latest_wins: args.latest_wins,
             repair: args.repair,
             ignore_empty: args.ignore_empty,

@@ -5,7 +5,7 @@ use std::f64::consts::TAU;
 use std::time::Duration;
 
 use super::{Generator, Link as Quality, Shape};
-use crate::seed::SplitMix64;
+use crate::seed::{Purpose, Seed, SplitMix64};
 use crate::topology::{Graph, Link, Role, TopologyError, Vertex};
 
 /// Regions to which instances are assigned in turn: name, longitude, latitude.
@@ -108,10 +108,10 @@ fn around(center: (f64, f64), radius: f64, index: u32, count: u32) -> (f64, f64)
     (center.0 + radius * angle.cos(), center.1 + radius * angle.sin())
 }
 
-pub(super) fn make(wanted: &Generator, sites: u32, seed: u64) -> Result<Graph, TopologyError> {
+pub(super) fn make(wanted: &Generator, sites: u32, seed: Seed) -> Result<Graph, TopologyError> {
     let mut draft =
         Draft { vertices: Vec::new(), links: Vec::new(), joined: BTreeSet::new(), sites: Vec::new() };
-    let mut random = SplitMix64::stream(seed, 0x746f_706f);
+    let mut random = seed.stream(Purpose::Topology);
     match wanted.shape {
         Shape::Star => star(&mut draft, wanted, sites),
         Shape::Dumbbell => dumbbell(&mut draft, wanted, sites),

@@ -85,17 +85,14 @@ fn generator_of(stack: Stack, index: i32) -> Option<*mut State> {
 }
 
 /// A digest of the random numbers that an instance has drawn: of its generator, and of those that it had before it was seeded
-/// again. Without the functions of [`replacements`] it is always the same.
+/// again. With the `math.random` of LuaJIT it has only the seeds.
 pub(crate) fn digest(cx: &Ctx) -> u64 {
     // FNV-1a over whole words.
     cx.generator.get().iter().fold(cx.drawn(), |digest, part| (digest ^ part).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// Gives the instance the random numbers that follow from a seed, if it has the functions of [`replacements`].
-pub(in crate::core) fn seed(cx: &Ctx, stack: Stack, seed: f64) -> bool {
-    if cx.seeder().get() == 0 {
-        return false;
-    }
+/// Gives the instance the random numbers that follow from a seed: in its own generator, and in that of LuaJIT's function.
+pub(in crate::core) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
     stack.stored(cx.seeder().get());
     stack.push_value(-1);
     stack.push_number(seed);
@@ -105,7 +102,6 @@ pub(in crate::core) fn seed(cx: &Ctx, stack: Stack, seed: f64) -> bool {
     cx.set_drawn(digest(cx));
     cx.generator.set(state.unwrap_or_default());
     stack.pop(1);
-    true
 }
 
 native! {
@@ -121,9 +117,13 @@ native! {
         Ok(Return::Values(2))
     }
 
-    /// `randomseed(seed)`
+    /// `randomseed([seed])`. In a job the numbers also depend on its seed, because all simulations have the same clock. Without an
+    /// argument nothing changes: the generator has a random seed already.
     fn randomseed(cx, stack) {
-        seed(cx, stack, stack.check_number(1)?);
+        if stack.top() > 0 {
+            let argument = stack.check_number(1)?;
+            seed(cx, stack, cx.job.as_ref().map_or(argument, |job| job.lists.seed().of_program(argument)));
+        }
         Ok(Return::Values(0))
     }
 

@@ -454,7 +454,7 @@ impl Urpc {
         let timeout = outgoing.deadline.saturating_sub(outgoing.started);
         let next = retransmission::next(elapsed, timeout, retries, self.round_trips.timeout());
         outgoing.retransmit_at = next.map_or(outgoing.deadline, |at| {
-            let random = SplitMix64::stream(self.seed.get(), outgoing.number).next_u64();
+            let random = SplitMix64::keyed(self.seed.get(), outgoing.number).next_u64();
             outgoing.started + retransmission::jitter(elapsed, at, random)
         });
     }

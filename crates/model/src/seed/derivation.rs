@@ -1,0 +1,301 @@
+//! Derives every stream of random numbers from the seed of a run, a purpose and an index.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{GAMMA, SplitMix64, mix};
+
+/// The version of the derivation, as `--seeding` takes it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "u8", into = "u8")]
+pub enum Seeding {
+    /// That of releases up to 0.3.0. Some purposes and small seeds share their streams.
+    V1 = 1,
+    /// All streams are independent.
+    #[default]
+    V2 = 2,
+}
+
+const UNKNOWN_SEEDING: &str = "must be 2, or 1 for the random numbers of releases up to 0.3.0";
+
+impl Seeding {
+    /// The version of stored data and of peers that name none.
+    pub fn unnamed() -> Seeding {
+        Seeding::V1
+    }
+
+    pub fn is_unnamed(&self) -> bool {
+        *self == Seeding::unnamed()
+    }
+
+    pub fn seed(self, number: u64) -> Seed {
+        Seed { number, seeding: self }
+    }
+}
+
+impl From<Seeding> for u8 {
+    fn from(seeding: Seeding) -> u8 {
+        seeding as u8
+    }
+}
+
+impl TryFrom<u8> for Seeding {
+    type Error = &'static str;
+
+    fn try_from(version: u8) -> Result<Seeding, Self::Error> {
+        [Seeding::V1, Seeding::V2].into_iter().find(|known| *known as u8 == version).ok_or(UNKNOWN_SEEDING)
+    }
+}
+
+impl FromStr for Seeding {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Seeding, Self::Err> {
+        text.parse::<u8>().map_err(|_| UNKNOWN_SEEDING)?.try_into()
+    }
+}
+
+impl fmt::Display for Seeding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        u8::from(*self).fmt(f)
+    }
+}
+
+/// The use of a stream, with the index that tells streams of one use apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// `math.random` of an instance.
+    Instance {
+        position: u32,
+        earlier_starts: u32,
+    },
+    /// `math.random` after `math.randomseed` with the bits of this argument.
+    Reseed(u64),
+    /// `crypto.rand` and the keys of remote calls in a simulation.
+    RandomBytes,
+    /// A random node list, at an instant of churn.
+    NodeList {
+        position: u32,
+        instant: u64,
+    },
+    Churn,
+    /// The nodes that are taken from a table of uptimes.
+    TraceNodes,
+    /// The members of a group of a fault script.
+    FaultGroup(u64),
+    /// The nodes that an occurrence of a fault hits.
+    FaultTargets(u32),
+    /// The errors of the disk of an instance with this [seed](Seed::of_instance).
+    DiskErrors(u64),
+    /// The data that a power failure loses.
+    PowerFailure {
+        position: u32,
+        earlier_failures: u64,
+    },
+    Topology,
+    /// The order of the sites of a topology.
+    Sites,
+    /// Delays and losses from one node to another.
+    Path {
+        from: u32,
+        to: u32,
+    },
+    /// The splayds of a job.
+    Placement,
+    ExclusivePlacement,
+    /// The faults of a run of a hunt.
+    HuntRun(u64),
+    /// An attempt to shrink a run.
+    Shrinking(u32),
+}
+
+impl Purpose {
+    /// Its tag and its index. A tag never changes, because stored runs depend on it.
+    fn words(self) -> [u64; 3] {
+        match self {
+            Purpose::Instance { position, earlier_starts } => [1, position.into(), earlier_starts.into()],
+            Purpose::Reseed(bits) => [2, bits, 0],
+            Purpose::RandomBytes => [3, 0, 0],
+            Purpose::NodeList { position, instant } => [4, position.into(), instant],
+            Purpose::Churn => [5, 0, 0],
+            Purpose::TraceNodes => [6, 0, 0],
+            Purpose::FaultGroup(index) => [7, index, 0],
+            Purpose::FaultTargets(occurrence) => [8, occurrence.into(), 0],
+            Purpose::DiskErrors(instance) => [9, instance, 0],
+            Purpose::PowerFailure { position, earlier_failures } => [10, position.into(), earlier_failures],
+            Purpose::Topology => [11, 0, 0],
+            Purpose::Sites => [12, 0, 0],
+            Purpose::Path { from, to } => [13, from.into(), to.into()],
+            Purpose::Placement => [14, 0, 0],
+            Purpose::ExclusivePlacement => [15, 0, 0],
+            Purpose::HuntRun(number) => [16, number, 0],
+            Purpose::Shrinking(attempt) => [17, attempt.into(), 0],
+        }
+    }
+
+    /// The first state of its stream with [`Seeding::V1`].
+    fn state_in_v1(self, seed: u64) -> u64 {
+        let keyed = |key, number| SplitMix64::keyed(key, number).state;
+        match self {
+            Purpose::Instance { position, earlier_starts } => {
+                keyed(seed.wrapping_add(u64::from(earlier_starts) << 32), position.into())
+            }
+            Purpose::Reseed(own) | Purpose::DiskErrors(own) => own,
+            Purpose::RandomBytes | Purpose::Churn | Purpose::TraceNodes => seed,
+            Purpose::NodeList { position, instant } => {
+                keyed(seed.wrapping_add(instant.wrapping_mul(0xd134_2543_de82_ef95)), (position - 1).into())
+            }
+            Purpose::FaultGroup(index) => keyed(seed, u64::MAX - index),
+            Purpose::FaultTargets(number) | Purpose::Shrinking(number) => keyed(seed, number.into()),
+            Purpose::PowerFailure { position, earlier_failures } => {
+                keyed(seed, ((earlier_failures + 1) << 40) + u64::from(position))
+            }
+            Purpose::Topology => keyed(seed, 0x746f_706f),
+            Purpose::Sites => keyed(seed, 0x706c_6163_6573),
+            Purpose::Path { from, to } => keyed(seed ^ 0x6c69_6e6b, u64::from(from) << 32 | u64::from(to)),
+            Purpose::Placement => keyed(seed, 0x0070_6c61_6365),
+            Purpose::ExclusivePlacement => keyed(seed, 0x6578_636c),
+            Purpose::HuntRun(number) => keyed(seed, number),
+        }
+    }
+}
+
+/// The seed of a run, and the version of the derivation. It is displayed as its number.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Seed {
+    #[serde(rename = "seed")]
+    pub number: u64,
+    #[serde(default = "Seeding::unnamed")]
+    pub seeding: Seeding,
+}
+
+impl Seed {
+    /// A seed with the latest derivation.
+    pub fn new(number: u64) -> Seed {
+        Seeding::default().seed(number)
+    }
+
+    /// The seed that comes `count` after this one.
+    pub fn plus(self, count: u64) -> Seed {
+        self.seeding.seed(self.number.wrapping_add(count))
+    }
+
+    /// The seed of an experiment's run. With [`Seeding::V1`], instance p of seed s draws the numbers of instance s of seed p, so
+    /// at most one seed may be the number of an instance.
+    pub fn independent(self) -> Seed {
+        if self.seeding == Seeding::V1 && self.number != 1 { self.plus(1_000_000_000) } else { self }
+    }
+
+    /// The first state of a generator for a purpose.
+    pub fn derive(self, purpose: Purpose) -> u64 {
+        // The state is mixed before each word enters, so no two words can take each other's place.
+        let absorb = |state: u64, word: u64| mix(state.wrapping_add(GAMMA)) ^ word;
+        match self.seeding {
+            Seeding::V1 => purpose.state_in_v1(self.number),
+            Seeding::V2 => mix(purpose.words().into_iter().fold(self.number, absorb)),
+        }
+    }
+
+    pub fn stream(self, purpose: Purpose) -> SplitMix64 {
+        SplitMix64::new(self.derive(purpose))
+    }
+
+    /// The seed of an instance's `math.random`.
+    pub fn of_instance(self, position: u32, earlier_starts: u32) -> u64 {
+        self.stream(Purpose::Instance { position, earlier_starts }).next_u64()
+    }
+
+    /// The number that LuaJIT gets when a program calls `math.randomseed(argument)`.
+    pub fn of_program(self, argument: f64) -> f64 {
+        match self.seeding {
+            Seeding::V1 => argument,
+            // Adding 0 makes -0 equal to 0. A double holds 53 bits exactly.
+            Seeding::V2 => (self.derive(Purpose::Reseed((argument + 0.0).to_bits())) >> 11) as f64,
+        }
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.number.fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    /// All purposes, with the indices 1 to 3.
+    fn purposes() -> Vec<Purpose> {
+        use Purpose::*;
+        let mut all = vec![RandomBytes, Churn, TraceNodes, Topology, Sites, Placement, ExclusivePlacement];
+        for index in 1..=3 {
+            all.extend([Reseed, FaultGroup, DiskErrors, HuntRun].map(|purpose| purpose(index.into())));
+            all.extend([FaultTargets(index), Shrinking(index)]);
+            for other in 0..3 {
+                all.push(Instance { position: index, earlier_starts: other });
+                all.push(NodeList { position: index, instant: other.into() });
+                all.push(PowerFailure { position: index, earlier_failures: other.into() });
+                all.push(Path { from: index, to: other });
+            }
+        }
+        all
+    }
+
+    fn repeated_numbers(seeding: Seeding) -> usize {
+        let (mut seen, mut repeated) = (HashSet::new(), 0);
+        for seed in (0..50).map(|number| seeding.seed(number)) {
+            for mut stream in purposes().into_iter().map(|purpose| seed.stream(purpose)) {
+                repeated += (0..20).filter(|_| !seen.insert(stream.next_u64())).count();
+            }
+        }
+        repeated
+    }
+
+    #[test]
+    fn no_two_streams_overlap() {
+        assert_eq!(repeated_numbers(Seeding::V2), 0);
+        assert!(repeated_numbers(Seeding::V1) > 0);
+    }
+
+    /// Pearson's statistic for each pair of streams of a seed and the next one. It counts the quartiles of their first numbers.
+    fn chi_squares(seeding: Seeding) -> Vec<f64> {
+        const SEEDS: u64 = 480;
+        let quartiles = |purpose, offset| -> Vec<u32> {
+            (0..SEEDS).map(|pair| seeding.seed(2 * pair + offset).stream(purpose).below(4)).collect()
+        };
+        let streams: Vec<_> =
+            purposes().into_iter().flat_map(|one| [quartiles(one, 0), quartiles(one, 1)]).collect();
+        let statistic = |one: &[u32], other: &[u32]| -> f64 {
+            let (mut cells, expected) = ([0.0_f64; 16], SEEDS as f64 / 16.0);
+            one.iter().zip(other).for_each(|(row, column)| cells[(4 * row + column) as usize] += 1.0);
+            cells.iter().map(|count| (count - expected).powi(2) / expected).sum()
+        };
+        let pairs = (0..streams.len()).flat_map(|one| (0..one).map(move |other| (one, other)));
+        pairs.map(|(one, other)| statistic(&streams[one], &streams[other])).collect()
+    }
+
+    #[test]
+    fn streams_are_pairwise_independent() {
+        // With 15 degrees of freedom the mean is 15, and one of 10^7 values exceeds 62.4. There are 7,381 pairs.
+        const LIMIT: f64 = 62.4;
+        let values = chi_squares(Seeding::V2);
+        let mean = values.iter().sum::<f64>() / values.len() as f64;
+        // The 122 streams' own statistics give the mean a standard deviation of 0.45.
+        assert!((mean - 15.0).abs() < 1.5, "{mean}");
+        assert!(values.iter().all(|value| *value < LIMIT));
+        assert!(chi_squares(Seeding::V1).iter().any(|value| *value > LIMIT));
+    }
+
+    #[test]
+    fn data_without_a_version_has_the_first() {
+        let read = |text| serde_json::from_str::<Seed>(text).ok();
+        assert_eq!(read(r#"{"seed":3}"#), Some(Seeding::V1.seed(3)));
+        assert_eq!(read(r#"{"seed":3,"seeding":2}"#), Some(Seed::new(3)));
+        assert_eq!(read(r#"{"seed":3,"seeding":3}"#), None);
+    }
+}
