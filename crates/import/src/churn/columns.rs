@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::UptimeOptions;
-use super::states::{self, is_state};
+use super::states::{self, is_state, is_state_by_place};
 use crate::table::cell::{is_text, is_total, is_value, number};
 use crate::table::header::Word;
 use crate::table::time::{is_date, time};
@@ -220,8 +220,11 @@ impl<'a> Roles<'a> {
     fn events(&self) -> Vec<Form<'a>> {
         let named = self.states();
         // `true` and `1` need a header that says what is true.
-        let is_neutral =
-            |column: &Column<'_>| column.name.is_empty() || column.has(&[Word::Value, Word::RoundTrip]);
+        let is_neutral = |column: &Column<'_>| {
+            column.name.is_empty()
+                || column.has(&[Word::Value, Word::RoundTrip])
+                || is_state_by_place(column, self.options) && !self.with(Role::Node).is_empty()
+        };
         let states = candidates(
             &self.columns,
             &[

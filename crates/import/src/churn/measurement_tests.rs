@@ -206,7 +206,7 @@ fn two_readings_are_a_question() {
             1,
             "--node 1 --time 2 --state 3  or  splay churn convert t.csv --node 2 --time 1",
         ),
-        ("time,host,flapping\n0,a,true\n5,a,false\n", 1, "Name the columns"),
+        ("time,host,flapping,tagged\n0,a,true,true\n5,a,false,true\n", 1, "Name the columns"),
         ("node,start,end,state\na,5,9,DOWN\n", 2, "add `--outages`"),
         ("node,start,duration\na,0,99999999999999999:00\n", 2, "is negative or too long"),
         ("node,start,duration\na,0,-1:00:00\n", 2, "is negative or too long"),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::UptimeOptions;
 use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
-use super::states::is_up;
-use crate::table::cell::{is_missing, is_total, number, unit_name};
+use super::states::{is_state_by_place, is_up};
+use crate::table::cell::{flag, is_missing, is_total, number, unit_name};
 use crate::table::header::{Header, Word};
 use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
 use crate::table::{Column, Reading, Row, Table, TableError, counted};
@@ -214,9 +214,15 @@ impl<'a> UptimeReading<'a> {
                 Observed::state(self.state(state, row)?, at)
             });
         }
-        let inverted =
-            if state.has(&[Word::Down]) && self.options.up.is_empty() { ", where true is down" } else { "" };
-        Ok(format!("node {node}, time {}, state {state}{inverted}", starts.described()))
+        let is_assumed = is_state_by_place(state, self.options)
+            && !state.has(&[Word::Up, Word::State])
+            && state.values().all(|cell| flag(cell).is_some());
+        let meaning = match (self.options.up.is_empty(), state.has(&[Word::Down])) {
+            (true, true) => ", where true is down",
+            (true, false) if is_assumed => ", where true is up (otherwise use `--up` and `--down`)",
+            _ => "",
+        };
+        Ok(format!("node {node}, time {}, state {state}{meaning}", starts.described()))
     }
 
     /// The start and the end of the period in each row, and their columns in words. A period without an end still lasts.

@@ -22,12 +22,21 @@ pub(super) fn is_state(cell: &str) -> bool {
     flag(cell).or_else(|| word(cell)).is_some()
 }
 
+/// Whether the flags of a column are states by their place: in a table of only node, time and state, such as
+/// `host,time,pingable`.
+pub(super) fn is_state_by_place(column: &Column<'_>, options: &UptimeOptions) -> bool {
+    let is_one_of_three = column.rows.first().is_some_and(|row| row.cells.len() == 3);
+    is_one_of_three && options.state.is_none() && column.header.has_unknown && !column.has(&[Word::Loss])
+}
+
 /// Whether a cell of a column says that the node is up. The user's lists replace all known words.
 pub(super) fn is_up(cell: &str, column: &Column<'_>, options: &UptimeOptions) -> Option<bool> {
     if options.up.is_empty() {
         // The header must say what is true. `packet_loss` and `exit_code` do not.
         let is_unknown = column.header.has_unknown || column.has(&[Word::Loss]);
-        let has_meaning = !is_unknown || column.has(&[Word::Up, Word::Down, Word::State]);
+        let has_meaning = !is_unknown
+            || column.has(&[Word::Up, Word::Down, Word::State])
+            || is_state_by_place(column, options);
         return flag(cell)
             .filter(|_| has_meaning)
             .map(|flag| flag != column.has(&[Word::Down]))
