@@ -26,6 +26,7 @@
 --             scenario=       no check, but the set-up of an experiment: hops, stretch, failures,
 --                             massive-failure or memory
 --             messages=1000   messages of the first three scenarios, from all nodes together
+--             state=all       the one state that the scenario `failures` measures, such as `failed`
 --             stay            keep the ring running after the verdict
 -- Measures: the `hops` of each lookup. `pastry/experiment.lua` lists the measures of the scenarios.
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
@@ -541,6 +542,7 @@ local cli, proof = require "splay.cli", require "splay.proof"
 
 local p = cli.parameters(misc.merge(settings, {
   crash = 0, stay = false, lookups = 0, after = 40, warmup = 0, scenario = "", messages = 1000,
+  state = "all",
 }))
 for name in pairs(settings) do settings[name] = p[name] end
 local total = job.total or #job.nodes

@@ -208,6 +208,8 @@ end
 
 -- The same lookups in three states of the ring. Their sources are among the survivors.
 function scenarios.failures()
+  local states = { all = true, before = true, failed = true, repaired = true }
+  assert(states[p.state], "state must be all, before, failed or repaired")
   pastry.distance = distance_from_here
   start_without_join()
   serve_trips(has_replica)
@@ -224,9 +226,11 @@ function scenarios.failures()
     end
     local before = travel(plans)
     local function record(state, trips)
+      if p.state ~= "all" and p.state ~= state then return end
+      local has_rise = trips ~= before or p.state == state
       for i, trip in ipairs(trips) do
         measure("hops", trip.hops, state)
-        if trips ~= before then measure("rise", trip.hops - before[i].hops, state) end
+        if has_rise then measure("rise", trip.hops - before[i].hops, state) end
       end
     end
     record("before", before)

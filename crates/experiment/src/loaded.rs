@@ -276,6 +276,34 @@ impl Loaded {
     }
 }
 
+/// Warns of combinations of levels whose samples do not depend on the seed. Their confidence intervals say nothing.
+pub fn warn_of_equal_samples(records: &[RunRecord]) {
+    let mut by_levels: BTreeMap<_, Vec<Vec<_>>> = BTreeMap::new();
+    for record in records.iter().filter(|record| record.succeeded()) {
+        let is_measure =
+            |name: &str| record.figures.get(&format!("{name}.count")).is_some_and(|count| *count > 0.0);
+        // A rate also depends on the duration.
+        let is_of_samples = |name: &str| {
+            is_measure(name)
+                || name.rsplit_once('.').is_some_and(|(measure, kind)| kind != "rate" && is_measure(measure))
+        };
+        by_levels
+            .entry(&record.levels)
+            .or_default()
+            .push(record.figures.iter().filter(|(name, _)| is_of_samples(name)).collect());
+    }
+    let are_equal =
+        |runs: &&Vec<Vec<_>>| runs.len() > 1 && !runs[0].is_empty() && runs.iter().all(|run| *run == runs[0]);
+    let (equal, all) = (by_levels.values().filter(are_equal).count(), by_levels.len());
+    if equal > 0 {
+        let part =
+            if equal < all { format!(" in {equal} of {all} combinations of levels") } else { String::new() };
+        print_status(&format!(
+            "note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"
+        ));
+    }
+}
+
 /// Finds the file of an experiment: a path, with or without its ending, or one that comes with an application. Returns the
 /// name of the folder for its results too.
 fn find(file: &Path) -> Result<(PathBuf, String), Failure> {

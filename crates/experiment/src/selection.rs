@@ -1,10 +1,11 @@
 //! `--seeds` and `--only`: a part of an experiment, for a first look.
 
 use clap::Args;
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::sim::args::Seeds;
 
 use crate::design::Design;
+use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 use crate::level::Level;
 use crate::variant::Variant;
@@ -16,6 +17,8 @@ pub struct Selection {
     #[arg(long, value_name = "LIST")]
     seeds: Option<Seeds>,
     /// Use only these levels of a factor; repeatable.
+    ///
+    /// A number that the file lacks runs too, without a verdict.
     #[arg(long, value_name = "NAME=LEVEL,...", value_parser = name_and_levels)]
     only: Vec<(String, String)>,
     #[command(flatten)]
@@ -33,6 +36,7 @@ impl Selection {
         if let Some(seeds) = &self.seeds {
             experiment.seeds = seeds.list().to_vec();
         }
+        self.only.iter().for_each(|(key, list)| add_levels(experiment, key, list));
         let Experiment { design, factors, .. } = experiment;
         let wrong = |why: String| Failure::Usage(format!("--only: {why}"));
         for (key, list) in &self.only {
@@ -45,6 +49,48 @@ impl Selection {
             }
         }
         Ok(())
+    }
+}
+
+/// Adds the levels of a list that the file lacks, where their meaning is clear. The tolerances of the file do not hold for them.
+fn add_levels(experiment: &mut Experiment, key: &str, list: &str) {
+    if levels_in(&experiment.design, key, list).is_ok() {
+        return;
+    }
+    let Some(factor) = experiment.factors.iter_mut().find(|factor| factor.name == key) else { return };
+    let of_file = factor.clone();
+    for name in
+        list.split(',').map(str::trim).filter(|name| experiment.design.require_level(key, name).is_err())
+    {
+        if let Some(value) = value_of_new_level(&of_file, name)
+            .filter(|_| factor.levels.iter().all(|level| level.name != name))
+        {
+            print_status(&format!("the file has no {key}={name}, so these runs get no verdict"));
+            factor.levels.push(Setting { name: name.to_owned(), value, ..Setting::default() });
+            experiment.plots.iter_mut().for_each(|plot| plot.tolerance = None);
+        }
+    }
+    experiment.design = Design::of(&experiment.factors);
+}
+
+/// A factor of numbers takes another one if its values differ only by these numbers, as `5 = "at 50s crash 5%"` does from the
+/// next level. An argument with a single value takes any other.
+fn value_of_new_level(factor: &Factor, name: &str) -> Option<String> {
+    let is_number = |name: &str| Level::parse(name).plain_number().is_some();
+    match (factor.role, &factor.levels[..]) {
+        (Role::App | Role::Together, _) | (_, []) => None,
+        (Role::Argument, [only]) if only.name == only.value => Some(name.to_owned()),
+        (_, [first, ..]) => {
+            let around = |(at, _)| (&first.value[..at], &first.value[at + first.name.len()..]);
+            let mut patterns =
+                first.value.match_indices(&first.name).map(around).filter(|(before, after)| {
+                    factor.levels.iter().all(|level| {
+                        is_number(&level.name) && level.value == format!("{before}{}{after}", level.name)
+                    })
+                });
+            let (before, after) = patterns.next().filter(|_| is_number(name) && patterns.next().is_none())?;
+            Some(format!("{before}{name}{after}"))
+        }
     }
 }
 
