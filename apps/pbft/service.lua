@@ -68,7 +68,6 @@ function M.timer(expire)
 end
 
 -- Signatures ----------------------------------------------------------------------------------
--- Signing and verifying wait for the CPU, so other handlers run meanwhile.
 
 function M.digest(value)
   return crypto.evp.digest("sha256", benc.encode(value)):sub(1, DIGEST_DIGITS)

@@ -35,7 +35,7 @@ fn ended(job: &str, position: u32, ending: Ending) -> Event {
 fn result(job: &str, position: u32, path: &str) -> Event {
     let data = ByteBuf::from(b"forged".to_vec());
     let (job, path) = (job.to_owned(), path.to_owned());
-    Event::Result(ResultPart { job, position, path, offset: 0, total_bytes: 6, data })
+    Event::Result(ResultPart { job, position, path, offset: 0, survived: 0, total_bytes: 6, data })
 }
 
 /// A splayd hosts one instance of a job, and sends false reports about the other instance and other

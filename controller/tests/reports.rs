@@ -72,7 +72,15 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
     ];
     for (offset, total_bytes) in [(0, data().len() as u64), (number, number)] {
         let (job, path, data) = (id(), text(), data());
-        all.push(Event::Result(ResultPart { job, position: 1, path, offset, total_bytes, data }));
+        all.push(Event::Result(ResultPart {
+            job,
+            position: 1,
+            path,
+            offset,
+            survived: 0,
+            total_bytes,
+            data,
+        }));
     }
     all
 }
@@ -146,7 +154,15 @@ async fn files_whose_names_collide_are_told_and_the_others_are_kept() {
     for path in ["x", "x/y", "d/e", "d", "last"] {
         let (job, path, data) = (id.clone(), path.to_owned(), ByteBuf::from(b"text".to_vec()));
         splayd
-            .report(Event::Result(ResultPart { job, position: 1, path, offset: 0, total_bytes: 4, data }))
+            .report(Event::Result(ResultPart {
+                job,
+                position: 1,
+                path,
+                offset: 0,
+                survived: 0,
+                total_bytes: 4,
+                data,
+            }))
             .await;
     }
     let end = InstanceEnded {

@@ -19,7 +19,9 @@ async fn files_are_whole_or_absent(settings: Config) {
     controller.job_is(&id, "running").await;
     let mut send = async |position, offset, total_bytes, byte| {
         let (job, path, data) = (id.clone(), "out".to_owned(), ByteBuf::from(vec![byte; 500]));
-        splayd.report(Event::Result(ResultPart { job, position, path, offset, total_bytes, data })).await;
+        splayd
+            .report(Event::Result(ResultPart { job, position, path, offset, survived: 0, total_bytes, data }))
+            .await;
         splayd.stored().await;
     };
     let download = async |position: u32| {

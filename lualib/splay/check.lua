@@ -1,5 +1,5 @@
 --- Checks properties while a program runs, in every engine. The first violation ends the run with
---- exit status 1.
+--- exit status 1. Each call adds a check, also if an earlier one has the same name.
 ---
 --- ```lua
 --- local holding = 0
@@ -15,12 +15,15 @@ local M = {}
 
 local now = require("splay.misc_core").now
 local always, eventually, over = {}, {}, {}
-local expose, globals = nil, {}
+local expose
 local histories, declared = {}, {}
 
+-- Reports a name once. A hunt can excuse a missed deadline, so a later one is reported again.
 local function violate(name, reason, within, global)
-  if over[name] then return end
-  over[name] = true
+  if not within then
+    if over[name] then return end
+    over[name] = true
+  end
   core.violated(name, reason == nil and "does not hold" or tostring(reason), within, global)
 end
 
@@ -31,26 +34,32 @@ local function holds(fn, ...)
   return held, reason
 end
 
+-- Evaluates the conditions in the order of their declarations, and keeps those that are undecided.
+local function keep_undecided(conditions, is_decided)
+  local kept = 0
+  for _, condition in ipairs(conditions) do
+    if not is_decided(condition, holds(condition.fn)) then
+      kept = kept + 1
+      conditions[kept] = condition
+    end
+  end
+  for i = #conditions, kept + 1, -1 do conditions[i] = nil end
+end
+
+local function is_broken(condition, held, reason)
+  if not held then violate(condition.name, reason) end
+  return not held
+end
+
+local function is_met_or_late(wait, held, reason)
+  if held or now() < wait.deadline then return held end
+  violate(wait.name, reason or ("not within %g s"):format(wait.within), wait.within)
+  return true
+end
+
 local function evaluate()
-  for name, fn in pairs(always) do
-    local held, reason = holds(fn)
-    if not held then
-      always[name] = nil
-      violate(name, reason)
-    end
-  end
-  if next(eventually) then
-    local time = now()
-    for name, wait in pairs(eventually) do
-      local held, reason = holds(wait.fn)
-      if held then
-        eventually[name] = nil
-      elseif time >= wait.deadline then
-        eventually[name] = nil
-        violate(name, reason or ("not within %g s"):format(wait.within), wait.within)
-      end
-    end
-  end
+  if always[1] then keep_undecided(always, is_broken) end
+  if eventually[1] then keep_undecided(eventually, is_met_or_late) end
 end
 
 local function show() return expose and benc.encode(expose()) or nil end
@@ -85,7 +94,7 @@ end
 function M.always(name, condition)
   named(name, condition, "always")
   install()
-  always[name] = condition
+  always[#always + 1] = { name = name, fn = condition }
 end
 
 --- Requires that a condition becomes true at least once within a given time.
@@ -106,9 +115,9 @@ function M.eventually(name, condition, within)
     error("bad argument #3 to 'eventually' (seconds expected)", 2)
   end
   install()
-  eventually[name] = { fn = condition, within = within, deadline = now() + within }
   core.awaits(within)
-  core.wake(within)
+  local deadline = core.wake(within)
+  table.insert(eventually, { name = name, fn = condition, within = within, deadline = deadline })
 end
 
 --- Reports a violation. Call it at a point that the program must never reach.
@@ -178,18 +187,11 @@ function M.expose(fn)
   expose = fn
 end
 
-local function judge(shown)
-  local nodes = {}
-  for i, one in ipairs(shown) do
-    nodes[i] = { position = one[1], state = one[2] and benc.decode(one[2]) or nil }
-  end
-  for name, condition in pairs(globals) do
-    local held, reason = holds(condition, nodes)
-    if not held then
-      globals[name] = nil
-      violate(name, reason, nil, true)
-    end
-  end
+-- `is_past`: another instance has judged these states, and the condition only gets to know them.
+local function judge(name, condition, nodes, is_past)
+  if over[name] then return end
+  local held, reason = holds(condition, nodes)
+  if not held and not is_past then violate(name, reason, nil, true) end
 end
 
 --- Checks a condition over all live instances at the same instant: whenever a state that an
@@ -197,6 +199,10 @@ end
 --- `check.expose` runs each time that its instance has run, so it should be short. Only a
 --- simulation checks the condition, because real machines have no common instant. Other engines
 --- ignore it.
+---
+--- If several instances declare a condition, and the variables that it uses are equal in all of
+--- them, only one evaluates it. A condition may remember what it has seen: when that instance ends,
+--- the next one first gets the earlier states. The program itself must not depend on such variables.
 ---
 --- ```lua
 --- check.expose(function() return { leader = false } end)
@@ -218,8 +224,7 @@ function M.global(name, condition)
   named(name, condition, "global")
   if not core.simulated() then return false end
   install()
-  if not next(globals) then core.look(judge) end
-  globals[name] = condition
+  core.look(judge, name, condition)
   return true
 end
 

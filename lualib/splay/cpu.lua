@@ -16,7 +16,8 @@ local M = {}
 --- Keeps the instance's processor busy for a time, and waits until that work is done. The processor
 --- does the work of all threads in the order of their calls. Timers and messages wait until the
 --- present piece ends; threads that were ready at the call still run. The time counts as CPU time
---- of the instance, and the fault `slow` multiplies it.
+--- of the instance. The faults `slow` and `pause` act on unfinished work while they last, and the
+--- work of a killed thread is dropped.
 ---
 --- On real sockets the instance waits in the same way, and other instances run meanwhile. Other
 --- threads can change the program's state during the call, as during `events.sleep`.

@@ -28,7 +28,7 @@ function G.require(name)
     while type(loader) ~= "function" do
       i = i + 1
       local searcher = core.package().loaders[i]
-      if not searcher then error("module '" .. name .. "' not found:" .. tried, 2) end
+      if not searcher then error("module '" .. name .. core.not_found(name) .. tried, 2) end
       loader = searcher(name)
       if type(loader) == "string" then tried = tried .. loader end
     end

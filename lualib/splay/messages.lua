@@ -145,7 +145,7 @@ end
 
 -- The instances of a simulation have one module. Only its field `on` differs between them.
 setmetatable(M, { __index = function(_, name) return name == "on" and core.handlers() or nil end })
-return base.common("splay.messages", function()
+local common = base.common("splay.messages", function()
   return setmetatable({}, {
     __index = M,
     __newindex = function(_, name)
@@ -153,3 +153,4 @@ return base.common("splay.messages", function()
     end,
   })
 end)
+return setmetatable({}, getmetatable(common))

@@ -11,6 +11,40 @@ local MAX_LENGTH_DIGITS = 20
 -- Time for the receiver to end a closed link. If its machine is gone, TCP would never tell.
 local CLOSE_SECONDS = 60
 local BACKLOG = 4096
+-- The first pause before another attempt to reach a peer that has not started. It doubles.
+local RETRY_SECONDS, MAX_RETRY_SECONDS = 0.005, 0.25
+-- The part of a grace time in which links may write. `broken` gets the rest.
+local WRITING_FRACTION = 0.9
+
+-- The links with messages that the kernel does not have yet, and the functions that stop listening.
+local unsent, listeners, is_ending = {}, {}, false
+
+local function settle(link)
+  unsent[link] = nil
+  if is_ending then events.fire(unsent) end
+end
+
+local function abort(link, reason)
+  link.reason = reason
+  if link.connection then link.connection:close() end
+  events.fire(link)
+end
+
+local function await_links(seconds)
+  local deadline = misc.time() + seconds
+  while next(unsent) and events.wait(unsent, math.max(deadline - misc.time(), 0)) do end
+end
+
+-- Runs after the program has ended in order. Each link writes its messages, or breaks.
+local function finish(seconds)
+  seconds, is_ending = seconds or CLOSE_SECONDS, true
+  for stop in pairs(listeners) do stop() end
+  await_links(WRITING_FRACTION * seconds)
+  for link in pairs(unsent) do abort(link, "timeout") end
+  await_links((1 - WRITING_FRACTION) * seconds)
+end
+
+core.linger(function() return next(unsent) and finish end)
 
 -- Returns the next message of a connection, or nil at its end.
 local function receive_frame(connection)
@@ -66,11 +100,13 @@ local function listen()
       end
     end
   end)
-  return function()
-    server:close()
-    server = nil
+  local function stop()
+    if server then server:close() end
+    server, listeners[stop] = nil, nil
     for _, connection in pairs(open) do connection:close() end
   end
+  listeners[stop] = true
+  return stop
 end
 
 -- Writes the queue of a link until that is closed. Returns the reason if the link breaks.
@@ -82,6 +118,7 @@ local function write(link, connection)
       link.bytes = link.bytes - #frame
       local ok, reason = connection:send(frame)
       if not ok then return link.reason or reason end
+      if link.first > link.last then settle(link) end
     elseif link.closing then
       connection:shutdown "send"
       link.is_written = true
@@ -97,24 +134,36 @@ local function write(link, connection)
   return link.reason
 end
 
+-- Opens the connection of a link. A peer that refuses it may be about to start.
+local function connect(link)
+  local pause = RETRY_SECONDS
+  while not link.reason do
+    local connection, reason = socket.tcp()
+    if not connection then return nil, reason end
+    link.connection = connection
+    local may_start, ok = link.is_first and core.peers_may_start(), nil
+    ok, reason = connection:connect(link.node.ip, link.node.port)
+    if ok then return connection end
+    connection:close()
+    if not may_start or reason ~= "connection refused" then return nil, reason end
+    events.sleep(pause)
+    pause = math.min(2 * pause, MAX_RETRY_SECONDS)
+  end
+end
+
 -- Connects a link and writes its messages. Returns the reason why it has ended.
 local function run(link)
-  local connection, reason = socket.tcp()
-  if not connection then return reason end
-  link.connection = connection
-  local ok
-  ok, reason = connection:connect(link.node.ip, link.node.port)
-  if ok then
-    connection:setoption("tcp-nodelay", true)
-    ok, reason = connection:send(core.frame(nil, "_link", core.me()))
-  end
+  local connection, refusal = connect(link)
+  if not connection then return link.reason or refusal end
+  connection:setoption("tcp-nodelay", true)
+  local ok, reason = connection:send(core.frame(nil, "_link", core.me()))
   if ok then
     -- The receiver sends nothing, so this read ends with the connection.
-    events.thread(function()
+    core.linger(events.thread(function()
       local _, ended = connection:receive(1)
       link.reason = link.reason or ended or "closed"
       events.fire(link)
-    end)
+    end))
     reason = write(link, connection)
   end
   connection:close()
@@ -131,6 +180,7 @@ return function()
   if not stop_listening then return nil, reason end
   -- By node: its link, which is the successor of a closed one until that has ended.
   local outgoing = {}
+  local tried = {} -- the nodes that have had a link during the start of the job
 
   --- Reliable links deliver each message once, and in the order of sending between two nodes. A
   --- link that cannot do so breaks. The next message opens a new one.
@@ -154,15 +204,16 @@ return function()
   local Links = { on = core.handlers() }
 
   local function start(link)
-    events.thread(function()
+    core.linger(events.thread(function()
       local why = run(link)
+      settle(link)
       for index = link.first, link.last do core.count_frame(link.node, link.queue[index], true) end
       if outgoing[link.node] == link then outgoing[link.node] = nil end
       if link.successor then start(link.successor) end
       if link.is_written and why == "closed" then return end
       if Links.broken then return Links.broken(link.node, why) end
       core.warn("the link to " .. link.node .. " broke: " .. why .. "; set `broken` to handle that")
-    end)
+    end))
   end
 
   local function enqueue(node, frame)
@@ -171,15 +222,14 @@ return function()
       local earlier = link
       link = { node = node, queue = {}, first = 1, last = 0, bytes = 0 }
       outgoing[node] = link
+      if core.peers_may_start() then link.is_first, tried[node] = not tried[node], true end
       if earlier then earlier.successor = link else start(link) end
     end
     link.last, link.bytes = link.last + 1, link.bytes + #frame
     link.queue[link.last] = frame
     core.count_frame(node, frame)
-    if link.bytes > MAX_QUEUED_BYTES then
-      link.reason = "the receiver is too slow"
-      if link.connection then link.connection:close() end
-    end
+    unsent[link] = true
+    if link.bytes > MAX_QUEUED_BYTES then abort(link, "the receiver is too slow") end
     events.fire(link)
   end
 

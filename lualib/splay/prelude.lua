@@ -20,7 +20,7 @@ local function again(co, ...)
 end
 
 -- A native call that waits yields REQUEST to the scheduler. Pass it on to the resumer of this
--- coroutine, and return the scheduler's answer.
+-- coroutine, and return the scheduler's answer. Meanwhile `...` keeps the call's arguments alive.
 local function carry(co, ok, first, ...)
   count.depth = count.depth - 1
   if first == REQUEST and ok then
@@ -93,6 +93,13 @@ if core.mode ~= "interpreter" then
   end
 
   io.stdout, io.stderr = captured(1, io.stdout), captured(2, io.stderr)
+
+  local file_type = io.type
+
+  function io.type(value)
+    local is_captured = value == current().stdout or value == current().stderr
+    return file_type(is_captured and type(value) == "table" and process or value)
+  end
 
   function io.write(...)
     local file = output()

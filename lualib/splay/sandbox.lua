@@ -98,7 +98,11 @@ G.io, G.os, G.debug = io, os, { traceback = traceback }
 -- Modules ------------------------------------------------------------------------------------
 
 local loaded, preload = {}, {}
-G.package = { loaded = loaded, preload = preload, seeall = real_package.seeall }
+-- Libraries read and extend the path. `require` does not use it.
+G.package = {
+  loaded = loaded, preload = preload, seeall = real_package.seeall,
+  config = real_package.config, path = "",
+}
 for _, name in pairs { "_G", "string", "table", "math", "coroutine", "bit", "io", "os", "debug",
   "package" } do
   loaded[name] = G[name]
@@ -124,7 +128,7 @@ end
 
 
 --- As Lua's, for the libraries of SPLAY, `package.preload`, the modules of the program and
---- the native libraries of the job.
+--- the native libraries of the job. Within `pcall`, any other module is an error.
 ---
 --- `require "ffi"  --> nil, "not permitted"`
 ---@param name string
@@ -151,7 +155,7 @@ function G.require(name)
     if not loader and not reason then loader, reason = core.native(name) end
     if reason then error("error loading module '" .. name .. "':\n\t" .. reason, 2) end
     if not loader then
-      local meant = core.meant(name)
+      local meant = core.refuse(name)
       write(1, "[splay.sandbox] W: Require of " .. name .. " refused"
         .. (meant and "; did you mean " .. meant .. "?" or "") .. "\n")
       return nil, "not permitted"

@@ -13,9 +13,12 @@
 --- node's position, so anybody can compute them.
 ---
 --- On real sockets a signature is an Ed25519 signature of the value's encoding in `splay.messages`.
---- A simulation uses a keyed hash of the same size, 64 bytes, and charges the time of Ed25519 with
---- `cpu.spend`. Both functions then wait, and other threads run meanwhile. In either case a node
---- has no function that signs for another.
+--- A simulation uses a keyed hash of the same size, 64 bytes, and charges the time of Ed25519. In
+--- either case a node has no function that signs for another.
+---
+--- Neither function lets other threads run, so a handler that tests, verifies and sets is atomic.
+--- The cost advances the clock of the instance. Messages, lines and samples that follow it leave
+--- when the processor has done the work, and a crash before that loses them.
 ---
 --- Since: 0.3
 local core, cpu = require "splay.signatures_core", require "splay.cpu"
@@ -24,8 +27,9 @@ local M = {}
 
 local costs = { sign = 20e-6, verify = 55e-6 }
 
+-- The thread waits only where a simulation repeats an earlier release.
 local function charge(operation)
-  if core.is_simulated() then cpu.spend(costs[operation]) end
+  if not core.charge(costs[operation]) then cpu.spend(costs[operation]) end
 end
 
 --- Signs a value with the key of this node. Tables with equal contents have equal signatures.
@@ -66,7 +70,7 @@ function M.verify(node, value, signature, ...)
 end
 
 --- Sets the seconds that this instance is charged in a simulation. The defaults are 20 µs for
---- `sign` and 55 µs for `verify`. With a cost of 0 the function does not wait.
+--- `sign` and 55 µs for `verify`.
 ---
 --- `signatures.set_costs { sign = 0.0005, verify = 0.001 }`
 ---

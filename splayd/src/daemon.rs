@@ -172,6 +172,7 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
         HostChannels { messages, hosted: hosted_sender, jobd_events: jobd_sender, collected, controller };
     let mut host = JobHost::new(Arc::new(config), shared.clone(), channels)
         .map_err(|error| DaemonError::Io("jobs", error))?;
+    host.recover().await.map_err(|error| DaemonError::Io("jobs", error))?;
     let mut enrolling = session_config.token.as_ref().map(|_| session_config.address.clone());
     let task =
         SessionTask { config: session_config, shared: shared.clone(), hosted, messages: outgoing, events };

@@ -5,6 +5,7 @@ mod counters;
 mod deploy;
 mod job;
 mod ledger;
+mod recovery;
 mod results;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,14 +75,13 @@ pub struct JobHost {
 }
 
 impl JobHost {
-    /// Starts without jobs. Reports the jobs of an earlier splayd process as lost and deletes their
-    /// folders.
+    /// Starts without jobs. [`JobHost::recover`] handles those of an earlier process.
     pub fn new(config: Arc<Config>, shared: Arc<SharedState>, channels: HostChannels) -> io::Result<JobHost> {
         let folder = config.data_directory.join("jobs");
         std::fs::DirBuilder::new().recursive(true).mode(0o711).create(&folder)?;
         let files = FileCache::open(&config.data_directory.join("cache"), config.cache_bytes)?;
         let ports = PortAllocator::new(config.ports.0, config.ports.1);
-        let host = JobHost {
+        Ok(JobHost {
             config,
             shared,
             channels,
@@ -97,21 +97,7 @@ impl JobHost {
             next_sync: Instant::now(),
             groups: ControlGroups::open(),
             ending: false,
-        };
-        host.report_lost_jobs()?;
-        Ok(host)
-    }
-
-    fn report_lost_jobs(&self) -> io::Result<()> {
-        for entry in std::fs::read_dir(&self.folder)?.flatten() {
-            let job = entry.file_name().to_string_lossy().into_owned();
-            let reported = self.shared.spool().first_own_number();
-            for event in ledger::lost_events(&entry.path(), &job, reported)? {
-                self.report(local_us(), event);
-            }
-            std::fs::remove_dir_all(entry.path())?;
-        }
-        Ok(())
+        })
     }
 
     /// Reports an event that happened at this local time.

@@ -147,8 +147,10 @@ pub struct StopInstance {
     /// Step of the churn schedule.
     pub step: u64,
     pub at_us: u64,
-    /// Time for the `job.on_stop` hook; 0: the instance crashes.
+    /// Time for the `job.on_stop` hook; 0: the instance crashes, unless the step ends the job.
     pub grace_ms: u64,
+    #[serde(default)]
+    pub ends_job: u8,
 }
 
 /// Stop of all instances.

@@ -121,6 +121,7 @@ async fn running_instances_get_live_nodes_and_one_moves_here() {
         at_us: fake::now_us(),
         position: 2,
         action: Action::Start,
+        ends_job: 0,
         live: vec![1, 2, 3],
     };
     session.send(ToSplayd::Agenda(Agenda { job: "j1".into(), steps: vec![step] })).await;
@@ -179,7 +180,14 @@ async fn a_leave_is_reported_with_its_start_time_despite_a_restart() {
     controller.event(&mut session, started_position).await;
     controller.event(&mut session, started_position).await;
     let at_us = fake::now_us() + 100_000;
-    let step = |number, at_us, position, action| AgendaStep { number, at_us, position, action, live: vec![] };
+    let step = |number, at_us, position, action| AgendaStep {
+        number,
+        at_us,
+        position,
+        action,
+        ends_job: 0,
+        live: vec![],
+    };
     let steps = vec![
         step(1, at_us, 1, Action::Leave),
         step(2, at_us, 2, Action::Leave),
@@ -228,6 +236,7 @@ async fn an_instance_that_has_ended_by_itself_starts_again_after_its_stop() {
         at_us: now_us + number * 300_000,
         position: 1,
         action,
+        ends_job: 0,
         live: vec![],
     };
     let steps = vec![step(1, Action::Stop), step(2, Action::Start)];
@@ -251,7 +260,7 @@ async fn a_job_outlives_many_steps_while_its_jobd_does_not_read() {
     let jobd = splayd.jobd_pids()[0];
 
     fake::signal(jobd, libc::SIGSTOP);
-    let step = |number, action| AgendaStep { number, at_us, position: 1, action, live: vec![] };
+    let step = |number, action| AgendaStep { number, at_us, position: 1, action, ends_job: 0, live: vec![] };
     let mut steps: Vec<_> = (1..=STOPS).map(|number| step(number, Action::Stop)).collect();
     steps.push(step(STOPS + 1, Action::Start));
     for steps in steps.chunks(1000) {
@@ -309,8 +318,14 @@ async fn a_moved_instance_keeps_its_place_in_the_topology() {
     session.send(ToSplayd::Start(start)).await;
     wait_for_line(&mut controller, &mut session, 1, &format!("port {} far true", ports[1])).await;
     // The instance moves to the third seat, as if its splayd had been lost.
-    let step =
-        |number, action| AgendaStep { number, at_us: fake::now_us(), position: 2, action, live: vec![1, 2] };
+    let step = |number, action| AgendaStep {
+        number,
+        at_us: fake::now_us(),
+        position: 2,
+        action,
+        ends_job: 0,
+        live: vec![1, 2],
+    };
     let agenda = |step| ToSplayd::Agenda(Agenda { job: "j1".into(), steps: vec![step] });
     session.send(agenda(step(1, Action::Stop))).await;
     controller.event(&mut session, |event| matches!(event, Event::Ended(_)).then_some(())).await;

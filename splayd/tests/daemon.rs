@@ -333,6 +333,7 @@ async fn churn_starts_and_ends_single_instances() {
         at_us: soon + 200_000 * number,
         position,
         action,
+        ends_job: 0,
         live: live.to_vec(),
     };
     let steps = vec![

@@ -71,7 +71,11 @@ async fn a_library_that_job_and_splayd_allow_is_loaded() {
     let bytes = library(folder.path());
     let lines = run(32_500, &bytes, &sha256(&bytes), true).await.unwrap();
     assert_eq!(lines[0], "twice 21 is 42\ttrue");
-    assert_eq!(lines.last().unwrap(), "true\tnil\tnot permitted", "{lines:#?}");
+    assert_eq!(
+        lines.last().unwrap(),
+        "false\tmodule 'other' not found: not permitted in the sandbox",
+        "{lines:#?}"
+    );
 }
 
 #[tokio::test]
@@ -82,7 +86,7 @@ async fn a_library_that_splayd_does_not_allow_is_refused() {
     assert_eq!(refused, "native library `tiny.math.so` is not allowed here");
     // Without `native`, the file is not a library.
     let lines = run(32_520, &bytes, &sha256(&bytes), false).await.unwrap();
-    assert!(lines.contains(&"not permitted".to_owned()), "{lines:#?}");
+    assert!(lines[0].contains("'tiny.math' not found: not permitted"), "{lines:#?}");
 }
 
 #[tokio::test]

@@ -61,7 +61,8 @@ pub(super) fn agenda_step(
     };
     let live = if event.action == NodeAction::Start { live_positions(job, replay) } else { Vec::new() };
     let number = (index as u64 + 1) << EXTRA_STEP_BITS;
-    AgendaStep { number, at_us: step_time(start, event.at), position: event.node, action, live }
+    let ends_job = replay.schedule().ends_run(event).into();
+    AgendaStep { number, at_us: step_time(start, event.at), position: event.node, action, ends_job, live }
 }
 
 /// Returns the live positions for an instance that starts.

@@ -20,6 +20,7 @@ impl ExtraStep {
                 ..agenda_step(job, replay, start, index, &replay.schedule().events()[index])
             },
             None => AgendaStep {
+                ends_job: 0,
                 number,
                 at_us,
                 position,

@@ -29,12 +29,17 @@ pub enum ReplacedResult {
 
 impl State {
     /// Stores a part of a result file, or leaves out the file. The store ignores the later parts of such a file.
-    pub(super) fn add_result(&mut self, now: Micros, splayd: &str, id: &str, part: ResultPart) {
+    pub(super) fn add_result(&mut self, now: Micros, splayd: &str, id: &str, mut part: ResultPart) {
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         if job.progress.removed_us.is_some() {
             return self.warn_late_data(id);
         }
-        if job.seat_mut(splayd, part.position).is_none() {
+        let may_have_moved = job.spec.submission.churn.is_some()
+            && (1..=job.seat_index.len()).contains(&(part.position as usize));
+        if part.survived == 1 && may_have_moved {
+            // Another instance has the position by now, and writes files of the same names.
+            part.path = format!("lost/{splayd}/{}", part.path);
+        } else if job.seat_mut(splayd, part.position).is_none() {
             return;
         }
         if part.offset == 0 {

@@ -29,6 +29,7 @@ pub(super) fn record(id: &str, seats: u32) -> SplaydRecord {
         info: SplaydInfo {
             name: format!("name-{id}"),
             max_instances: seats,
+            seeding: 2,
             maxima: Limits::default(),
             ports: (22000, 32000),
             ..SplaydInfo::default()
@@ -52,8 +53,9 @@ pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
         id: id.to_owned(),
         owner,
         submission,
+        // With these numbers, a reserve seat answers before the last chosen one.
         seed: 7,
-        seeding: Seeding::V2,
+        seeding: Seeding::V1,
         app,
         files: vec![],
         native: vec![],

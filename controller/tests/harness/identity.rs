@@ -41,6 +41,7 @@ impl Identity {
                 architecture: "x86_64".into(),
                 max_instances: seats,
                 ports: (22000, 32000),
+                seeding: 2,
                 maxima: Limits::default(),
                 ..SplaydInfo::default()
             },

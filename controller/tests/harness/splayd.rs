@@ -423,6 +423,7 @@ impl Runner {
                 position,
                 path: "out/data.csv".to_owned(),
                 offset: index as u64 * 1000,
+                survived: 0,
                 total_bytes: data.len() as u64,
                 data: ByteBuf::from(piece),
             };

@@ -432,8 +432,8 @@ fn a_first_look_and_what_it_leaves() {
     let look = ["run", "calls.toml", "--seeds", "1-2", "--only", "instances=3", "--only", "latency=fixed"];
     let first = experiment(&workspace, &look).ended(0);
     assert_eq!((runs(&workspace, "runs").len(), first.out.lines().count()), (2, 2), "{first:#?}");
-    let strange = experiment(&workspace, &["run", "calls.toml", "--only", "instances=4"]).ended(2);
-    assert!(strange.err.contains("--only: instances is never 4, but 3, 6"), "{strange:#?}");
+    let strange = experiment(&workspace, &["run", "calls.toml", "--only", "instances=few"]).ended(2);
+    assert!(strange.err.contains("--only: instances is never few, but 3, 6"), "{strange:#?}");
     experiment(&workspace, &["run", "calls.toml"]).ended(0);
     workspace.write("calls.toml", &EXPERIMENT.replace("[3, 6]", "3"));
     let dry = experiment(&workspace, &["clean", "calls.toml", "--dry-run"]).ended(0);

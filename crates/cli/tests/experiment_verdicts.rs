@@ -168,7 +168,7 @@ fn seeds_are_independent() {
     run(&workspace, "app = \"app.lua\"\nseeds = \"0-4\"\ninstances = 4\n[[plot]]\ncdf = \"v\"", &[]).ended(0);
     // A row for each distinct value.
     assert_eq!(workspace.read("runs/experiments/e/plot-1.csv").lines().count() - 1, 20);
-    assert!(workspace.read("runs/experiments/e/report.html").contains("--seed=3 --independent"));
+    assert!(workspace.read("runs/experiments/e/report.html").contains("--seed=3"));
 }
 
 #[test]

@@ -143,13 +143,13 @@ fn crashes_and_stops_of_churn_cut_a_record() {
 #[test]
 fn a_stop_of_churn_cuts_a_record_on_a_testbed() {
     let workspace = Workspace::with(&RECORDS.replace("\"log\"", "\"results/log\""));
-    workspace.write("day.trace", "0 2\n0 2g\n");
+    workspace.write("day.trace", "0 2\n0 2g\n0 3\n");
     let script = "\
         id=$(splay submit app.lua --churn day.trace --grace-time 0s --detach)\n\
         splay logs $id -f\n\
         splay results $id -o found\n";
     inside(&workspace, 1, script).ended(0);
-    assert_eq!([1, 2].map(|node| workspace.read(&format!("found/{node}/log")).len()), [4096, 5000]);
+    assert_eq!([1, 2, 3].map(|node| workspace.read(&format!("found/{node}/log")).len()), [4096, 5000, 5000]);
 }
 
 /// Runs `look` in each look at its state, but not at its end. It then prints what it finds in its files and in its pipe.

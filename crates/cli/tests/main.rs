@@ -1,13 +1,16 @@
 //! One program for all integration tests: a program for each file would take minutes to link.
 
 mod attach;
+mod busy;
 mod c_module;
 mod check;
+mod checks;
 mod churn;
 mod costs;
 mod departures;
 mod doc;
 mod documents;
+mod endings;
 mod etcd;
 mod experiment;
 mod experiment_files;
@@ -39,6 +42,7 @@ mod repl;
 mod run;
 mod run_messages;
 mod sandbox;
+mod seeds;
 mod sharing;
 mod sim;
 mod steps;

@@ -78,13 +78,13 @@ fn a_testbed_sums_the_messages_of_a_job() {
 }
 
 #[test]
-fn messages_that_wait_for_a_link_count_as_sent() {
+fn messages_that_a_link_cannot_write_at_the_end_count_as_dropped() {
     let workspace = Workspace::with(RING);
     workspace.write("faults", "at 0s partition {1}\n");
     simulate(&workspace, &["-n", "3", "--faults", "faults"]).ended(0);
     assert_eq!(
         workspace.summary()["messages"]["note"],
-        json!({ "sent": 3, "received": 1, "bytes": 18, "dropped": 0 })
+        json!({ "sent": 1, "received": 1, "bytes": 6, "dropped": 2 })
     );
 }
 
@@ -271,8 +271,9 @@ fn recordings_of_2000_nodes_stay_as_they_are() {
     for (line, expected) in recordings {
         let (name, options) = line.split_once(' ').unwrap_or((line, ""));
         let program = format!("{}/../../scripts/bench/lua/gossip/{name}.lua", env!("CARGO_MANIFEST_DIR"));
-        let words =
-            "-n 2000 --list-type random --list-size 20 --for 3s".split(' ').chain(options.split_whitespace());
+        let words = "-n 2000 --list-type random --list-size 20 --for 3s --seeding 1"
+            .split(' ')
+            .chain(options.split_whitespace());
         let outcome =
             Outcome::of(workspace.splay(&["sim", &program].into_iter().chain(words).collect::<Vec<_>>()));
         assert!(outcome.err.contains(&format!("recording {expected}")), "{line}: {}", outcome.err);

@@ -27,7 +27,7 @@ fn connections_keep_their_times() {
 fn a_changed_run_names_its_release() {
     for more in [&[][..], &["--until", "1s"], &["--page=page.html"]] {
         let outcome = replay("changed", more).ended(9);
-        assert!(outcome.err.contains("release 0.2.0 made this recording; release"), "{outcome:?}");
+        assert!(outcome.err.contains("release 0.2.0 made this recording; later"), "{outcome:?}");
     }
     assert!(replay("changed", &["--list"]).ended(0).out.contains("300000"));
 }
@@ -50,4 +50,32 @@ fn an_archived_run_that_differs_names_its_release() {
     let outcome = Outcome::of(workspace.splay(&["experiment", "verify", "."])).ended(1);
     assert!(outcome.err.contains("release 0.2.0 made 2 of the runs above"), "{outcome:?}");
     assert!(outcome.err.ends_with("2 of 2 runs repeated: the corrected model changes 2\n"), "{outcome:?}");
+}
+
+#[test]
+fn figures_take_the_levels_of_the_release() {
+    for (figure, only) in [
+        ("pastry/hops", "instances=16"),
+        ("tman/convergence", "instances=64"),
+        ("kademlia/steps", "instances=64"),
+        ("cyclon/overlay", "instances=250"),
+        ("chord/lost-keys", "faults=30"),
+        ("pastry/failures", "state=failed"),
+    ] {
+        let words = ["experiment", "run", figure, "--quick", "--seeds=1", "--only", only];
+        Outcome::of(Workspace::new().splay(&words)).ended(0);
+    }
+}
+
+#[test]
+fn a_third_column_of_flags_is_the_state() {
+    let workspace = Workspace::new();
+    let convert = |state: &str| {
+        workspace.write("t.csv", &format!("host,time,{state}\na,0,1\nb,10,1\na,60,0\nb,90,0\na,120,1\n"));
+        Outcome::of(workspace.splay(&["churn", "convert", "t.csv"])).ended(0).out
+    };
+    let periods = |state| convert(state).lines().filter(|line| !line.starts_with('#')).collect::<String>();
+    for state in ["pingable", "member", "power"] {
+        assert_eq!(periods(state), periods("up"), "{state}");
+    }
 }

@@ -26,3 +26,14 @@ fn a_sandboxed_program_has_neither_arguments_nor_the_machine() {
     }
     assert!(!workspace.path().join("outside").exists());
 }
+
+#[test]
+fn libraries_can_look_for_optional_modules() {
+    let workspace = Workspace::with(
+        "local has_module = pcall(require, 'compat53.module')\n\
+         print(has_module, package.config:sub(1, 1), io.type(io.stdout))",
+    );
+    for words in [&[][..], &["--sandbox"]] {
+        assert_eq!(workspace.run(1, words).ended(0).lines(), ["false\t/\tfile"]);
+    }
+}

@@ -11,6 +11,7 @@ mod host;
 mod kinds;
 mod lower;
 mod names;
+mod operators;
 mod runtime;
 mod surroundings;
 mod tree;
@@ -91,6 +92,7 @@ codes! {
     WaitOutside "wait-outside" Warning "`events.sleep` and the like in the main chunk, outside of all threads";
     UnknownRemote "unknown-remote" Warning "a remote call of a function that no file defines";
     UnknownKind "unknown-kind" Warning "a message of a kind that no file has a handler for";
+    BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,6 +117,7 @@ struct Parsed {
     /// `None`: the runtime accepts the source, but the parser does not.
     tree: Option<(Chunk, Names)>,
     facts: Facts,
+    bit_operators: Vec<Finding>,
 }
 
 impl Source {
@@ -132,6 +135,7 @@ impl Source {
             Err(ProgramError::Syntax { message }) => Err(syntax(&message, &text)),
             Err(other) => Err(syntax(&other.to_string(), &text)),
             Ok(_) => {
+                let (plain, bit_operators) = operators::replace(&plain);
                 let tree = lower::read(&plain).map(|chunk| {
                     let names = Names::of(&chunk);
                     (chunk, names)
@@ -143,7 +147,7 @@ impl Source {
                     facts.dynamic = true;
                     facts.members.clear();
                 }
-                Ok(Parsed { tree, facts })
+                Ok(Parsed { tree, facts, bit_operators })
             }
         };
         Source { text, parsed }
@@ -182,7 +186,7 @@ impl Source {
         };
         let Some((chunk, names)) = &parsed.tree else { return Vec::new() };
         let view = View { chunk, names, facts: &parsed.facts, program, runtime };
-        let mut findings = Vec::new();
+        let mut findings = parsed.bit_operators.clone();
         for check in [globals::check, holes::check, blocking::check, waits::check, calls::check, kinds::check]
         {
             check(&view, &mut findings);

@@ -391,7 +391,10 @@ mod tests {
 
     #[test]
     fn random_lists_are_golden() {
-        let of = |position| ports(&lists(10, ListType::Random, Some(4), 42).job(position));
+        assert_eq!(ports(&lists(10, ListType::Random, Some(4), 42).job(1)), [20007, 20005, 20009, 20004]);
+        let (nodes, seed) = (loopback_nodes(10, 20000).unwrap(), crate::seed::Seeding::V1.seed(42));
+        let first = NodeLists::new("test", nodes, ListType::Random, Some(4), seed).unwrap();
+        let of = |position| ports(&first.job(position));
         assert_eq!(of(1), GOLDEN[0]);
         assert_eq!(of(10), GOLDEN[1]);
     }

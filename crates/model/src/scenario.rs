@@ -95,6 +95,8 @@ pub enum Order {
     Resume(u32),
     /// Stop an instance at once, if it is live.
     Stop(u32),
+    /// Stop an instance as the end of a run does: the buffers of its files are written.
+    End(u32),
     /// Let an instance leave: call its `job.on_stop`, and stop it after this time at the latest.
     Leave(u32, Duration),
     /// Start an instance. If one is live at its position, stop that first.
@@ -219,6 +221,9 @@ impl Scenario {
     /// Returns the order for an event of churn.
     pub fn apply_churn(&self, event: ChurnEvent) -> Order {
         match event.action {
+            _ if self.churn.as_ref().is_some_and(|churn| churn.schedule().ends_run(&event)) => {
+                Order::End(event.node)
+            }
             NodeAction::Stop => Order::Stop(event.node),
             NodeAction::Leave => Order::Leave(event.node, self.grace),
             NodeAction::Start => self.start(event.node, true),

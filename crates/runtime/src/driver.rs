@@ -279,6 +279,13 @@ pub trait Driver {
     /// On a real network, a socket in mode [`WatchMode::Readable`] is reported only once meanwhile.
     fn pause(&mut self, _owner: Owner, _until: Duration) {}
 
+    /// Accepts the owner's further calls, but sends their packets only at the matching [`Driver::release_packets`]. Only
+    /// drivers with virtual time need it.
+    fn hold_packets(&mut self, _owner: Owner) {}
+
+    /// Sends the packets between the oldest [`Driver::hold_packets`] and the next one.
+    fn release_packets(&mut self, _owner: Owner) {}
+
     /// The driver itself, if its host may inspect it.
     fn inspect(&self) -> Option<&dyn std::any::Any> {
         None

@@ -215,6 +215,8 @@ pub enum CheckReport {
     Reached { name: String },
     /// A condition has to become true within this time.
     Awaited { within: Duration },
+    /// A condition has missed its deadline, which a fault excuses.
+    Excused { within: Duration },
     /// An instance has called `proof.judge`, whose verdict counts after this time.
     VerdictAwaited { after: Duration },
     /// The judge has given the verdict. A wrong one is a violation, too.
@@ -387,6 +389,8 @@ pub enum Report {
         /// Any bytes.
         line: Vec<u8>,
     },
+    /// The program probably does not do what its author means. Unlike a line of output, this is no part of a recording.
+    Warning { instance: InstanceNumber, at: Duration, text: String },
     /// A limit of the sandbox has refused something, for the first time in this instance's life.
     Limit {
         instance: InstanceNumber,
@@ -447,6 +451,7 @@ impl Report {
             Report::Started { instance, .. }
             | Report::Output { instance, .. }
             | Report::Limit { instance, .. }
+            | Report::Warning { instance, .. }
             | Report::ThreadDied { instance, .. }
             | Report::Check { instance, .. }
             | Report::Viewed { instance, .. }

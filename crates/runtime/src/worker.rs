@@ -4,11 +4,13 @@
 mod execution;
 mod global_checks;
 mod instances;
+mod judges;
 mod lookahead;
 mod orders;
 mod processor;
 mod prompt;
 mod queues;
+mod rounds;
 mod spawn;
 mod watcher;
 
@@ -33,18 +35,13 @@ use global_checks::ExposedStates;
 use lookahead::Lookahead;
 pub use orders::{ScenarioEngine, apply};
 use processor::UnchargedRuns;
+use rounds::Rounds;
 pub use spawn::{NewWorker, SpawnedWorker, spawn};
 use watcher::Watch;
 pub use watcher::{LookPlan, StateWatcher};
 
-/// Runs of instances between two polls of the driver, while instances are busy.
-const MAX_RUNS_PER_POLL: usize = 32;
-
 /// Longest time that samples of `splay.measure` wait for others, to be reported together.
 const SAMPLE_DELAY: Duration = Duration::from_millis(100);
-
-/// Virtual time that passes when an instance yields and goes on. Otherwise a loop that waits for the clock would not end.
-const YIELD_TIME: Duration = Duration::from_micros(1);
 
 const NO_DEADLINE: u64 = u64::MAX;
 
@@ -84,12 +81,12 @@ struct InstanceSlot {
 struct Throttle {
     /// The processor is busy until this time, see [`Worker::set_resume_cost`].
     busy_until: Duration,
-    /// End of the present work of `cpu.spend`; zero: there is none.
+    /// End of the present piece of work; zero: there is none.
     works_until: Duration,
     /// CPU share, if it is limited.
     share: Option<CpuShare>,
     /// Wakes that arrived during a pause.
-    deferred_wakes: Vec<Wake>,
+    deferred_wakes: VecDeque<Wake>,
     /// The instance had something to run while it was suspended.
     missed_run: bool,
 }
@@ -107,6 +104,10 @@ impl InstanceSlot {
         Some(share.as_ref().map_or(*works_until, |share| share.paused_until().max(*works_until)))
     }
 
+    fn is_interrupted(&self) -> bool {
+        self.instance.as_ref().is_some_and(|instance| instance.context().is_interrupted())
+    }
+
     fn throttle(&mut self) -> &mut Throttle {
         self.throttle.get_or_insert_default()
     }
@@ -122,6 +123,7 @@ pub struct Worker {
     slots: Vec<InstanceSlot>,
     by_number: FxHashMap<InstanceNumber, u32>,
     runnable: VecDeque<u32>,
+    rounds: Rounds,
     deadlines: Calendar<u32>,
     wakes: Vec<Wake>,
     live: usize,
@@ -174,6 +176,7 @@ impl Worker {
             slots: Vec::new(),
             by_number: FxHashMap::default(),
             runnable: VecDeque::new(),
+            rounds: Rounds::default(),
             deadlines: Calendar::default(),
             wakes: Vec::new(),
             live: 0,
@@ -183,7 +186,11 @@ impl Worker {
             exposed: ExposedStates::default(),
             watch: None,
             lookahead: Box::default(),
-            totals: Rc::new(WorkerTotals { activity: activity.clone(), ..WorkerTotals::default() }),
+            totals: Rc::new(WorkerTotals {
+                activity: activity.clone(),
+                collects_at_waits: std::env::var_os("SPLAY_COLLECT_AT_WAITS").is_some(),
+                ..WorkerTotals::default()
+            }),
             samples_due: None,
             resume_cost: None,
             activity,
@@ -364,20 +371,14 @@ impl Worker {
         if self.live == 0 {
             return self.drain(until());
         }
-        let (mut first, mut rounds) = (None, 0);
-        for _ in 0..MAX_RUNS_PER_POLL {
-            if self.halt.is_requested() {
-                return Ok(StepResult::Woken);
-            }
-            let Some(slot) = self.runnable.pop_front() else { break };
-            rounds += u32::from(first == Some(slot));
-            first.get_or_insert(slot);
-            self.run_instance(slot);
+        let yielded = self.run_batch();
+        if self.halt.is_requested() {
+            return Ok(StepResult::Woken);
         }
-        self.answer_observers();
         if self.live == 0 {
             return self.drain(until());
         }
+        let Some(yielded) = yielded else { return Ok(StepResult::Progress) };
         let wait_until = if self.runnable.is_empty() {
             self.look_ahead();
             match (self.next_deadline(), until()) {
@@ -385,12 +386,14 @@ impl Worker {
                 (next, until) => next.or(until),
             }
         } else if self.is_virtual {
-            Some(self.since + YIELD_TIME * rounds)
+            Some(self.since + yielded)
         } else {
             Some(Duration::ZERO)
         };
         self.account_cpu(None);
-        self.check_changes();
+        if !self.rounds.is_within_instant() {
+            self.check_changes();
+        }
         let wait_until = wait_until.into_iter().chain(self.report_due_samples()).min();
         let mut wakes = std::mem::take(&mut self.wakes);
         // The driver's poll also returns when it has sent its pending data.

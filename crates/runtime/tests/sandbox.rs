@@ -284,9 +284,9 @@ fn no_permitted_library_is_a_function() {
     assert!(names.len() > 40, "{names:?}");
     let program = format!(
         "for name in ('{}'):gmatch('%S+') do
-           local ok, module, why = pcall(require, name)
+           local module, why = require(name)
            local kind = type(module)
-           if not ok or kind ~= 'table' and kind ~= 'boolean' and why ~= 'not permitted' then
+           if kind ~= 'table' and kind ~= 'boolean' and why ~= 'not permitted' then
              print('WRONG', name, module)
            end
            if kind == 'table' and name:find('_core$') then print('WRONG', name) end

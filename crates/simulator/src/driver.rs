@@ -248,10 +248,17 @@ impl Driver for VirtualDriver {
             self.busy.resize(index + 1, 0);
         }
         let until = nanoseconds(until);
-        if until > self.now.max(self.busy[index]) {
-            self.busy[index] = until;
+        if std::mem::replace(&mut self.busy[index], until) != until && until > self.now {
             self.free.push(Reverse(until));
         }
+    }
+
+    fn hold_packets(&mut self, owner: Owner) {
+        self.network.hold_packets(owner);
+    }
+
+    fn release_packets(&mut self, owner: Owner) {
+        self.network.release_packets(owner);
     }
 
     fn inspect(&self) -> Option<&dyn std::any::Any> {

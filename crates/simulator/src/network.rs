@@ -16,6 +16,7 @@ mod ideal;
 pub mod inspect;
 mod local;
 mod multicast;
+mod outbox;
 mod ports;
 mod prefetch;
 mod socket;
@@ -159,6 +160,7 @@ pub struct Network {
     /// Records packets, if the run is recorded.
     recorder: Option<SharedRecorder>,
     seed: Seed,
+    outboxes: outbox::Outboxes,
     model: Option<Box<NetworkModel>>,
     tcp: TcpModel,
     connections: Connections,
@@ -234,6 +236,7 @@ impl Network {
             hosts: HostTable::new(config),
             recorder: None,
             seed,
+            outboxes: outbox::Outboxes::default(),
             model: config.model.clone().map(|model| Box::new(NetworkModel::new(seed, model))),
             tcp: config.tcp,
             connections: Connections::default(),

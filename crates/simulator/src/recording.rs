@@ -144,7 +144,12 @@ impl Recorder {
         length.number(header.len() as u64);
         file.write_all(length.bytes())?;
         file.write_all(header)?;
-        Ok(Recorder { file: Some(file), notes: Some(Box::default()), ..Recorder::new() })
+        Ok(Recorder { file: Some(file), ..Recorder::new() })
+    }
+
+    /// Adds notes to the file: the snapshots and the messages that a page shows.
+    pub fn with_notes(self) -> Recorder {
+        Recorder { notes: Some(Box::default()), ..self }
     }
 
     /// Makes a recorder that compares the run with an earlier one, except for its results.

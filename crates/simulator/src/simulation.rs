@@ -3,6 +3,7 @@
 pub mod choices;
 mod config;
 pub(crate) mod disks;
+mod excuses;
 mod scenario;
 mod variation;
 
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
+use splay_model::seed::Seeding;
 use splay_model::{ListError, NodeLists};
 use splay_runtime::driver::Owner;
 use splay_runtime::host::{
@@ -34,6 +36,7 @@ use crate::time::nanoseconds;
 use choices::Choices;
 pub use config::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig, address, nodes, position};
 use disks::InstanceDisks;
+use excuses::Excuses;
 
 /// Real time that a thread may run without yielding. A run that exceeds it cannot be repeated.
 pub const SLICE: Duration = Duration::from_secs(30);
@@ -90,6 +93,7 @@ pub struct Simulation {
     disks: Rc<RefCell<InstanceDisks>>,
     /// A check was violated since the last call of [`Simulation::steps`].
     violated: Rc<Cell<bool>>,
+    excuses: Rc<Excuses>,
     /// An instance has recorded an operation (`check.history`).
     has_history: Rc<Cell<bool>>,
     /// An instance has connected to the key store.
@@ -144,10 +148,13 @@ impl Simulation {
         let has_history = Rc::new(Cell::new(false));
         let adding = has_history.clone();
         let unchecked = faulty.clone();
-        let reported = Box::new(move |report: Report| {
+        let excuses = Rc::<Excuses>::default();
+        let excusing = config.excuses_deadlines.then(|| excuses.clone());
+        let reported = Box::new(move |mut report: Report| {
             if report.instance() == Some(ETCD_INSTANCE) || is_own_check(&report, &unchecked) {
                 return;
             }
+            excusing.iter().for_each(|excuses| excuses.apply(&mut report));
             if let Report::Check { check, .. } = &report {
                 match **check {
                     CheckReport::Violated { .. } => violating.set(true),
@@ -160,6 +167,9 @@ impl Simulation {
         });
         let worker_config = WorkerConfig { slice: config.slice };
         let mut worker = Worker::new(Box::new(driver), worker_config, reported);
+        if config.seed.seeding > Seeding::V1 {
+            worker.keep_instants_whole();
+        }
         worker.leave_out_of_checks(faulty);
         worker.set_resume_cost(config.resume_cost);
         worker.totals().judge_after.set(config.judge_after);
@@ -181,6 +191,7 @@ impl Simulation {
             scenario_reports: Vec::new(),
             disks,
             violated,
+            excuses,
             has_history,
             etcd_requested,
             reached_fault,
@@ -446,6 +457,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
         // These are no data between the instance and its world. The effects of a limit are recorded.
         Report::Counted { .. }
         | Report::Limit { .. }
+        | Report::Warning { .. }
         | Report::Viewed { .. }
         | Report::Check { .. }
         | Report::Call { .. } => {}

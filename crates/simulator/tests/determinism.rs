@@ -3,6 +3,7 @@
 
 use crate::repeat;
 
+use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 
 /// Applications of all kinds: calls by datagrams and by streams, views, files, trees, locks.
@@ -43,8 +44,8 @@ fn repeat_applications(times: usize) {
 #[test]
 fn one_process_repeats_itself() {
     let program = || Program::load(&repeat::apps().join("cyclon.lua")).expect("loads");
-    let first = repeat::simulate(program(), 7, 12);
+    let first = repeat::simulate(program(), Seed::new(7), 12);
     assert!(!first.1.is_empty());
-    assert_eq!(repeat::simulate(program(), 7, 12), first);
-    assert_ne!(repeat::simulate(program(), 8, 12).0, first.0);
+    assert_eq!(repeat::simulate(program(), Seed::new(7), 12), first);
+    assert_ne!(repeat::simulate(program(), Seed::new(8), 12).0, first.0);
 }

@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
+use splay_model::seed::Seeding;
 use splay_runtime::program::Program;
 
 use crate::repeat::simulate;
 
-/// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
+/// The recordings of `splay sim APP -n 20 --for 120s --seeding 1`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
     ("chord", "3165 19f65947bd8ee94a97ef44698257701a"),
     ("cyclon", "1149 33a2c7c4fc27e5e71e1f19c97c53b245"),
@@ -20,7 +21,7 @@ const RECORDINGS: [(&str, &str); 5] = [
 fn recordings_stay_as_they_are() {
     for (app, expected) in RECORDINGS {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app).with_extension("lua");
-        let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), 1, 20);
+        let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), Seeding::V1.seed(1), 20);
         assert_eq!(fingerprint, format!("fingerprint {expected}"), "{app}: {}", lines.join("\n"));
     }
 }

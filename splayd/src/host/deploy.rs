@@ -2,7 +2,7 @@
 
 use std::io::{self, Cursor};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -391,20 +391,36 @@ impl JobHost {
             self.report(ended.at_us, Event::Ended(event));
         }
         job.instance_ended(position);
-        job.collecting += 1;
         let max_bytes = if ran { job.order.limits.max_disk_bytes } else { 0 };
+        self.collect_results(job, (position, folder), max_bytes, false);
+    }
+
+    fn collect_results(
+        &self,
+        job: &mut LocalJob,
+        (position, folder): (u32, PathBuf),
+        max_bytes: u64,
+        survived: bool,
+    ) {
+        job.collecting += 1;
         let seat_fraction = self.seat_fraction(job.positions().count());
-        let instance =
-            results::EndedInstance { job: id.to_owned(), position, folder, max_bytes, seat_fraction };
-        let collect =
-            results::collect_results(instance, Arc::clone(&self.shared), self.channels.collected.clone());
+        let instance = results::EndedInstance {
+            job: job.order.job.clone(),
+            position,
+            folder,
+            max_bytes,
+            seat_fraction,
+            survived,
+        };
+        let (shared, done) = (Arc::clone(&self.shared), self.channels.collected.clone());
         // Instances at one position can write files of one name, whose parts must not mix.
         let earlier = job.collectors.remove(&position);
-        let in_turn = async {
+        let in_turn = async move {
             if let Some(earlier) = earlier {
                 let _ = earlier.await;
             }
-            collect.await;
+            results::collect_results(&instance, &shared).await;
+            let _ = done.send(results::ResultsCollected { job: instance.job }).await;
         };
         job.collectors.insert(position, tokio::spawn(in_turn));
     }
@@ -449,6 +465,11 @@ impl JobHost {
         }
         // The signal alone would suggest a lack of memory.
         let how = if job.is_forgotten() { "splayd killed it on the controller's order" } else { how };
+        for instance in results::instance_folders(&job.instances_folder) {
+            if job.live.contains(&instance.0) {
+                self.collect_results(job, instance, job.order.limits.max_disk_bytes, true);
+            }
+        }
         for position in std::mem::take(&mut job.live) {
             let sequence = self.shared.spool().next_number();
             job.ledger.instance_ended(position, sequence);

@@ -230,7 +230,13 @@ impl LocalJob {
             }
             let (position, at_us) = (step.position, to_local(step.at_us));
             let end = |grace_ms| {
-                ToJobd::StopInstance(StopInstance { position, step: step.number, at_us, grace_ms })
+                ToJobd::StopInstance(StopInstance {
+                    position,
+                    step: step.number,
+                    at_us,
+                    grace_ms,
+                    ends_job: step.ends_job,
+                })
             };
             match step.action {
                 Action::Start => {

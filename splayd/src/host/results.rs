@@ -1,17 +1,15 @@
 //! Sends the files that instances leave under `results/`. The files are read after an instance has
 //! ended, and then deleted. They stay on disk while the spool has no room for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_bytes::ByteBuf;
 use splay_protocol::session::{Event, ResultPart};
-use tokio::sync::mpsc;
 
 use crate::clock::local_us;
 use crate::session::SharedState;
@@ -38,15 +36,26 @@ pub struct EndedInstance {
     pub max_bytes: u64,
     /// The job's fraction of the machine's seats.
     pub seat_fraction: f64,
+    /// A crash of jobd or splayd has left the folder behind.
+    pub survived: bool,
 }
 
-/// Puts an instance's results into the spool, deletes its folder, and reports to the host.
-pub async fn collect_results(
-    instance: EndedInstance,
-    shared: Arc<SharedState>,
-    done: mpsc::Sender<ResultsCollected>,
-) {
-    if let Err(error) = spool_results(&instance, &shared).await {
+/// Returns the folders of instances that one jobd has left, each after its position, in the order of their starts.
+pub fn instance_folders(of_jobd: &Path) -> Vec<(u32, PathBuf)> {
+    let instance = |entry: std::fs::DirEntry| {
+        // A program may have taken over its jobd, and made a link.
+        let name = entry.file_type().ok()?.is_dir().then(|| entry.file_name())?;
+        let (position, number) = name.to_str()?.split_once('.')?;
+        Some((number.parse::<u64>().ok()?, (position.parse().ok()?, entry.path())))
+    };
+    let all: BTreeMap<_, _> =
+        std::fs::read_dir(of_jobd).into_iter().flatten().flatten().filter_map(instance).collect();
+    all.into_values().collect()
+}
+
+/// Puts an instance's results into the spool, and deletes its folder.
+pub async fn collect_results(instance: &EndedInstance, shared: &SharedState) {
+    if let Err(error) = spool_results(instance, shared).await {
         tracing::warn!(job = instance.job, position = instance.position, %error, "results are not sent");
     }
     if let Err(error) = std::fs::remove_dir_all(&instance.folder)
@@ -54,7 +63,6 @@ pub async fn collect_results(
     {
         tracing::warn!(%error, "an instance's folder is not removed");
     }
-    let _ = done.send(ResultsCollected { job: instance.job }).await;
 }
 
 async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Result<()> {
@@ -90,6 +98,7 @@ async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Re
                 offset,
                 total_bytes: size,
                 data: ByteBuf::from(data),
+                survived: instance.survived.into(),
             };
             spool_part(shared, part, instance.seat_fraction).await?;
             offset += length;

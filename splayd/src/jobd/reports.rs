@@ -235,6 +235,9 @@ impl ReportWriter {
                     self.add_line(micros(at), instance, LineKind::Out, line.as_bytes());
                 }
             }
+            Report::Warning { instance, at, text } => {
+                self.output.add_system_line(micros(at), instance, &format!("[splayd] warning: {text}"));
+            }
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let at = micros(at);
                 let text = format!("[splayd] {limit}: {allowed} allowed, {reached} refused");

@@ -487,7 +487,7 @@ impl JobWorker {
                 PlannedAction::StopInstance(stop) => {
                     let grace = Duration::from_millis(stop.grace_ms);
                     let stop_reason = churn_stop(stop.step, stop.at_us);
-                    if grace.is_zero() {
+                    if grace.is_zero() && stop.ends_job == 0 {
                         self.kill(stop.position, stop_reason);
                     } else {
                         self.stop(stop.position, stop_reason, grace);

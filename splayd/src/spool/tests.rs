@@ -111,8 +111,15 @@ fn results_follow_the_acknowledgements_and_each_job_has_a_turn() {
         let first = spool.next_number();
         while spool.has_room_for_results(job, 0.1) {
             let (job, data) = (job.into(), ByteBuf::from(vec![0; 256 << 10]));
-            let part =
-                ResultPart { job, position: 1, path: "a".into(), offset: 0, total_bytes: 1 << 30, data };
+            let part = ResultPart {
+                job,
+                position: 1,
+                path: "a".into(),
+                offset: 0,
+                survived: 0,
+                total_bytes: 1 << 30,
+                data,
+            };
             spool.add(1, Event::Result(part));
         }
         spool.next_number() - first
@@ -353,6 +360,7 @@ fn on_a_full_disk_only_log_lines_are_lost() {
         position: 1,
         path: "a".into(),
         offset: 0,
+        survived: 0,
         total_bytes: 1,
         data: ByteBuf::from(vec![7]),
     };

@@ -78,7 +78,7 @@ fn result_files_without_room_are_left_out_and_told() {
     let mut sim = running();
     let part = |position, path: &str, offset, total_bytes, length| {
         let (job, path, data) = ("j".into(), path.into(), ByteBuf::from(vec![0; length]));
-        Event::Result(ResultPart { job, position, path, offset, total_bytes, data })
+        Event::Result(ResultPart { job, position, path, offset, survived: 0, total_bytes, data })
     };
     let room = |results| Input::DiskRoom(DiskRoom { database: 1000, reusable: true, results });
     sim.apply(room(1000));
@@ -110,7 +110,15 @@ fn a_job_has_a_bounded_number_of_result_files_and_of_missing_ones_by_name() {
     let mut named = 0;
     for number in 0..1020 {
         let (job, path, data) = ("j".into(), number.to_string(), ByteBuf::new());
-        let event = Event::Result(ResultPart { job, position: 1, path, offset: 0, total_bytes: 0, data });
+        let event = Event::Result(ResultPart {
+            job,
+            position: 1,
+            path,
+            offset: 0,
+            survived: 0,
+            total_bytes: 0,
+            data,
+        });
         let report = Report { sequence: sim.state.splayds()["s1"].sequence + 1, at_us: sim.now, event };
         sim.state.apply(sim.now, Input::Report("s1".into(), report.into())).unwrap();
         let is_named = |action: &&Action| matches!(action, Action::LeaveOutResult { named: true, .. });
@@ -234,7 +242,7 @@ fn event() -> impl Strategy<Value = Event> {
         }),
         (job(), small(), text(), number(), number(), data()).prop_map(
             |(job, position, path, offset, total_bytes, data)| {
-                Event::Result(ResultPart { job, position, path, offset, total_bytes, data })
+                Event::Result(ResultPart { job, position, path, offset, survived: 0, total_bytes, data })
             }
         ),
         (job(), small(), small(), numbers()).prop_map(

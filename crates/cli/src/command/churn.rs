@@ -252,7 +252,7 @@ fn expand(args: &ExpandArgs) -> Result<(), Failure> {
     if let Origin::Script { seed, .. } = origin {
         let mut words = ["splay", "churn", "expand"].map(str::to_owned).to_vec();
         words.extend([args.file.display().to_string(), "--seed".to_owned(), seed.to_string()]);
-        words.extend(["--seeding".to_owned(), args.settings.seeding.version.to_string()]);
+        words.extend(["--seeding".to_owned(), args.settings.seeding.version().to_string()]);
         words.extend(settings_options(&args.settings));
         // A newline in a file's name would end the comment.
         text = format!("# {}\n", shell_line(&words).replace(['\n', '\r'], " "));
@@ -303,7 +303,7 @@ fn convert(args: &ConvertArgs) -> Result<(), Failure> {
             .map_err(|error| Failure::Source { path: args.file.clone(), error })?;
     let selection = TraceSelection {
         nodes: args.nodes,
-        seed: args.seeding.version.seed(args.seed),
+        seed: args.seeding.version().seed(args.seed),
         from: args.from,
         length: args.length,
         speed: args.speed,

@@ -185,9 +185,10 @@ fn session_event(input: DispatcherInput) -> Option<SessionEvent> {
             },
         },
         DispatcherInput::WorkerDone { outcome: Err(error) } => gone(error, STATUS_BROKEN),
-        DispatcherInput::Scenario(_) | DispatcherInput::WorkerDone { .. } | DispatcherInput::Interrupt => {
-            None
-        }
+        DispatcherInput::Scenario(_)
+        | DispatcherInput::WorkerDone { .. }
+        | DispatcherInput::Interrupt
+        | DispatcherInput::OutOfMemory => None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! `splay results`: files that instances of a job left.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -10,6 +11,7 @@ use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::instance_set::InstanceSet;
 use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
+use splay_protocol::session::Ending;
 
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};
@@ -73,6 +75,11 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     }
     if !job.summary.state.is_final() {
         print_status("the job has not ended: more files may come");
+    }
+    let with_files: BTreeSet<u32> = files.iter().map(|file| file.position).collect();
+    let lost = job.members.iter().filter(|member| member.ending == Some(Ending::Lost));
+    for position in lost.map(|member| member.position).filter(|position| with_files.contains(position)) {
+        print_status(&format!("instance {position} was lost: its files have only what had reached the disk"));
     }
     if missing.is_empty() {
         return Ok(ExitCode::SUCCESS);

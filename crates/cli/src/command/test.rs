@@ -84,7 +84,7 @@ pub fn execute(args: TestArgs) -> Result<ExitCode, Failure> {
         return Err(Failure::NotFound(format!("no file named *{SUFFIX} here or below")));
     }
     // 32 random bits are enough to differ, and short enough to retype.
-    let seed = args.seeding.version.seed(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
+    let seed = args.seeding.version().seed(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
     let (mut passed, mut failed) = (0, 0);
     for file in &files {
         let outcome = run(file, &args, seed)?;

@@ -140,7 +140,7 @@ impl Source {
             &self.topology,
             self.instances,
             &Default::default(),
-            self.seeding.version.seed(self.seed),
+            self.seeding.version().seed(self.seed),
         )?
         .topology)
     }

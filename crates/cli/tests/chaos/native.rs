@@ -59,7 +59,12 @@ fn a_library_comes_through_the_controller_and_runs_where_it_is_allowed() {
     // A job that does not request the library cannot load it, on the same splayd either.
     let id = submit(&["--splayd", "splayd-1"]);
     testbed.over(&id);
-    assert_eq!(lines(&id).iter().filter(|line| *line == "not permitted").count(), 2, "{:#?}", lines(&id));
+    assert_eq!(
+        lines(&id).iter().filter(|line| line.contains("not permitted")).count(),
+        2,
+        "{:#?}",
+        lines(&id)
+    );
 
     let refused = |words: &[&str]| -> String {
         let outcome = testbed.run(&[&["submit", "app.lua", "-n", "1", "--wait", "--native"], words].concat());

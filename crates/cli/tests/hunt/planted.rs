@@ -91,9 +91,11 @@ fn each_protocol_is_hunted() {
 fn a_bug_is_found_whatever_the_number_of_cores() {
     let (subject, bug) = (twophase::SUBJECT, &twophase::SUBJECT.bugs[0]);
     // Seeds that find the bugs after few runs.
-    let (outcome, first) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "1"]);
+    let (outcome, first) =
+        subject.hunt(Some(bug), &["--seeding=1", "--seed", "6", "--latency", "20ms", "--jobs", "1"]);
     outcome.ended(1);
-    let (outcome, second) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "3"]);
+    let (outcome, second) =
+        subject.hunt(Some(bug), &["--seeding=1", "--seed", "6", "--latency", "20ms", "--jobs", "3"]);
     outcome.ended(1);
     let [first, second] = [first, second].map(|report| report["violation"].clone());
     assert_eq!(first["name"], "all or nothing");
@@ -117,7 +119,7 @@ fn hunt_bugs(subjects: &[Subject]) {
     for (subject, bug) in
         subjects.iter().flat_map(|subject| subject.bugs.iter().map(move |bug| (subject, bug)))
     {
-        let (outcome, report) = subject.hunt(Some(bug), &[]);
+        let (outcome, report) = subject.hunt_known_run(Some(bug), &[]);
         outcome.ended(1);
         bug.is_explained_by(&report["violation"]);
         assert!(events(&report["violation"]["after"]) <= 2, "{}: {report:#}", bug.name);
@@ -167,7 +169,7 @@ fn the_explanation_of_a_verdict_has_the_wrong_answer_and_the_repeated_message() 
 /// Each bug is found within 200 runs, and as many runs find nothing in the correct program.
 fn hunt_moments(subjects: &[Subject]) {
     for subject in subjects {
-        let (outcome, report) = subject.hunt(subject.bugs.first(), &["--seeds", "200"]);
+        let (outcome, report) = subject.hunt_known_run(subject.bugs.first(), &["--seeds", "200"]);
         outcome.ended(1);
         assert_eq!(report["violation"]["confirmed"], true, "{}", subject.file);
         subject.bugs[0].is_explained_by(&report["violation"]);

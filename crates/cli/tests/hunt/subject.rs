@@ -196,6 +196,14 @@ impl Subject {
         (outcome, report)
     }
 
+    /// Checks that a hunt finds a bug. Then hunts again with the first seeding, and returns that result: the expected
+    /// explanations and numbers of faults describe the runs of those random numbers.
+    pub fn hunt_known_run(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
+        let (outcome, report) = self.hunt(bug, more);
+        assert_eq!(report["violation"]["confirmed"], true, "{}: {outcome:#?}", self.file);
+        self.hunt(bug, &[more, &["--seeding=1"]].concat())
+    }
+
     /// Checks that this number of runs finds nothing, that each has a verdict, and that only known limits are left out.
     pub fn passes(&self, runs: u64) {
         let begun = cpu_seconds();
@@ -224,7 +232,8 @@ impl Subject {
     /// Checks that a hunt finds a violation, and prints a row for a table.
     fn finds(&self, what: &str, bug: Option<&Bug>, more: &[&str]) {
         let begun = cpu_seconds();
-        let (outcome, report) = self.hunt(bug, &[more, &["--seeds", &MAX_RUNS.to_string()]].concat());
+        let (outcome, report) =
+            self.hunt_known_run(bug, &[more, &["--seeds", &MAX_RUNS.to_string()]].concat());
         assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
         let hit = &report["violation"];
         assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);

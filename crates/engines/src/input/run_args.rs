@@ -15,9 +15,15 @@ use crate::input::instance_set::InstanceSet;
 /// `--seeding`, for every command that has a seed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Args)]
 pub struct SeedingArgs {
-    /// Derive random numbers from the seed by this version; 1 gives those of releases up to 0.3.0.
-    #[arg(id = "seeding", long = "seeding", value_name = "VERSION", default_value_t, hide_short_help = true)]
-    pub version: Seeding,
+    /// Derive random numbers from the seed by this version; 1 gives those of releases up to 0.3.0 [default: 2].
+    #[arg(id = "seeding", long = "seeding", value_name = "VERSION", hide_short_help = true)]
+    pub chosen: Option<Seeding>,
+}
+
+impl SeedingArgs {
+    pub fn version(self) -> Seeding {
+        self.chosen.unwrap_or_default()
+    }
 }
 
 /// Properties of each instance.

@@ -4,6 +4,7 @@
 mod console;
 mod evaluate;
 mod inspect;
+mod notes;
 mod repeat;
 mod rerun;
 mod server;
@@ -85,6 +86,8 @@ pub struct ReplayArgs {
     #[arg(long)]
     pub list: bool,
     /// Also print the arrival and the cause of each packet, and changes of the instances' states.
+    ///
+    /// The command repeats the run for that, unless it was recorded with --page.
     #[arg(long, requires = "list")]
     pub notes: bool,
     /// Open the prompt in this instance, or list the entries of these: 3,7 or 1-5,9.
@@ -110,7 +113,15 @@ pub fn execute(args: ReplayArgs) -> Result<ExitCode, Failure> {
 
 /// Prints the entries of a recording.
 fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let (reader, _) = recording::open(&args.file)?;
+    let (mut reader, header) = recording::open(&args.file)?;
+    if args.notes && header.notes == Some(false) {
+        match notes::with_notes(&args.file) {
+            Ok(complete) => reader = complete,
+            Err(failure) => {
+                print_status(&format!("warning: no notes, because the run cannot be repeated: {failure}"))
+            }
+        }
+    }
     let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let from = args.from.map_or(0, nanoseconds);
     let to = args.to.map_or(u64::MAX, nanoseconds);

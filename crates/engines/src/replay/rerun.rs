@@ -55,7 +55,7 @@ impl Setup {
         }
         let mut sim =
             SimArgs::from_words(&words).map_err(|_| broken("its command line is not one of splay sim"))?;
-        sim.world.seeding.version = header.seed.seeding;
+        sim.world.seeding.chosen = Some(header.seed.seeding);
         let program = Arc::new(Program::load(&sim.world.app)?);
         if !release::has_earlier_bytecode(&header.version)
             && recording::fingerprint(&program) != header.application

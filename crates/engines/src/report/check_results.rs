@@ -120,6 +120,7 @@ impl CheckResults {
             CheckReport::VerdictGiven => self.verdict = VerdictState::Given,
             CheckReport::VerdictAwaited { .. }
             | CheckReport::Awaited { .. }
+            | CheckReport::Excused { .. }
             | CheckReport::Assumed { .. } => {}
             CheckReport::Operation { history, model, number, phase } => {
                 let (_, steps) = self.histories.entry(history).or_insert((model, Vec::new()));

@@ -50,6 +50,8 @@ pub enum EventKind {
         /// It was the thread of `events.run`, and the instance continues without it.
         lives_on: bool,
     },
+    /// The runtime has noticed a likely mistake of the program.
+    Warning { instance: InstanceNumber, text: String },
     /// A check was violated.
     Violated {
         /// The instance that found it; `None`: found at the end of the run.
@@ -199,6 +201,8 @@ pub enum StopCause {
     OutputClosed,
     /// The results cannot be written.
     ResultsFailed,
+    /// The memory of the machine is about to run out.
+    OutOfMemory,
 }
 
 impl fmt::Display for StopCause {
@@ -209,6 +213,7 @@ impl fmt::Display for StopCause {
             StopCause::Violated => "a check was violated",
             StopCause::OutputClosed => "output closed",
             StopCause::ResultsFailed => "results cannot be written",
+            StopCause::OutOfMemory => "out of memory",
         })
     }
 }
@@ -238,6 +243,7 @@ impl Event {
             Report::Output { instance, at, stream, level: _, line } => {
                 (at, EventKind::Output { instance, stream, line })
             }
+            Report::Warning { instance, at, text } => (at, EventKind::Warning { instance, text }),
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let line = format!("[splay] {limit}: {allowed} allowed, {reached} refused").into_bytes();
                 (at, EventKind::Output { instance, stream: OutputStream::Err, line })

@@ -104,6 +104,9 @@ pub struct Simulated {
     #[serde(rename = "judge_after_seconds", serialize_with = "optional_seconds")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub judge_after: Option<Duration>,
+    /// See `--excuse-deadlines`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub excuse_deadlines: bool,
     /// File with the order of messages and timers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PathBuf>,

@@ -7,7 +7,8 @@ use splay_model::churn::stats::Distribution;
 use splay_runtime::host::{CheckReport, InstanceNumber, ResourceUsage};
 
 use crate::failure::{
-    STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, STATUS_UNWRITTEN,
+    STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_UNDECIDED,
+    STATUS_UNWRITTEN,
 };
 use crate::report::check_results::{CheckResults, Violation};
 use crate::report::event::{Ending, Event, EventKind, StopCause};
@@ -137,6 +138,7 @@ impl RunState {
             EventKind::Counted { kinds } => self.kinds.add(kinds),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
             EventKind::Violated { instance: None, .. }
+            | EventKind::Warning { .. }
             | EventKind::Viewed { .. }
             | EventKind::Measured { .. }
             | EventKind::Call { .. } => {}
@@ -147,7 +149,12 @@ impl RunState {
     pub fn conclude(&mut self, check_time: Duration) -> &[Violation] {
         // If a check stopped the run, other checks did not get their time.
         let known = self.check_results.violations().len();
-        if known == 0 && !matches!(self.cause, Some(StopCause::Interrupted | StopCause::OutputClosed)) {
+        if known == 0
+            && !matches!(
+                self.cause,
+                Some(StopCause::Interrupted | StopCause::OutputClosed | StopCause::OutOfMemory)
+            )
+        {
             self.check_results.conclude(self.latest, check_time);
         }
         &self.check_results.violations()[known..]
@@ -242,6 +249,7 @@ impl RunState {
         match self.cause {
             _ if self.broken => STATUS_BROKEN,
             Some(StopCause::Interrupted) => STATUS_INTERRUPTED,
+            Some(StopCause::OutOfMemory) => STATUS_MACHINE,
             Some(StopCause::OutputClosed) => STATUS_UNWRITTEN,
             _ if !self.check_results.violations().is_empty() => STATUS_INSTANCE_FAILED,
             _ if self.failed > 0 || self.thread_errors > 0 => STATUS_INSTANCE_FAILED,

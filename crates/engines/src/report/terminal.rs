@@ -368,6 +368,7 @@ impl Reporter for Terminal {
                     self.line(OutputStream::Err, *instance, at, text.as_bytes(), Some(AnsiColor::Yellow))?;
                 }
             }
+            EventKind::Warning { text, .. } => self.command_line(&format!("warning: {text}"))?,
             EventKind::Viewed { instance, view } => {
                 for problem in &view.troubles {
                     let text = problem.to_string();

@@ -88,7 +88,7 @@ pub struct RunArgs {
     /// Seed math.random and random node lists [default: random, recorded in options.json].
     #[arg(long, value_name = "S", help_heading = "Run")]
     pub seed: Option<u64>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Run")]
     pub seeding: SeedingArgs,
     /// Run the instances on W OS threads [default: one per CPU core].
     #[arg(long, value_name = "W", value_parser = clap::value_parser!(u32).range(1..=1024))]
@@ -126,7 +126,7 @@ pub struct RunArgs {
 
 impl RunArgs {
     pub fn seed(&self) -> Seed {
-        self.seeding.version.seed(self.seed.unwrap_or_default())
+        self.seeding.version().seed(self.seed.unwrap_or_default())
     }
 
     /// Nodes that a churn script finds at its start.

@@ -189,6 +189,7 @@ impl Dispatcher {
                 // A second signal, or one after the time limit: do not wait for instances.
                 Phase::Stopping { .. } | Phase::Over => self.end_run(now),
             },
+            DispatcherInput::OutOfMemory => self.stop(StopCause::OutOfMemory, now),
             DispatcherInput::WorkerDone { outcome } => {
                 self.workers_left -= 1;
                 let mut actions = Vec::new();

@@ -180,7 +180,8 @@ fn run_worker(
     if prompts::execute_commands(&mut worker, early.into_iter().chain(commands.try_iter())) {
         return stop_instances(worker, &started);
     }
-    while worker.live() > 0 {
+    // An emulated network may still have bytes of instances that have ended.
+    loop {
         let step = worker.step(None)?;
         let stopping = match step {
             StepResult::Empty => break,

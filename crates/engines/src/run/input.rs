@@ -14,6 +14,7 @@ pub enum DispatcherInput {
         outcome: Result<(), String>,
     },
     Interrupt,
+    OutOfMemory,
 }
 
 impl DispatcherInput {

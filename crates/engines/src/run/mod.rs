@@ -69,6 +69,8 @@ pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
     let interrupts = inputs.clone();
     interrupt::watch(move || drop(interrupts.send(DispatcherInput::Interrupt)))
         .map_err(Failure::system("handle signals"))?;
+    let shortage = inputs.clone();
+    crate::memory_guard::watch(move || drop(shortage.send(DispatcherInput::OutOfMemory)))?;
     let dispatcher = Dispatcher::new(run_plan(&options, &program));
     let lists = NodeLists::new(folder.id.clone(), nodes, options.list_type, options.list_size, options.seed)?
         .with_name("", options.groups.environment())

@@ -93,7 +93,7 @@ pub struct WorldArgs {
     /// Seed all random choices.
     #[arg(long, value_name = "S", default_value_t = 1, help_heading = "Run")]
     pub seed: u64,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Run")]
     pub seeding: SeedingArgs,
     #[command(flatten)]
     pub scenario: ScenarioArgs,
@@ -124,11 +124,11 @@ pub struct WorldArgs {
 
 impl WorldArgs {
     pub fn seed(&self) -> Seed {
-        self.seeding.version.seed(self.seed)
+        self.seeding.version().seed(self.seed)
     }
 
     pub fn set_seed(&mut self, seed: Seed) {
-        (self.seed, self.seeding.version) = (seed.number, seed.seeding);
+        (self.seed, self.seeding.chosen) = (seed.number, Some(seed.seeding));
     }
 }
 
@@ -149,6 +149,9 @@ pub struct SimArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Run", hide_short_help = true)]
     pub judge_after: Option<Duration>,
+    /// Go on after a missed deadline of check.eventually if a fault or --schedule may have caused it, as a hunt does.
+    #[arg(long, help_heading = "Run", hide_short_help = true)]
+    pub excuse_deadlines: bool,
     /// Follow this order of messages and timers from `splay explore`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     #[arg(help_heading = "Run", hide_short_help = true)]
@@ -204,6 +207,7 @@ impl SimArgs {
             world,
             time_limit,
             judge_after: None,
+            excuse_deadlines: false,
             schedule: None,
             record: None,
             trace: None,

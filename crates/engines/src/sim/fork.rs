@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use rustix::process::{getpid, set_child_subreaper};
+use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
 pub use splay_runtime::fork::{SingleThread, fork, leave};
 
@@ -57,6 +57,12 @@ pub fn available_memory() -> u64 {
     let of_machine = field(Path::new("/proc/meminfo"), "MemAvailable:").unwrap_or_default() * 1024;
     let membership = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     available_in_groups(Path::new("/sys/fs/cgroup"), &membership).into_iter().fold(of_machine, u64::min)
+}
+
+/// Bytes that this process may still map under `ulimit -v`.
+pub fn available_addresses() -> u64 {
+    let mapped = || field(Path::new("/proc/self/status"), "VmSize:").unwrap_or_default() * 1024;
+    getrlimit(Resource::As).current.map_or(u64::MAX, |limit| limit.saturating_sub(mapped()))
 }
 
 /// The least room under the memory limits of a process's control groups, of version 2 or 1. The page cache counts as room.

@@ -32,8 +32,9 @@ pub fn check(args: &SimArgs) -> Result<(), Failure> {
 }
 
 /// Runs one simulation, one for each seed, or two to compare.
-pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
+pub fn execute(mut args: SimArgs) -> Result<ExitCode, Failure> {
     args.world.network.check_units()?;
+    release::follow_earlier_hunt(&mut args);
     if let Some(list) = args.seeds.clone() {
         return seeds::run(&args, &list);
     }

@@ -107,6 +107,7 @@ impl Options {
                 schedule: args.schedule.clone(),
                 garbage_percent: world.garbage,
                 judge_after: args.judge_after,
+                excuse_deadlines: args.excuse_deadlines,
             }),
         };
         options.command_line = words(&options);
@@ -117,7 +118,7 @@ impl Options {
 /// The command line that repeats the run.
 pub fn words(options: &Options) -> Vec<String> {
     let mut own = vec![("--port", options.first_port.to_string())];
-    if let Some(Simulated { network, resume_cost, schedule, garbage_percent, judge_after }) =
+    if let Some(Simulated { network, resume_cost, schedule, garbage_percent, judge_after, .. }) =
         &options.simulation
     {
         match schedule {
@@ -131,6 +132,9 @@ pub fn words(options: &Options) -> Vec<String> {
         }
     }
     let mut words = options.words("sim", own);
+    if options.simulation.as_ref().is_some_and(|simulated| simulated.excuse_deadlines) {
+        words.insert(3, "--excuse-deadlines".to_owned());
+    }
     if options.jit {
         words.insert(3, "--jit".to_owned());
     }
@@ -207,6 +211,7 @@ pub fn configuration(
         resume_cost: simulated.resume_cost,
         garbage_percent: simulated.garbage_percent,
         judge_after: simulated.judge_after,
+        excuses_deadlines: simulated.excuse_deadlines,
         schedule,
         network,
         scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },
@@ -229,7 +234,7 @@ mod tests {
         let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
             --memory 64MB --latency normal(40ms,10ms) --jitter 1.23456ms --loss 1% --duplicate 0.001 \
             --bandwidth 10Mbps --queue 7 --port 99 --plot ring --check-time 1m --cpu-model resume=20us \
-            --judge-after 36s -- -x it's";
+            --judge-after 36s --excuse-deadlines -- -x it's";
         let all: Vec<&str> = all.split(' ').collect();
         let first = resolve(&all);
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();

@@ -1,7 +1,7 @@
 //! Recording files. Their header contains the options that repeat the run.
 
 use std::fs::File;
-use std::io::{self, BufWriter};
+use std::io::{self, BufWriter, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -27,12 +27,14 @@ pub struct Header {
     pub seed: Seed,
     pub command_line: Vec<String>,
     pub working_directory: Option<PathBuf>,
+    /// Whether it has notes; `None`: a release up to 0.3.0 has made it, with all that it knew.
+    pub notes: Option<bool>,
 }
 
 impl Header {
     /// Adds the reason to the description of a difference, if an earlier release made the recording.
     pub fn explain(&self, difference: &str) -> String {
-        if release::has_earlier_model(&self.version) {
+        if self.notes.is_none() {
             format!("{}\n{difference}", release::explain(&self.version, "this recording"))
         } else {
             difference.to_owned()
@@ -44,14 +46,20 @@ impl Header {
 struct NewHeader<'a> {
     build: String,
     application: String,
+    notes: bool,
     #[serde(flatten)]
     options: &'a Options,
 }
 
-/// Identifies the build of the command: its version and a hash of its file.
+/// The headers of an executable, with the hash that the linker has made of it, are within these first bytes.
+const IDENTIFYING_BYTES: u64 = 64 << 10;
+
+/// Identifies the build of the command: its version and a hash of the beginning of its file.
 pub fn build() -> String {
-    let own = std::env::current_exe().and_then(std::fs::read);
-    let hash = own.map_or(0, |bytes| splay_simulator::recording::hash(&bytes));
+    let mut bytes = Vec::new();
+    let read = std::env::current_exe()
+        .and_then(|own| File::open(own)?.take(IDENTIFYING_BYTES).read_to_end(&mut bytes));
+    let hash = read.map_or(0, |_| splay_simulator::recording::hash(&bytes));
     format!("{}-{:016x}", env!("CARGO_PKG_VERSION"), hash as u64)
 }
 
@@ -60,10 +68,11 @@ pub fn fingerprint(program: &Program) -> String {
     format!("{:032x}", splay_simulator::recording::hash(&program.bytecode))
 }
 
-pub fn create(path: &Path, options: &Options, program: &Program) -> Result<Recorder, Failure> {
-    let header = NewHeader { build: build(), application: fingerprint(program), options };
+pub fn create(path: &Path, options: &Options, program: &Program, notes: bool) -> Result<Recorder, Failure> {
+    let header = NewHeader { build: build(), application: fingerprint(program), notes, options };
     let header = serde_json::to_vec(&header).expect("plain data always has a JSON form");
     let created = File::create(path).and_then(|file| Recorder::to(Box::new(BufWriter::new(file)), &header));
+    let created = created.map(|recorder| if notes { recorder.with_notes() } else { recorder });
     created.map_err(|source| Failure::Write { path: path.to_owned(), source })
 }
 

@@ -57,7 +57,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     scenario.warn();
     let head = args.page.as_ref().map(|_| PageHead::new(&options)).transpose()?;
     let mut recorder = match &args.record {
-        Some(path) => recording::create(path, &options, &program)?,
+        Some(path) => recording::create(path, &options, &program, args.page.is_some())?,
         None => Recorder::new(),
     };
     let capture = args.pcap.as_deref().map(Capture::create).transpose()?;
@@ -69,6 +69,11 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
     }
     if args.output.profile {
+        if options.jit {
+            print_status(
+                "warning: samples interrupt compiled code, so with --jit a profiled run can have another order of `pairs`",
+            );
+        }
         start_profiler().map_err(Failure::system("start the profiler"))?;
     }
     let folder = RunFolder::create(&args.world.results, &options, scenario.churn.as_ref())?;
@@ -96,11 +101,13 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         }
     };
     interrupt.set_halt(simulation.worker().halt());
+    let halt = simulation.worker().halt();
+    crate::memory_guard::watch(move || halt.request())?;
     if args.trace.is_some() {
         simulation.worker().trace_calls();
     }
-    if page.is_some() || args.record.is_some() {
-        watch(&mut simulation, page.as_ref().map(|(page, _)| page));
+    if let Some((page, _)) = &page {
+        watch(&mut simulation, Some(page));
     }
 
     let cause = simulate(&mut simulation, &reporter, &interrupt, args.time_limit)?;
@@ -109,7 +116,9 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         _ => Vec::new(),
     };
     // After a signal, the instances may have ended already.
-    let stopped = |cause: &StopCause| simulation.live() > 0 || *cause == StopCause::Interrupted;
+    let stopped = |cause: &StopCause| {
+        simulation.live() > 0 || matches!(cause, StopCause::Interrupted | StopCause::OutOfMemory)
+    };
     if let Some(cause) = cause.filter(stopped) {
         lock(&reporter).publish(Event { at: simulation.now(), what: EventKind::Stopping { cause } });
     }
@@ -188,7 +197,9 @@ fn simulate(
 ) -> Result<Option<StopCause>, Failure> {
     let handle_reports = |simulation: &mut Simulation| {
         let cause = lock(reporter).handle_reports(simulation);
-        if interrupt.is_requested() { Some(StopCause::Interrupted) } else { cause }
+        // Apart from a signal, only the guard of the memory halts the worker.
+        let shortage = simulation.worker().is_halted().then_some(StopCause::OutOfMemory);
+        if interrupt.is_requested() { Some(StopCause::Interrupted) } else { shortage.or(cause) }
     };
     let mut cause = None;
     let mut forecast = MemoryForecast::new(simulation.unstarted());

@@ -37,6 +37,9 @@ pub struct ChurnEvent {
 pub struct ChurnSchedule {
     nodes: u32,
     events: Vec<ChurnEvent>,
+    /// Every session has an end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ends_empty: bool,
 }
 
 impl ChurnSchedule {
@@ -56,7 +59,8 @@ impl ChurnSchedule {
             }
         }
         events.sort_unstable();
-        ChurnSchedule { nodes: trace.nodes(), events }
+        let starts = events.iter().filter(|event| event.action == NodeAction::Start).count();
+        ChurnSchedule { nodes: trace.nodes(), ends_empty: events.len() == 2 * starts, events }
     }
 
     /// Number of nodes, which is the greatest node number.
@@ -67,6 +71,11 @@ impl ChurnSchedule {
     /// All events in their order.
     pub fn events(&self) -> &[ChurnEvent] {
         &self.events
+    }
+
+    /// Whether an event is one of the last stops, after which no node is left. They end the run, and are no crashes.
+    pub fn ends_run(&self, event: &ChurnEvent) -> bool {
+        self.ends_empty && event.action == NodeAction::Stop && event.at == self.end()
     }
 
     /// Time of the last event.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::script::{ChurnAction, ChurnRate, LeaveMode, NodeAmount, RuleTime, Script, SourceError};
+use crate::seed::Seeding;
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 
@@ -42,6 +43,10 @@ fn plain(text: &str) -> ChurnTrace {
     expanded(text, &ExpandOptions::default())
 }
 
+fn of_first_seeding(text: &str) -> ChurnTrace {
+    expanded(text, &ExpandOptions { seeding: Seeding::V1, ..ExpandOptions::default() })
+}
+
 fn refused(text: &str, settings: &ExpandOptions) -> SourceError {
     expand(&parsed(text), settings).expect_err(text)
 }
@@ -53,7 +58,7 @@ fn populations(trace: &ChurnTrace, seconds: &[u64]) -> Vec<u32> {
 
 #[test]
 fn samples_of_the_original() {
-    let trace = plain(SAMPLES);
+    let trace = of_first_seeding(SAMPLES);
     assert_eq!(populations(&trace, &[0, 150]), [0, 103]);
     // Churn keeps the population up to one node in each part of the period.
     for at in [600, 2000, 4829, 5400] {
@@ -363,7 +368,9 @@ fn seed_is_the_settings_or_the_scripts() {
 #[test]
 fn expansion_is_golden() {
     let script = "seed 42\nat 0s join 3\nfrom 10s to 40s join 2 churn 100%\nat 1m leave 1 gracefully";
-    assert_eq!(plain(script).to_string(), GOLDEN);
+    assert_eq!(of_first_seeding(script).to_string(), GOLDEN);
+    let second = "0 38.607\n0\n0 38.24 38.401\n12.514 25.704 25.712\n17.5 18.445 31.585\n32.5 60g\n";
+    assert_eq!(plain(script).to_string(), second);
 }
 
 const GOLDEN: &str = "\

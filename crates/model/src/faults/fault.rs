@@ -188,6 +188,18 @@ impl<S> Fault<S> {
         }
     }
 
+    /// Whether a program may miss a deadline under it. The other faults change only the order and the number of packets.
+    pub fn excuses_deadlines(&self) -> bool {
+        !matches!(
+            self,
+            Fault::Delay(..)
+                | Fault::Jitter(..)
+                | Fault::Reorder(..)
+                | Fault::Duplicate(..)
+                | Fault::Twin(..)
+        )
+    }
+
     /// Whether the fault happens at an instant instead of lasting.
     pub fn is_momentary(&self) -> bool {
         matches!(self, Fault::Reset(_) | Fault::Restart { .. } | Fault::Call(..))

@@ -320,7 +320,7 @@ impl LiveNodes {
     }
 }
 
-fn is_zero(flag: &u8) -> bool {
+pub(super) fn is_zero(flag: &u8) -> bool {
     *flag == 0
 }
 
@@ -360,6 +360,9 @@ pub struct AgendaStep {
     pub position: u32,
     /// Start or stop.
     pub action: Action,
+    /// 1: this stop ends the job, so it is no crash.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub ends_job: u8,
     /// For a start: positions of the live nodes at that time, for the node list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub live: Vec<u32>,

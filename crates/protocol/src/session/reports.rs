@@ -391,6 +391,9 @@ pub struct ResultPart {
     pub total_bytes: u64,
     /// The bytes.
     pub data: ByteBuf,
+    /// 1: the file has survived a crash of jobd or splayd.
+    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
+    pub survived: u8,
 }
 
 /// Work of a job's instances on one splayd.

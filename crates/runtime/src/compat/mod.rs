@@ -12,6 +12,7 @@
 mod function_text;
 mod lexer;
 pub mod lua53;
+pub mod operators;
 mod scope;
 
 use std::borrow::Cow;

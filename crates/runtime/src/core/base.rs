@@ -28,6 +28,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"is_node", is_node),
                 (c"globals", globals),
                 (c"package", package),
+                (c"not_found", not_found),
                 (c"embedded", search_embedded),
                 (c"own_modules", own_modules),
             ],
@@ -203,6 +204,14 @@ native! {
         Ok(Return::Values(1))
     }
 
+    /// `not_found(name) -> text`: the error of `require` after the name, with a similar one.
+    fn not_found(cx, stack) {
+        let name = stack.text(1).unwrap_or_default();
+        let hint = crate::vm::suggest_library(&name).map(|meant| format!(" did you mean '{meant}'?"));
+        stack.push_str(&format!("' not found:{}", hint.unwrap_or_default()));
+        Ok(Return::Values(1))
+    }
+
     /// `os.exit([code])`: ends the instance.
     fn exit(cx, stack) {
         let code = match stack.kind(1) {
@@ -210,7 +219,7 @@ native! {
             LuaType::Boolean => i32::from(!stack.truth(1)),
             _ => stack.check_number(1)? as i32,
         };
-        cx.end(EndReason::Exit(code));
+        cx.end_in_order(EndReason::Exit(code), None);
         Ok(Return::Suspend)
     }
 

@@ -1,5 +1,7 @@
 //! `splay.check_core`: reports the results of `splay.check` to the host, and lets the host run global checks.
 
+mod global;
+
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ use crate::host::{CheckReport, Report, VERDICT};
 use crate::native;
 use crate::vm::{Ctx, Instance, LuaType, NativeError, NativeModule, Return, Stack};
 
+pub use global::ExposedState;
+
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.check_core",
     open: |_, stack| {
@@ -18,7 +22,7 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"install", install),
-                (c"look", look),
+                (c"look", global::look),
                 (c"violated", violated),
                 (c"declare", declare),
                 (c"reached", reached),
@@ -42,7 +46,6 @@ pub const MODULE: NativeModule = NativeModule {
 struct Installed {
     evaluate: Cell<i32>,
     expose: Cell<i32>,
-    judge: Cell<i32>,
     /// Names and messages of the global checks that were violated.
     violated: RefCell<Vec<(String, String)>>,
 }
@@ -60,34 +63,6 @@ impl Instance {
         let _running = cx.enter();
         let reference = cx.existing_extension::<Installed>()?.expose.get();
         call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).map(<[u8]>::to_vec)).flatten()
-    }
-
-    /// Whether the program checks the state of all instances (`check.global`).
-    pub fn has_global_check(&self) -> bool {
-        self.context().after_pass().is_some() && self.context().extension::<Installed>().judge.get() != 0
-    }
-
-    /// Runs the program's global check on the position and the exposed state of each instance.
-    pub fn run_global_check(&self, shown: &[(u32, Option<Vec<u8>>)]) {
-        let cx = self.context();
-        let _running = cx.enter();
-        let reference = cx.extension::<Installed>().judge.get();
-        let push = |stack: Stack| {
-            stack.new_table(shown.len() as i32, 0);
-            for (index, (position, bytes)) in (1..).zip(shown) {
-                stack.new_table(2, 0);
-                stack.push_int(i64::from(*position));
-                stack.raw_set_index(-2, 1);
-                match bytes {
-                    Some(bytes) => stack.push_bytes(bytes),
-                    None => stack.push_bool(false),
-                }
-                stack.raw_set_index(-2, 2);
-                stack.raw_set_index(-2, index);
-            }
-            1
-        };
-        call_installed(cx, reference, push, |_| ());
     }
 
     /// The message with which a global check was violated.
@@ -173,15 +148,6 @@ native! {
         installed.expose.set(stack.store());
         cx.run_after_passes(evaluate);
         cx.totals.has_checks.set(true);
-        Ok(Return::Values(0))
-    }
-
-    /// `look(judge)`: sets the function that checks the state of all instances.
-    fn look(cx, stack) {
-        stack.push_value(1);
-        cx.extension::<Installed>().judge.set(stack.store());
-        cx.totals.has_global_checks.set(true);
-        cx.totals.collects_states.set(true);
         Ok(Return::Values(0))
     }
 
@@ -289,11 +255,13 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `wake(seconds)`: runs a pass after that time, if the program has not ended.
+    /// `wake(seconds) -> time`: runs a pass after that time, if the program has not ended.
     fn wake(cx, stack) {
         let seconds = stack.check_number(1)?.clamp(0.0, 1e9);
-        cx.run_at(cx.now() + Duration::from_secs_f64(seconds), false, Box::new(|_| ()));
-        Ok(Return::Values(0))
+        let time = cx.now() + Duration::from_secs_f64(seconds);
+        cx.run_at(time, false, Box::new(|_| ()));
+        stack.push_number(time.as_secs_f64());
+        Ok(Return::Values(1))
     }
 
     /// `simulated() -> boolean`

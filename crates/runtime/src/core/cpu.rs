@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::function_table;
 use crate::native;
 use crate::scheduler::threads::ThreadId;
-use crate::vm::{Ctx, DeadlineResult, NativeModule, Request, Return, Stack};
+use crate::vm::{Ctx, DeadlineResult, NativeError, NativeModule, PieceNumber, Request, Return, Stack};
 
 pub const MODULE: NativeModule =
     NativeModule { name: "splay.cpu_core", open: |_, stack| function_table(stack, &[(c"spend", spend)]) };
@@ -13,7 +13,7 @@ pub const MODULE: NativeModule =
 /// Longest piece of work. A greater number is likely to be in another unit.
 const MAX_SECONDS: f64 = 3600.0;
 
-struct Work;
+struct Work(PieceNumber);
 
 impl Request for Work {
     fn poll(&mut self, _: &Ctx, _: Stack) -> Option<i32> {
@@ -24,25 +24,34 @@ impl Request for Work {
         DeadlineResult::Over(0)
     }
 
-    fn release(&mut self, _: &Ctx, _: ThreadId) {}
+    fn release(&mut self, cx: &Ctx, _: ThreadId) {
+        cx.cancel_work(self.0);
+    }
 
     fn continues_step(&self) -> bool {
         true
     }
 }
 
+/// Reads the seconds of a piece of work.
+pub(super) fn work_at(stack: Stack, index: i32) -> Result<Duration, NativeError> {
+    let seconds = stack.check_number(index)?;
+    if !(0.0..=MAX_SECONDS).contains(&seconds) {
+        return Err(format!("work takes 0 to {MAX_SECONDS} seconds, not {seconds}").into());
+    }
+    Ok(Duration::from_secs_f64(seconds))
+}
+
 native! {
     /// `spend(seconds)`
     fn spend(cx, stack) {
-        let seconds = stack.check_number(1)?;
-        if !(0.0..=MAX_SECONDS).contains(&seconds) {
-            return Err(format!("work takes 0 to {MAX_SECONDS} seconds, not {seconds}").into());
-        }
-        if seconds == 0.0 {
+        let work = work_at(stack, 1)?;
+        if work.is_zero() {
             return Ok(Return::Values(0));
         }
-        cx.waiter()?;
-        let end = cx.spend(Duration::from_secs_f64(seconds));
-        cx.suspend(Box::new(Work), Some(end))
+        let piece = cx.spend(work, cx.waiter()?);
+        // A wait that blocks keeps the worker from ending the piece.
+        let deadline = (!cx.can_suspend(stack.raw())).then(|| cx.now() + work);
+        cx.suspend(Box::new(Work(piece)), deadline)
     }
 }

@@ -1,5 +1,7 @@
 //! The global `job` of an instance (manual, "Local execution vs. deployment").
 
+mod node_list;
+
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,6 +15,8 @@ use crate::vm::{
 };
 
 use super::{function_table, lists};
+pub(super) use node_list::ListView;
+pub(crate) use node_list::push_cheap_list;
 
 /// The module behind `nodes.at` and `nodes.random`.
 pub const MODULE: NativeModule = NativeModule {
@@ -20,21 +24,15 @@ pub const MODULE: NativeModule = NativeModule {
     open: |_, stack| function_table(stack, &[(c"at", at), (c"random", random)]),
 };
 
-/// Longest list of nodes that is made together with the job table. A node takes about 120 bytes, and 5,000
-/// instances with complete lists would take 3 GB. Longer lists are made at their first use.
-const MAX_EAGER_NODES: u32 = 64;
-
 /// State of the job table.
 #[derive(Default)]
 struct JobTable {
     /// Its registry reference; 0: there is none.
     table: Cell<i32>,
-    /// The program has not used the list of the start yet.
-    lacks_nodes: Cell<bool>,
+    /// Registry reference of the first `job.me`, which is also an entry of the node lists.
+    me: Cell<i32>,
     /// Lists that the host has given to this instance alone.
     own_lists: RefCell<Option<NodeLists>>,
-    /// The live nodes that the program read last, and the registry reference of their table.
-    shown: RefCell<Option<(NodeLists, i32)>>,
 }
 
 /// The lists with the live nodes, if these have changed since the instance started.
@@ -56,11 +54,13 @@ pub(super) fn live_job(cx: &Ctx) -> Option<Job> {
 struct StopRequested(Cell<bool>);
 
 /// Ends the instance when `job.on_stop` has returned or failed.
-struct StopAfterHook;
+struct StopAfterHook {
+    end_of_grace: Duration,
+}
 
 impl ThreadEnd for StopAfterHook {
     fn ended(self: Box<Self>, cx: &Ctx, _outcome: ThreadOutcome<'_>) {
-        stop(cx);
+        cx.end_in_order(EndReason::Stopped, Some(self.end_of_grace.saturating_sub(cx.now())));
     }
 }
 
@@ -71,19 +71,22 @@ fn stop(cx: &Ctx) {
 impl Instance {
     /// Calls the program's `job.on_stop` in a thread of its own. The instance ends with
     /// [`EndReason::Stopped`] when that returns, or after `grace`. Returns `false` and does nothing if the
-    /// program has no such function. Call [`Instance::run_pass`] afterwards.
+    /// program has neither such a function nor unsent data. Call [`Instance::run_pass`] afterwards.
     pub fn begin_graceful_stop(&self, now: Duration, grace: Duration) -> bool {
         let cx = self.context();
         let _running = cx.enter_at(now);
         if cx.extension::<StopRequested>().0.replace(true) {
             return true;
         }
-        let called =
-            cx.run_native(|| Box::new(StopAfterHook), |stack| push_on_stop(cx, stack).then_some(0)).is_some();
+        let end = StopAfterHook { end_of_grace: now + grace };
+        let called = cx.run_native(|| Box::new(end), |stack| push_on_stop(cx, stack).then_some(0)).is_some()
+            || cx.linger(EndReason::Stopped, Some(grace));
         if called {
             cx.run_at(now + grace, false, Box::new(stop));
+        } else if cx.is_charged.get() {
+            stop(cx);
         }
-        called
+        called || cx.is_charged.get()
     }
 
     /// Replaces the live nodes that `job.nodes()` and `job.get_live_nodes()` return.
@@ -162,7 +165,7 @@ pub(crate) fn push(cx: &Ctx, stack: Stack, is_only_read: bool) {
     let Some(job) = &cx.job else { return stack.push_nil() };
     let list = job.list();
     stack.new_table(0, 10);
-    push_node(stack, job, job.position);
+    push_me(cx, stack, job);
     stack.set_field(-2, c"me");
     if !list.is_empty() {
         push_node(stack, job, list.get(0));
@@ -180,32 +183,18 @@ pub(crate) fn push(cx: &Ctx, stack: Stack, is_only_read: bool) {
         stack.raw_set(-3);
     }
     stack.set_field(-2, c"env");
-    let state = cx.extension::<JobTable>();
-    if list.len() <= MAX_EAGER_NODES && !is_only_read {
-        set_nodes(stack, job);
-    } else {
-        state.lacks_nodes.set(true);
-        stack.new_table(0, 1);
-        stack.add_function(c"__index", nodes_on_demand);
-        stack.set_metatable(-2);
-    }
+    node_list::install(cx, stack, list.len(), is_only_read);
     stack.push_value(-1);
-    state.table.set(stack.store());
+    cx.extension::<JobTable>().table.set(stack.store());
 }
 
-/// Sets `nodes` and `get_live_nodes` of the job table on top. `nodes` is an array that can also be
-/// called: both forms are in use.
-fn set_nodes(stack: Stack, job: &Job) {
-    push_nodes(stack, job, job.list().iter());
-    stack.new_table(0, 1);
-    stack.push_value(-2);
-    stack.push_closure(live_nodes, 1);
-    stack.push_value(-1);
-    stack.insert(-4);
-    stack.set_field(-2, c"__call");
-    stack.set_metatable(-2);
-    stack.set_field(-3, c"nodes");
-    stack.set_field(-2, c"get_live_nodes");
+fn push_me(cx: &Ctx, stack: Stack, job: &Job) {
+    let me = &cx.extension::<JobTable>().me;
+    if me.get() == 0 {
+        push_node(stack, job, job.position);
+        me.set(stack.store());
+    }
+    stack.stored(me.get());
 }
 
 fn push_nodes(stack: Stack, job: &Job, positions: impl ExactSizeIterator<Item = u32>) {
@@ -237,19 +226,6 @@ fn push_node(stack: Stack, job: &Job, position: u32) {
 }
 
 native! {
-    /// `__index` of a job table whose list of nodes does not exist yet.
-    fn nodes_on_demand(cx, stack) {
-        let is_list = matches!(stack.bytes(2), Some(b"nodes" | b"get_live_nodes"));
-        stack.set_top(2);
-        if let Some(job) = cx.job.as_ref().filter(|_| is_list && cx.extension::<JobTable>().lacks_nodes.take()) {
-            stack.push_value(1);
-            set_nodes(stack, job);
-            stack.pop(1);
-        }
-        stack.raw_get(1);
-        Ok(Return::Values(1))
-    }
-
     /// `at(position) -> node` of the job's list, or nil; false if the job is one of the program's own.
     fn at(cx, stack) {
         let index = stack.check_number(1)?;
@@ -267,27 +243,6 @@ native! {
         let Some(job) = &cx.job else { return Ok(Return::Values(0)) };
         let drawn = job.list().draw_others(job.position, stack.check_number(2)? as u32, lists::drawing(stack, 1))?;
         push_nodes(stack, job, drawn.into_iter());
-        Ok(Return::Values(1))
-    }
-
-    /// `job.nodes()` and `job.get_live_nodes()`: the list of the start, or the live nodes if they have
-    /// changed.
-    fn live_nodes(cx, stack) {
-        let Some((job, lists)) = cx.job.as_ref().zip(changed_lists(cx)) else {
-            stack.push_value(mlua::ffi::lua_upvalueindex(1));
-            return Ok(Return::Values(1));
-        };
-        let state = cx.extension::<JobTable>();
-        if let Some((_, table)) = state.shown.borrow().as_ref().filter(|(shown, _)| shown.is_same(&lists)) {
-            stack.stored(*table);
-            return Ok(Return::Values(1));
-        }
-        let live = Job { lists, position: job.position };
-        push_nodes(stack, &live, live.list().iter());
-        stack.push_value(-1);
-        if let Some((_, before)) = state.shown.replace(Some((live.lists, stack.store()))) {
-            stack.forget(before);
-        }
         Ok(Return::Values(1))
     }
 }

@@ -14,6 +14,7 @@ use crate::vm::layout::{Slot, Table};
 use crate::vm::{LuaType, NativeError, NativeModule, Return, Stack};
 
 use super::function_table;
+use super::job::ListView;
 pub(crate) use random::{State as RandomState, digest as drawn_numbers};
 pub(super) use random::{remember as remember_random, seed as seed_random};
 
@@ -95,11 +96,19 @@ native! {
     /// `pick(random, a, n) -> array` of `n` elements at different places, drawn with `math.random` or what
     /// stands in for it.
     fn pick(cx, stack) {
-        stack.check_table(2)?;
-        let (total, wanted) = (stack.raw_len(2), stack.check_number(3)?);
+        let view = ListView::at(cx, stack, 2);
+        let total = match view {
+            Some(view) => view.len(cx, stack),
+            None => stack.check_table(2).map(|()| stack.raw_len(2))?,
+        };
+        let wanted = stack.check_number(3)?;
         let total = u32::try_from(total).map_err(|_| "too many elements")?;
         let count = if wanted < f64::from(total) { wanted as u32 } else { total };
         let places = draw(total, count, drawing(stack, 1))?;
+        if let Some(view) = view {
+            view.push_part(cx, stack, places.iter().map(|place| place + 1));
+            stack.replace(2);
+        }
         push_chosen(stack, 2, &places)?;
         Ok(Return::Values(1))
     }

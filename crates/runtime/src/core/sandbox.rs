@@ -26,7 +26,7 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"permits", permits),
-                (c"meant", meant),
+                (c"refuse", refuse),
                 (c"own", own),
                 (c"native", native_library),
                 (c"chunk", chunk),
@@ -185,8 +185,13 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `meant(name) -> name` of a similar library; nil if there is none.
-    fn meant(cx, stack) {
+    /// `refuse(name) -> name` of a similar library; nil if there is none. It raises Lua's error instead if the program tests for an
+    /// optional module: `pcall` has called `require`, or the function that calls `require`.
+    fn refuse(cx, stack) {
+        if stack.is_protecting(2) || stack.is_protecting(3) {
+            stack.push_str(&format!("module '{}' not found: not permitted in the sandbox", stack.text(1).unwrap_or_default()));
+            return Err(NativeError::OnStack);
+        }
         let meant = stack.text(1).and_then(|name| suggest_library(&name));
         let Some(meant) = meant.filter(|name| is_offered(name, true)) else { return Ok(Return::Values(0)) };
         stack.push_str(&meant);

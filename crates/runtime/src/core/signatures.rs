@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256, Sha512};
 use splay_model::Job;
 
 use super::function_table;
-use crate::codec::message::encode_value;
+use crate::codec::message::encode_canonical;
 use crate::native;
 use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
 
@@ -16,7 +16,7 @@ pub const MODULE: NativeModule = NativeModule {
     open: |_, stack| {
         function_table(
             stack,
-            &[(c"sign", sign), (c"verify", verify), (c"has_job", has_job), (c"is_simulated", is_simulated)],
+            &[(c"sign", sign), (c"verify", verify), (c"has_job", has_job), (c"charge", charge)],
         )
     },
 };
@@ -48,7 +48,7 @@ fn stated_position(stack: Stack, index: i32) -> Option<u32> {
 
 fn encoded(stack: Stack, index: i32) -> Result<Vec<u8>, String> {
     let mut message = Vec::new();
-    encode_value(stack, index, &mut message)
+    encode_canonical(stack, index, &mut message)
         .map_err(|error| format!("the value has no signature: {error}"))?;
     Ok(message)
 }
@@ -111,9 +111,13 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `is_simulated() -> boolean`
-    fn is_simulated(cx, stack) {
-        stack.push_bool(cx.driver().is_virtual());
+    /// `charge(seconds) -> boolean`, in a simulation. False: the caller has to wait for the work.
+    fn charge(cx, stack) {
+        let is_atomic = !cx.repeats_earlier_release();
+        if is_atomic {
+            cx.charge(super::cpu::work_at(stack, 1)?);
+        }
+        stack.push_bool(is_atomic);
         Ok(Return::Values(1))
     }
 }

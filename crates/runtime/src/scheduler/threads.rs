@@ -37,7 +37,7 @@ impl ThreadId {
 /// State of a thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ThreadStatus {
-    /// Created, not yet run.
+    /// Created or woken, and not yet run.
     New,
     /// Running, or waiting for a coroutine or native call it resumed.
     Running,
@@ -70,6 +70,8 @@ pub struct Thread<C, R, E> {
     pub holds_lock: bool,
     /// `wait` had a timeout: results begin with `true`.
     pub timed: bool,
+    /// A library needs it to send what the program has left at its end.
+    pub outlives_program: bool,
 }
 
 impl<C, R, E> Thread<C, R, E> {
@@ -115,6 +117,7 @@ impl<C: Copy, R, E> Threads<C, R, E> {
             slot.escaped = false;
             slot.holds_lock = false;
             slot.timed = false;
+            slot.outlives_program = false;
             return ThreadId { index, generation: slot.generation };
         }
         let index = self.slots.len() as u32;
@@ -129,6 +132,7 @@ impl<C: Copy, R, E> Threads<C, R, E> {
             escaped: false,
             holds_lock: false,
             timed: false,
+            outlives_program: false,
         });
         ThreadId { index, generation: 0 }
     }

@@ -134,7 +134,7 @@ mod tests {
             assert!(nested.count >= 16 && end(nested) <= heaps.base, "{bits}");
             // Programs begin at two thirds.
             assert!(end(heaps) <= (1 << bits) / 3 * 2 && end(heaps) <= 1 << 47, "{bits}");
-            assert!(heaps.zone_bytes >= super::super::arena::ARENA_BYTES, "{bits}");
+            assert!(heaps.zone_bytes >= 1 << 30, "{bits}");
             assert_eq!(is_allocator_too_high, bits > 47);
         }
     }

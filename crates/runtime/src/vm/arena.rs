@@ -18,8 +18,8 @@ use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous};
 use super::addresses::layout;
 use super::free_list::FreeList;
 
-/// Largest Lua heap of one instance, and largest block.
-pub const ARENA_BYTES: usize = 512 << 20;
+/// Largest block. LuaJIT's strings and tables are smaller.
+const MAX_BLOCK_BYTES: usize = 4 << 30;
 
 /// Bytes that a heap takes of its zone at a time: few compared with a state's 80 kB, many compared with a
 /// block.
@@ -44,8 +44,8 @@ const FINE_CLASSES: usize = MAX_FINE_BYTES / ALIGNMENT;
 /// Four for each doubling from [`MAX_FINE_BYTES`] to [`MAX_SMALL_BYTES`].
 const SMALL_CLASSES: usize = FINE_CLASSES + 4 * (MAX_SMALL_BYTES / MAX_FINE_BYTES).ilog2() as usize;
 
-/// Four for each doubling from `MAX_FINE_BYTES` to `ARENA_BYTES`.
-pub const CLASSES: usize = FINE_CLASSES + 4 * (ARENA_BYTES / MAX_FINE_BYTES).ilog2() as usize;
+/// Four for each doubling from `MAX_FINE_BYTES` to `MAX_BLOCK_BYTES`.
+pub const CLASSES: usize = FINE_CLASSES + 4 * (MAX_BLOCK_BYTES / MAX_FINE_BYTES).ilog2() as usize;
 
 /// Free blocks of at least this size give their pages back.
 const MIN_RETURNED_BYTES: usize = 4 << 20;
@@ -213,10 +213,6 @@ pub struct Arena {
     chunks: RefCell<Vec<usize>>,
     /// Unused range of the newest chunk.
     unused: Cell<(usize, usize)>,
-    /// Bytes taken from the zone.
-    held: Cell<usize>,
-    /// Most bytes that it takes.
-    limit: usize,
     /// By class.
     free: [FreeList; SMALL_CLASSES],
 }
@@ -225,15 +221,6 @@ impl Arena {
     /// Takes an arena in this OS thread's zone. Returns `None` if addresses cannot be reserved here or all
     /// zones are in use.
     pub fn take() -> Option<Arena> {
-        Arena::with_limit(ARENA_BYTES)
-    }
-
-    /// As [`Arena::take`], for a heap that many instances share: it may take the whole zone.
-    pub fn take_unlimited() -> Option<Arena> {
-        Arena::with_limit(layout().heaps.zone_bytes)
-    }
-
-    fn with_limit(limit: usize) -> Option<Arena> {
         let zone = ZONE.with_borrow_mut(|current| {
             let zone = match current.upgrade() {
                 Some(zone) => zone,
@@ -247,8 +234,6 @@ impl Arena {
             zone,
             chunks: RefCell::default(),
             unused: Cell::new((0, 0)),
-            held: Cell::new(0),
-            limit,
             free: [const { FreeList::new() }; SMALL_CLASSES],
         };
         if arena.another_chunk() {
@@ -260,14 +245,10 @@ impl Arena {
 
     /// Starts another chunk. Returns false if there is none.
     fn another_chunk(&self) -> bool {
-        if self.held.get() + CHUNK_BYTES > self.limit {
-            return false;
-        }
         let chunk = self.zone.chunk();
         if chunk == 0 {
             return false;
         }
-        self.held.set(self.held.get() + CHUNK_BYTES);
         self.chunks.borrow_mut().push(chunk);
         self.unused.set((chunk, chunk + CHUNK_BYTES));
         true
@@ -311,14 +292,7 @@ impl Arena {
 
     #[cold]
     fn allocate_large(&self, class: usize) -> *mut c_void {
-        if class >= CLASSES || self.held.get() + size_of_class(class) > self.limit {
-            return ptr::null_mut();
-        }
-        let block = self.zone.block(class);
-        if block != 0 {
-            self.held.set(self.held.get() + size_of_class(class));
-        }
-        block as *mut c_void
+        if class < CLASSES { self.zone.block(class) as *mut c_void } else { ptr::null_mut() }
     }
 
     /// Takes back a block of `bytes`.
@@ -329,7 +303,6 @@ impl Arena {
         // SAFETY: as promised by the caller.
         if !unsafe { self.free_small(block, bytes) } {
             let class = class_of(bytes);
-            self.held.set(self.held.get() - size_of_class(class));
             self.zone.free_block(block as usize, class);
         }
     }
@@ -405,7 +378,7 @@ mod tests {
     #[test]
     fn classes_hold_the_requested_size() {
         let mut before = 0;
-        for bytes in (1..5000).chain([65_536, 65_537, 1 << 20, (1 << 20) + 1, 300 << 20, ARENA_BYTES]) {
+        for bytes in (1..5000).chain([65_536, 65_537, 1 << 20, (1 << 20) + 1, 300 << 20, MAX_BLOCK_BYTES]) {
             let class = class_of(bytes);
             assert!(class < CLASSES && class >= before, "{bytes}");
             assert!(size_of_class(class) >= bytes, "{bytes}");
@@ -413,7 +386,7 @@ mod tests {
             assert_eq!(class_of(size_of_class(class)), class);
             before = class;
         }
-        assert!(class_of(ARENA_BYTES + 1) >= CLASSES);
+        assert!(class_of(MAX_BLOCK_BYTES + 1) >= CLASSES);
     }
 
     #[test]
@@ -447,11 +420,10 @@ mod tests {
     }
 
     #[test]
-    fn a_full_arena_says_so() {
+    fn only_a_block_has_a_limit() {
         let arena = Arena::take().expect("addresses can be reserved");
-        assert!(!arena.allocate(100).is_null());
-        assert!(!arena.allocate(ARENA_BYTES / 2).is_null());
-        assert!(arena.allocate(ARENA_BYTES / 2).is_null());
+        assert!((0..3).all(|_| !arena.allocate(256 << 20).is_null()));
+        assert!(arena.allocate(MAX_BLOCK_BYTES + 1).is_null());
         assert!(!arena.allocate(100).is_null());
     }
 

@@ -19,7 +19,7 @@ unsafe extern "C" {
 
 impl Ctx {
     /// Whether the scheduler can suspend the running code, whose innermost coroutine is `state`.
-    pub(super) fn can_suspend(&self, state: State) -> bool {
+    pub(crate) fn can_suspend(&self, state: State) -> bool {
         let thread =
             self.current_thread().and_then(|id| self.threads().borrow().get(id).map(|t| t.coroutine.state));
         // SAFETY: both coroutines run, so they are alive.

@@ -53,6 +53,7 @@ impl Ctx {
         if conditions.clock_drift != machine.conditions.get().clock_drift {
             machine.since.set(self.now());
         }
+        self.stretch_work(conditions.slowness.max(1.0) / machine.conditions.get().slowness.max(1.0));
         machine.conditions.set(conditions);
     }
 
@@ -68,7 +69,7 @@ impl Ctx {
 
     /// Time since 1970-01-01T00:00:00Z by the clock that programs see. Reports to the host have the driver's time.
     pub fn wall(&self) -> Duration {
-        let wall = self.driver.borrow().wall();
+        let wall = self.driver.borrow().wall() + self.lead();
         let corrected_us = self.totals.clock_offset_us.get();
         let MachineConditions { clock_ahead, clock_drift, .. } = self.conditions();
         if clock_ahead == 0 && clock_drift == 0.0 && corrected_us == 0 {

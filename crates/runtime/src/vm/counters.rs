@@ -33,15 +33,19 @@ pub struct InstanceCounters {
 /// Counters, flags and data that all instances of a worker share.
 #[derive(Debug, Default)]
 pub struct WorkerTotals {
-    /// Some instance has a global check (`check.global`).
-    pub has_global_checks: Cell<bool>,
-    /// The worker collects the states that instances expose, for these checks or for an exploration.
+    /// Each wait of a thread brings a full collection. Tests find objects that nothing keeps alive in this way.
+    pub collects_at_waits: bool,
+    /// Tables that the instances have for the entries of their node lists.
+    pub listed_nodes: Cell<u64>,
+    /// Topics of the warnings so far.
+    pub warned: RefCell<Vec<&'static str>>,
+    /// The worker collects the states that instances expose, for global checks or for an exploration.
     pub collects_states: Cell<bool>,
     /// Some instance has checks (`splay.check`).
     pub has_checks: Cell<bool>,
     /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
     pub judge_after: Cell<Option<Duration>>,
-    /// Some instance has called `cpu.spend`.
+    /// Some instance has had work for its processor.
     pub spends: Cell<bool>,
     /// Instances announce their steps to the driver.
     pub follows_steps: Cell<bool>,

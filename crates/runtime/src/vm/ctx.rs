@@ -92,6 +92,10 @@ pub struct Ctx {
     pub(super) maybe_runnable: Cell<bool>,
     /// It ends after the running code.
     pub(super) exiting: Cell<bool>,
+    /// Its processor has an unfinished charge: see [`Ctx::charge`].
+    pub(crate) is_charged: Cell<bool>,
+    /// Its program has ended: see [`Ctx::end_in_order`].
+    pub(super) is_lingering: Cell<bool>,
     /// Its sockets have limits: see [`crate::core::socket::guard`].
     pub limited: Cell<bool>,
     /// It announces its steps to the driver.
@@ -143,6 +147,12 @@ impl Drop for RunGuard {
 }
 
 impl Ctx {
+    /// Whether this is a simulation with `--seeding 1`, whose events have the times of releases up to 0.3.0.
+    pub(crate) fn repeats_earlier_release(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.lists.seed().seeding.is_unnamed())
+            && self.driver().is_virtual()
+    }
+
     pub(super) fn new(
         lua_state: LuaState,
         (number, owner): (InstanceNumber, Owner),
@@ -171,6 +181,8 @@ impl Ctx {
             kept_alive: Cell::new(false),
             maybe_runnable: Cell::new(true),
             exiting: Cell::new(false),
+            is_charged: Cell::new(false),
+            is_lingering: Cell::new(false),
             limited: Cell::new(matches!(setup.mode, InstanceMode::Sandboxed(_))),
             follows_steps: setup.totals.follows_steps.clone(),
             killed: Cell::new(false),
@@ -266,7 +278,16 @@ impl Ctx {
     /// Monotonic time.
     #[inline]
     pub fn now(&self) -> Duration {
-        self.driver.borrow().now()
+        self.driver.borrow().now() + self.lead()
+    }
+
+    /// The time by which charges have put its clock ahead of the driver's.
+    #[inline]
+    pub(super) fn lead(&self) -> Duration {
+        match self.rare.get().map(|rare| rare.clock_floor.get()) {
+            None | Some(Duration::ZERO) => Duration::ZERO,
+            Some(floor) => floor.saturating_sub(self.driver.borrow().now()),
+        }
     }
 
     /// The driver's time when the instance last began to run: at most one slice behind [`Ctx::now`], and

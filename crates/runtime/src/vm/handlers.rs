@@ -28,8 +28,15 @@ impl Ctx {
     /// number of arguments; `None`: nothing is to be called.
     #[inline]
     pub(crate) fn run_handler(&self, push: impl FnOnce(Stack) -> Option<i32>) {
+        if self.is_lingering.get() {
+            return;
+        }
         let coroutine = self.take_coroutine();
         let Some(arguments) = push(coroutine.stack()) else { return self.release_coroutine(coroutine, true) };
+        if self.is_charged.get() {
+            let id = self.threads().borrow_mut().add(coroutine);
+            return self.resume(id, arguments);
+        }
         let previous = self.running.replace(Running::Handler(coroutine));
         let (code, cut) = self.resume_coroutine(coroutine, arguments);
         if code == ffi::LUA_OK && matches!(self.running.get(), Running::Handler(_)) {

@@ -279,6 +279,7 @@ impl Instance {
     /// the sums with its last instance.
     pub fn close(self, reason: EndReason, is_last: bool) {
         let cx = &*self.context;
+        cx.abandon_charges(true);
         let view = self.view();
         cx.end_evaluations();
         let usage = cx.usage();

@@ -5,6 +5,7 @@
 //! compare the values read here with those of Lua's interface.
 
 mod collector;
+mod field_use;
 mod functions;
 mod instructions;
 mod names;
@@ -14,6 +15,7 @@ use std::slice;
 
 use super::stack::{LuaType, State};
 pub(super) use collector::{CollectorState, Object, Phase};
+pub(crate) use field_use::{FieldUse, use_of_field};
 pub(super) use functions::GlobalUse;
 pub(crate) use functions::{Function, Upvalue};
 pub(super) use instructions::{Access, Frame};

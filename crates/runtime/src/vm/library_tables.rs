@@ -1,6 +1,7 @@
 //! Copies and compares the tables of standard libraries.
 
 use super::common_functions::CommonFunctions;
+use super::ctx::Ctx;
 use super::stack::{LuaType, Stack};
 
 /// Whether all instances can have the value on top, or copies if it is a table.
@@ -82,4 +83,19 @@ pub(super) fn alike(stack: Stack, one: i32, other: i32) -> bool {
     }
     stack.set_top(top);
     same
+}
+
+/// Pushes the instance's module with the name at an index. If it has none, it gets a copy of the common one at another index.
+pub(super) fn push_own_module(cx: &Ctx, stack: Stack, name: i32, common: i32) {
+    cx.push_modules(stack);
+    let modules = stack.top();
+    stack.push_value(name);
+    stack.raw_get(modules);
+    if stack.is_nil(-1) {
+        stack.push_value(common);
+        copy(stack);
+        stack.push_value(name);
+        stack.push_value(-2);
+        stack.raw_set(modules);
+    }
 }

@@ -15,7 +15,7 @@ use super::native::Return;
 use super::shared::SharedInstance;
 use super::stack::{LuaType, Stack};
 use super::standard_globals::push_own_global;
-use crate::core::job::push_plain_field;
+use crate::core::job::{push_cheap_list, push_plain_field};
 use crate::native;
 
 /// A global whose fields the program reads.
@@ -29,12 +29,19 @@ struct Loan {
 
 /// The loans for one program.
 #[derive(Default)]
-pub(super) struct Loans(OnceCell<Vec<Loan>>);
+pub(super) struct Loans {
+    loans: OnceCell<Vec<Loan>>,
+    /// The program names one of [`INSPECTING`].
+    pub inspects_modules: Cell<bool>,
+}
+
+/// Globals with which a program can tell a common module from one of its own.
+const INSPECTING: [&[u8]; 4] = [b"_G", b"getfenv", b"package", b"rawset"];
 
 impl Loans {
     /// Reads the main function of the program, which is on top. Its state keeps the bytecode, and with it the names.
     pub fn read_program(&self, stack: Stack) {
-        self.0.get_or_init(|| {
+        self.loans.get_or_init(|| {
             // Libraries read this global of any program.
             stack.push_str("job");
             let mut loans = Vec::from_iter(stack.slot(-1).map(Loan::new));
@@ -54,13 +61,17 @@ impl Loans {
             unsafe { (*function).visit_globals(&mut note) };
             stack.push_value(-1);
             stack.store_for_all();
+            // SAFETY: the function keeps the names.
+            let inspects =
+                |loan: &Loan| unsafe { loan.name.bytes() }.is_some_and(|name| INSPECTING.contains(&name));
+            self.inspects_modules.set(loans.iter().any(inspects));
             loans.retain(|loan| loan.fields.is_some());
             loans
         });
     }
 
     fn all(&self) -> &[Loan] {
-        self.0.get().map_or(&[], Vec::as_slice)
+        self.loans.get().map_or(&[], Vec::as_slice)
     }
 
     fn find(&self, name: Slot) -> Option<&Loan> {
@@ -176,7 +187,8 @@ native! {
     fn other_field(cx, stack) {
         let is_lent_job = stack.bytes(ffi::lua_upvalueindex(1)) == Some(b"job")
             && cx.member.as_ref().is_some_and(|member| !member.globals.has_job());
-        if !(is_lent_job && push_plain_field(cx, stack, stack.bytes(2).unwrap_or_default())) {
+        let push_field = || push_plain_field(cx, stack, stack.bytes(2).unwrap_or_default()) || push_cheap_list(cx, stack);
+        if !(is_lent_job && push_field()) {
             replace_by_own(cx, stack);
             stack.get(1);
         }

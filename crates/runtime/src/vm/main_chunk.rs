@@ -10,7 +10,9 @@ use super::libraries::load_shared;
 use super::native::Return;
 use super::parts::MAIN_THREAD;
 use super::stack::Stack;
+use crate::compat::operators;
 use crate::host::EndReason;
+use crate::program::Program;
 use crate::scheduler::threads::ThreadStatus;
 
 impl Ctx {
@@ -39,13 +41,16 @@ impl Ctx {
     }
 
     #[inline]
-    pub(super) fn is_unstarted(&self) -> bool {
+    pub(crate) fn is_unstarted(&self) -> bool {
         matches!(self.main_chunk.get(), MainChunk::Unloaded | MainChunk::Loaded)
     }
 
     #[cold]
     pub(super) fn start_main_chunk(&self) {
         add(&self.totals.begun, 1);
+        if self.totals.begun.get() == 1 {
+            self.warn_of_bit_operators();
+        }
         if self.main_chunk.get() == MainChunk::Unloaded
             && let Err(message) = self.load_main_chunk()
         {
@@ -57,6 +62,15 @@ impl Ctx {
         }
         self.restore_cause(super::steps::Effect::Thread(MAIN_THREAD));
         self.resume(MAIN_THREAD, self.setup.arguments.len() as i32);
+    }
+
+    fn warn_of_bit_operators(&self) {
+        let Program { name, text, .. } = &*self.setup.program;
+        if let Some(operator) = operators::find(text).iter().find(|operator| operator.is_of_bits) {
+            self.warn("bit operators", || {
+                format!("{name}:{}: {}", operator.line(text), operators::BIT_OPERATOR)
+            });
+        }
     }
 
     /// Lets the main chunk wait in `events.run`, which is the native function of `stack`. Other threads do not wait.

@@ -11,7 +11,7 @@ use std::ptr::{self, NonNull};
 use mlua::ffi;
 
 use super::addresses::layout;
-use super::arena::{ARENA_BYTES, Arena};
+use super::arena::Arena;
 use super::coroutines::Coroutine;
 use super::stack::State;
 use crate::memory::{caught, fallible, give_up, is_caught};
@@ -26,15 +26,9 @@ struct HeapAccount {
     /// Bytes; 0: no limit.
     limit: Cell<usize>,
     enforced: Cell<bool>,
-    /// Highest limit; 0: none.
-    most: usize,
     /// Source of blocks; `None`: the global allocator.
     arena: Option<Arena>,
 }
-
-/// Limit of a heap in an arena: the program gets a catchable error well before the arena is full, because
-/// blocks of odd sizes leave gaps.
-const ARENA_LIMIT_BYTES: usize = ARENA_BYTES / 2;
 
 /// An open Lua state and its allocator. Dropping it closes the state.
 #[derive(Debug)]
@@ -51,13 +45,9 @@ impl Heap {
     /// Opens a bare state; `None` if there is no memory for it. In an arena its addresses are the
     /// same in every process. Other states take an arena only where LuaJIT cannot use the global allocator.
     pub fn open(arena: Option<Arena>) -> Option<Heap> {
-        let most = if arena.is_some() { ARENA_LIMIT_BYTES } else { 0 };
-        let arena = if arena.is_none() && layout().is_allocator_too_high {
-            Some(Arena::take_unlimited()?)
-        } else {
-            arena
-        };
-        let account = HeapAccount { limit: Cell::new(most), most, arena, ..HeapAccount::default() };
+        let arena =
+            if arena.is_none() && layout().is_allocator_too_high { Some(Arena::take()?) } else { arena };
+        let account = HeapAccount { arena, ..HeapAccount::default() };
         let account = NonNull::from(Box::leak(Box::new(account)));
         // SAFETY: the account outlives the state: `drop` closes the state first.
         let state = caught(|| unsafe { ffi::lua_newstate(allocate, account.as_ptr().cast()) });
@@ -81,8 +71,7 @@ impl Heap {
 
     /// Sets the limit in bytes.
     pub fn limit(&self, bytes: usize) {
-        let most = self.account().most;
-        self.account().limit.set(if most > 0 { bytes.min(most) } else { bytes });
+        self.account().limit.set(bytes);
         // LuaJIT does not collect when an allocation is refused, so the collector has to keep garbage low.
         self.collect_eagerly();
     }

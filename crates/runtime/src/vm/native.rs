@@ -50,7 +50,7 @@ pub type NativeResult = Result<Return, NativeError>;
 /// Address that marks a request to the scheduler when it is yielded.
 static REQUEST_MARK: u8 = 0;
 
-/// The light userdata that a suspended native call yields, seen by nested coroutines.
+/// The light userdata that a suspended native call yields before its arguments, seen by nested coroutines.
 pub fn request_mark() -> *mut c_void {
     (&raw const REQUEST_MARK).cast_mut().cast()
 }
@@ -75,8 +75,10 @@ pub unsafe fn enter(state: State, body: impl FnOnce(Stack) -> NativeResult) -> c
                 {
                     return results;
                 }
+                // After a tail call, only this frame has the arguments. LuaJIT drops the values that are not yielded.
                 ffi::lua_pushlightuserdata(state, request_mark());
-                ffi::lua_yield(state, 1)
+                ffi::lua_insert(state, 1);
+                ffi::lua_yield(state, ffi::lua_gettop(state))
             }
             // The error was turned into a Lua value and dropped before it is raised.
             Err(error) => raise(state, error),

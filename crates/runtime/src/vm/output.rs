@@ -1,6 +1,7 @@
 //! Reports of an instance to its host besides its end: lines of output and limits.
 
 use super::ctx::Ctx;
+use super::spending::HeldOutput;
 use crate::host::{CallStep, OutputStream, Report, Sample};
 
 /// A longer line is reported in parts, so that output without a newline does not grow without bound.
@@ -17,6 +18,16 @@ impl Ctx {
         }
     }
 
+    /// Warns the user, once for each topic in a worker.
+    #[cold]
+    pub(crate) fn warn(&self, topic: &'static str, text: impl FnOnce() -> String) {
+        if !self.totals.warned.borrow().contains(&topic) {
+            self.totals.warned.borrow_mut().push(topic);
+            let (instance, at) = (self.number, self.driver.borrow().wall());
+            self.report(Report::Warning { instance, at, text: text() });
+        }
+    }
+
     /// Reports a step of a remote call if calls are traced.
     pub fn report_call(&self, number: u64, step: CallStep) {
         let (instance, at) = (self.number, self.driver.borrow().wall());
@@ -28,6 +39,13 @@ impl Ctx {
         if self.killed.get() {
             return;
         }
+        if self.is_charged.get() {
+            return self.hold(HeldOutput::Sample(sample));
+        }
+        self.collect_sample(sample);
+    }
+
+    pub(super) fn collect_sample(&self, sample: Sample) {
         let mut waiting = self.totals.samples.borrow_mut();
         waiting.push(sample);
         if waiting.len() >= MAX_WAITING_SAMPLES {
@@ -66,7 +84,11 @@ impl Ctx {
     }
 
     fn report_line(&self, stream: OutputStream, line: Vec<u8>) {
-        let (instance, level, at) = (self.number, self.level.get(), self.driver.borrow().wall());
+        let level = self.level.get();
+        if self.is_charged.get() {
+            return self.hold(HeldOutput::Line { stream, level, line });
+        }
+        let (instance, at) = (self.number, self.driver.borrow().wall());
         self.report(Report::Output { instance, at, stream, level, line });
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use mlua::ffi;
 
 use super::ctx::Ctx;
-use super::libraries::{load_file, native_module, search_embedded, store_require, suggest_library};
+use super::libraries::{load_file, search_embedded, store_require};
 use super::native::Return;
 use super::shared::LOADED;
 use super::stack::Stack;
@@ -13,23 +13,6 @@ use crate::native;
 use crate::opened_files::{self, Use};
 
 native! {
-    /// The first `require` searcher: that of `package.preload`, the first upvalue. If no searcher finds the
-    /// module, its text begins the error message, so it includes the suggestion.
-    fn search_preloaded(cx, stack) {
-        stack.push_value(ffi::lua_upvalueindex(1));
-        stack.push_value(1);
-        stack.call(1, 1);
-        let Some(nothing) = stack.bytes(-1) else { return Ok(Return::Values(1)) };
-        // Libraries require native modules in each of thousands of instances: those names are no mistakes.
-        let name = stack.text(1).filter(|name| native_module(name.as_bytes()).is_none());
-        let meant = name.and_then(|name| suggest_library(&name));
-        if let Some(meant) = meant {
-            let text = [format!(" did you mean '{meant}'?").as_bytes(), nothing].concat();
-            stack.push_bytes(&text);
-        }
-        Ok(Return::Values(1))
-    }
-
     /// `require` searcher for Lua files along `package.path`.
     fn search_files(cx, stack) {
         let name = stack.text(1).unwrap_or_default();
@@ -132,9 +115,6 @@ fn complete_package(stack: Stack, directory: Option<&Path>) {
         stack.raw_get_index(-1, n);
         stack.raw_set_index(-2, n + 1);
     }
-    stack.raw_get_index(-1, 1);
-    stack.push_closure(search_preloaded, 1);
-    stack.raw_set_index(-2, 1);
     stack.push_native(search_embedded);
     stack.raw_set_index(-2, 2);
     stack.push_native(search_files);

@@ -16,6 +16,7 @@ use super::ctx::Ctx;
 use super::evaluate::Evaluation;
 use super::lua_state::InstanceCell;
 use super::requests::{DeferredAction, Request, ThreadEnd};
+use super::schedule::PassPosition;
 use super::watchers::WatchedSockets;
 use crate::driver::Resolved;
 use crate::host::EndReason;
@@ -88,6 +89,11 @@ pub(super) struct Rare {
     /// Runs after each pass of the scheduler.
     pub after_pass: Cell<Option<fn(&Ctx)>>,
     pub cpu: Cell<Duration>,
+    /// The latest time that a charged thread has seen. The instance's clock never falls below it.
+    pub clock_floor: Cell<Duration>,
+    pub interrupted_pass: Cell<Option<PassPosition>>,
+    /// Threads that wait for the end of a charge, each with the number of values that it gets.
+    pub postponed: RefCell<VecDeque<(ThreadId, i32)>>,
     pub answers: RefCell<FxHashMap<u64, ResolveCallback>>,
     pub works: RefCell<FxHashMap<u64, DeferredAction>>,
     pub last_query: Cell<u64>,

@@ -4,13 +4,20 @@
 
 use std::collections::HashMap;
 use std::ffi::{CStr, c_char};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use mlua::ffi;
 
+use super::data_flow::splay_instruction_hook;
 use super::stack::State;
 use super::watchdog::SliceWatch;
+
+unsafe extern "C-unwind" {
+    /// LuaJIT's dispatcher of hooks. Without a hook, it only notes the position for `lua_getinfo`.
+    fn lj_dispatch_ins(state: State, next: *mut ffi::lua_Debug);
+}
 
 /// Time between two samples.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
@@ -48,6 +55,8 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 /// Samples all instances that start from now on, until the process ends.
 pub fn start_profiler() -> std::io::Result<()> {
     let profiler = PROFILER.get_or_init(Profiler::default);
+    // An ordinary hook grows the Lua stack, which would move later tables and change the order of `pairs`.
+    splay_instruction_hook.store(take_sample as *mut (), Ordering::Relaxed);
     std::thread::Builder::new().name("profiler".to_owned()).spawn(move || {
         loop {
             std::thread::sleep(SAMPLE_INTERVAL);
@@ -75,12 +84,13 @@ pub(super) fn add_instance(watch: &Arc<SliceWatch>) {
 }
 
 /// Hook that reads the stack of the running coroutine.
-unsafe extern "C-unwind" fn take_sample(state: State, _: *mut ffi::lua_Debug) {
+unsafe extern "C-unwind" fn take_sample(state: State, next: *mut ffi::lua_Debug) {
     let mut frames = Vec::new();
     // SAFETY: called by LuaJIT on the worker's thread, inside the running coroutine; the strings live as long as
     // their functions, which are on the stack.
     unsafe {
         ffi::lua_sethook(state, None, 0, 0);
+        lj_dispatch_ins(state, next);
         let mut info: ffi::lua_Debug = std::mem::zeroed();
         let mut level = 0;
         while level < MAX_FRAMES && ffi::lua_getstack(state, level, &mut info) == 1 {

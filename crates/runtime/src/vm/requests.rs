@@ -17,7 +17,7 @@ pub enum DeadlineResult {
 
 /// A native operation for which a thread waits.
 ///
-/// `stack` is the waiting thread's own, for the results.
+/// `stack` is the waiting thread's own, for the results. They go above the arguments of the call, which stay alive.
 pub trait Request {
     /// Tries to finish, because a watched socket is ready. `Some(n)`: it has pushed n results.
     fn poll(&mut self, cx: &Ctx, stack: Stack) -> Option<i32>;

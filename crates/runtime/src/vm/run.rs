@@ -97,11 +97,19 @@ impl Ctx {
         }
     }
 
-    /// Resumes a thread with the topmost values of its stack.
+    /// Resumes a thread with the topmost values of its stack, at once or at the end of a charge.
     pub(super) fn resume(&self, id: ThreadId, arguments: i32) {
         let coroutine = {
             let mut threads = self.threads().borrow_mut();
             let Some(thread) = threads.get_mut(id) else { return };
+            thread.status = ThreadStatus::New;
+            if self.is_lingering.get() && !thread.outlives_program {
+                return;
+            }
+            if self.is_charged.get() {
+                self.keep_cause(Effect::Thread(id));
+                return self.rare().postponed.borrow_mut().push_back((id, arguments));
+            }
             thread.status = ThreadStatus::Running;
             thread.coroutine
         };
@@ -142,20 +150,21 @@ impl Ctx {
 
     fn suspended(&self, id: ThreadId, coroutine: Coroutine) {
         let stack = coroutine.stack();
-        let mut threads = self.threads().borrow_mut();
-        if let Some(thread) = threads.get_mut(id) {
-            if thread.status == ThreadStatus::Running {
-                let requested =
-                    stack.kind(1) == LuaType::LightUserdata && stack.userdata(1) == request_mark();
-                if !(requested && self.exiting.get()) {
-                    // The program's own `coroutine.yield` at the top of a thread: as events.yield.
-                    thread.status = ThreadStatus::Yielded;
-                    self.mark_runnable();
-                    self.keep_cause(Effect::Thread(id));
-                    self.tasks().yielded.borrow_mut().push(id);
-                }
+        if let Some(thread) = self.threads().borrow_mut().get_mut(id)
+            && thread.status == ThreadStatus::Running
+        {
+            let requested = stack.kind(1) == LuaType::LightUserdata && stack.userdata(1) == request_mark();
+            if !(requested && self.exiting.get()) {
+                // The program's own `coroutine.yield` at the top of a thread: as events.yield.
+                thread.status = ThreadStatus::Yielded;
+                self.mark_runnable();
+                self.keep_cause(Effect::Thread(id));
+                self.tasks().yielded.borrow_mut().push(id);
             }
             stack.set_top(0);
+        }
+        if self.totals.collects_at_waits {
+            self.lua_heap().collect();
         }
     }
 

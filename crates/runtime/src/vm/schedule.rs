@@ -15,27 +15,102 @@ use crate::host::EndReason;
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
 use crate::scheduler::timers::TimerId;
 
+/// The parts of a pass, in their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    NewThreads,
+    Yielded,
+    Timers,
+}
+
+/// The point at which a charge has interrupted a pass. The pass continues there, so that charges do not change the order of
+/// threads.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PassPosition {
+    stage: Stage,
+    /// Later timers belong to the next pass.
+    began: Duration,
+}
+
 impl Ctx {
     /// Runs one pass: new threads, fired events, yielded threads, expired timers.
     pub(super) fn run_pass(&self) -> NextRun {
-        add(&self.counters.passes, 1);
-        self.run_deferred();
-        if self.is_unstarted() && !self.exiting.get() {
-            self.start_main_chunk();
+        if self.is_charged.get() {
+            return NextRun::Ready;
         }
-        if self.maybe_runnable.get() {
-            self.run_fresh();
-            if self.has_fired_events() && !self.exiting.get() {
-                self.deliver_events();
+        add(&self.counters.passes, 1);
+        let start = PassPosition { stage: Stage::NewThreads, began: self.clock.get() };
+        let position = if self.is_interrupted() { self.run_postponed().unwrap_or(start) } else { start };
+        let stage = self.run_stages(position);
+        if self.is_charged.get() {
+            self.rare().interrupted_pass.set(Some(PassPosition { stage, ..position }));
+            return NextRun::Ready;
+        }
+        if let Some(action) = self.after_pass().filter(|_| !self.is_lingering.get()) {
+            action(self);
+        }
+        let next = self.next();
+        if self.is_charged.get() { NextRun::Ready } else { next }
+    }
+
+    /// Runs the rest of a pass, up to a charge. Returns the stage at which it has stopped.
+    #[inline]
+    fn run_stages(&self, PassPosition { mut stage, began }: PassPosition) -> Stage {
+        if stage == Stage::NewThreads {
+            self.run_deferred();
+            if self.is_unstarted() && !self.exiting.get() {
+                self.start_main_chunk();
+            }
+            if self.maybe_runnable.get() {
+                self.run_fresh();
+                if self.is_charged.get() {
+                    return stage;
+                }
+                if self.has_fired_events() && !self.exiting.get() {
+                    self.deliver_events();
+                }
+                stage = Stage::Yielded;
+            }
+        }
+        if stage == Stage::Yielded {
+            if self.is_charged.get() {
+                return stage;
             }
             self.run_yielded();
         }
-        self.run_timers();
+        self.run_timers(began);
         self.run_deferred();
-        if let Some(action) = self.after_pass() {
-            action(self);
+        Stage::Timers
+    }
+
+    /// Notes that a pass has to end before the instance takes another wake.
+    pub(super) fn interrupt_pass(&self) {
+        let start = PassPosition { stage: Stage::NewThreads, began: self.clock.get() };
+        self.rare().interrupted_pass.update(|position| position.or(Some(start)));
+        self.mark_runnable();
+    }
+
+    #[inline]
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.rare.get().is_some_and(|rare| rare.interrupted_pass.get().is_some())
+    }
+
+    /// Runs the threads that a charge has held up, until the next charge. Returns the position of the pass.
+    #[cold]
+    fn run_postponed(&self) -> Option<PassPosition> {
+        let position = self.rare().interrupted_pass.take();
+        while self.may_run_threads()
+            && let Some((id, arguments)) = { self.rare().postponed.borrow_mut().pop_front() }
+        {
+            self.restore_cause(Effect::Thread(id));
+            self.resume(id, arguments);
         }
-        self.next()
+        position
+    }
+
+    #[inline]
+    fn may_run_threads(&self) -> bool {
+        !self.exiting.get() && !self.is_charged.get()
     }
 
     #[inline]
@@ -51,10 +126,7 @@ impl Ctx {
     }
 
     fn run_fresh(&self) {
-        loop {
-            if self.exiting.get() {
-                return;
-            }
+        while self.may_run_threads() {
             let Some(id) = self.tasks().fresh.borrow_mut().pop_front() else { return };
             let arguments = match self.threads().borrow().get(id) {
                 // The values above the function are its arguments.
@@ -93,18 +165,14 @@ impl Ctx {
         }
     }
 
-    fn run_timers(&self) {
-        let now = self.clock.get();
+    fn run_timers(&self, now: Duration) {
         let due = |deadline: Option<Duration>| deadline.is_some_and(|deadline| deadline <= now);
         if !due(self.timers.borrow().next_deadline()) {
             return;
         }
         // Timers made from here on belong to the next pass, even if they are already due.
         let boundary = self.timers.borrow().next_id();
-        loop {
-            if self.exiting.get() {
-                return;
-            }
+        while self.may_run_threads() {
             let Some(deadline) = self.timers.borrow().next_deadline() else { return };
             let Some((timer, target)) = self.timers.borrow_mut().pop_due_before(now, boundary) else {
                 return;

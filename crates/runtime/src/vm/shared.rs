@@ -177,7 +177,7 @@ impl StringMetatable {
 impl SharedState {
     /// Opens a state for the instances of a worker in virtual time.
     pub fn open(garbage_percent: Option<u32>) -> Result<Rc<SharedState>, String> {
-        let arena = Arena::take_unlimited().ok_or("no addresses left for another Lua state")?;
+        let arena = Arena::take().ok_or("no addresses left for another Lua state")?;
         let heap = open_heap(false, Some(arena))?;
         // SAFETY: the state is open and belongs to this thread.
         let stack = unsafe { Stack::from_raw(heap.state()) };

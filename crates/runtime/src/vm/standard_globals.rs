@@ -15,7 +15,7 @@ use super::ctx::Ctx;
 use super::late_globals::LateGlobal;
 use super::layout::Slot;
 use super::libraries::BASE_LIBRARIES;
-use super::library_tables::{alike, copy, is_common};
+use super::library_tables::{alike, copy, is_common, push_own_module};
 use super::native::Return;
 use super::package::push_package;
 use super::shared::SharedInstance;
@@ -477,6 +477,9 @@ native! {
                 stack.stored(member.library_tables(stack));
                 stack.push_value(1);
                 stack.raw_get(2);
+                if !stack.is_nil(3) && (!member.globals.borrows.get() || cx.setup.loans.inspects_modules.get()) {
+                    push_own_module(cx, stack, 1, 3);
+                }
             }
             _ => stack.push_nil(),
         }

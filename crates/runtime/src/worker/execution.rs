@@ -1,5 +1,6 @@
 //! One run of an instance: its cost, and the time of the next run.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use splay_model::scenario::MachineConditions;
@@ -37,7 +38,9 @@ impl Worker {
     /// Whether an instance is suspended, works, or has used up its CPU share.
     pub(super) fn is_paused(&self, slot: u32) -> bool {
         let entry = &self.slots[slot as usize];
-        entry.suspended || entry.rests_until().is_some_and(|until| until > self.since)
+        entry.suspended
+            || entry.is_interrupted()
+            || entry.rests_until().is_some_and(|until| until > self.since)
     }
 
     /// Keeps a real network from reporting readable sockets of a suspended instance continuously.
@@ -98,7 +101,11 @@ impl Worker {
         self.activity.begin(entry.number);
         if let Some(throttle) = &mut entry.throttle {
             instance.finish_work(self.since);
-            throttle.deferred_wakes.drain(..).for_each(|wake| _ = instance.wake(self.since, wake));
+            while !instance.context().is_interrupted()
+                && let Some(wake) = throttle.deferred_wakes.pop_front()
+            {
+                instance.wake(self.since, wake);
+            }
         }
         let mut next = instance.run_pass(self.since);
         self.activity.end();
@@ -123,17 +130,32 @@ impl Worker {
         self.schedule(slot, next);
     }
 
-    /// Delays the next run of an instance until its processor has done the present work of `cpu.spend`.
+    /// Delays the next run of an instance until its processor has done the present piece of work.
     #[cold]
     fn after_work(&mut self, slot: u32, next: NextRun) -> NextRun {
         let entry = &mut self.slots[slot as usize];
-        let Some(end) = entry.instance.as_ref().and_then(Instance::works_until) else {
-            entry.throttle.iter_mut().for_each(|throttle| throttle.works_until = Duration::ZERO);
+        let end = entry.instance.as_ref().and_then(Instance::works_until);
+        if matches!(next, NextRun::Ended(_)) || end.is_none() && entry.throttle.is_none() {
             return next;
-        };
-        entry.throttle().works_until = end;
-        self.driver.borrow_mut().pause(Owner(slot), end);
-        not_before(next, end)
+        }
+        let throttle = entry.throttle();
+        throttle.works_until = end.unwrap_or_default();
+        match end.map(|end| end.max(throttle.busy_until)) {
+            Some(end) => {
+                self.driver.borrow_mut().pause(Owner(slot), end);
+                NextRun::At(end)
+            }
+            None if throttle.deferred_wakes.is_empty() => next,
+            None => NextRun::Ready,
+        }
+    }
+
+    /// Moves the next run of a working instance, after a fault has changed the end of its work.
+    pub(super) fn reschedule_work(&mut self, slot: u32) {
+        let throttle = self.slots[slot as usize].throttle.as_ref();
+        if throttle.is_some_and(|throttle| throttle.works_until > self.since) {
+            self.schedule(slot, NextRun::Ready);
+        }
     }
 
     /// Schedules the next run of an instance.
@@ -163,7 +185,7 @@ fn not_before(next: NextRun, time: Duration) -> NextRun {
 }
 
 /// Keeps a wake for later. Wakes of the same socket are merged.
-pub(super) fn defer(deferred: &mut Vec<Wake>, wake: Wake) {
+pub(super) fn defer(deferred: &mut VecDeque<Wake>, wake: Wake) {
     if let Wake::Socket { socket: new, readable: reads, writable: writes, .. } = &wake {
         for before in deferred.iter_mut() {
             if let Wake::Socket { socket, readable, writable, .. } = before
@@ -175,5 +197,5 @@ pub(super) fn defer(deferred: &mut Vec<Wake>, wake: Wake) {
             }
         }
     }
-    deferred.push(wake);
+    deferred.push_back(wake);
 }

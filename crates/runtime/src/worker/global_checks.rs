@@ -1,27 +1,71 @@
 //! Global checks (`check.global`) and observers (`splay.observer`), which see all instances at the same instant.
 
-use std::collections::BTreeMap;
 use std::io;
+use std::rc::Rc;
 
 use super::Worker;
+use super::judges::Judges;
+use crate::core::check::ExposedState;
 use crate::core::rpc::observe::Observation;
 use crate::fork::compute_in_copy;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
+use crate::vm::Instance;
 
 /// Longest time of a check on states that the run never had, on which it may loop.
 const TRIAL_SECONDS: u32 = 5;
 
-/// What an instance exposes; `None`: nothing.
-type ExposedState = Option<Vec<u8>>;
+/// The exposed states of the live instances, in ascending order.
+#[derive(Debug, Clone, Default)]
+pub(super) struct States(Vec<(InstanceNumber, ExposedState)>);
 
-/// The exposed states of all live instances.
+/// Gives an instance a state, or removes it.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Change(InstanceNumber, Option<ExposedState>);
+
+impl Change {
+    pub fn bytes(&self) -> usize {
+        size_of::<Change>() + self.1.iter().flatten().map(|bytes| bytes.len()).sum::<usize>()
+    }
+}
+
+impl States {
+    pub fn all(&self) -> &[(InstanceNumber, ExposedState)] {
+        &self.0
+    }
+
+    /// Returns the change that undoes it; `None`: it has changed nothing.
+    fn apply(&mut self, Change(number, state): Change) -> Option<Change> {
+        let before = match (self.0.binary_search_by_key(&number, |entry| entry.0), state) {
+            (Ok(index), Some(state)) if self.0[index].1 != state => {
+                Some(std::mem::replace(&mut self.0[index].1, state))
+            }
+            (Ok(index), None) => Some(self.0.remove(index).1),
+            (Err(index), Some(state)) => {
+                self.0.insert(index, (number, state));
+                None
+            }
+            _ => return None,
+        };
+        Some(Change(number, before))
+    }
+
+    /// Applies changes from the last to the first, and returns those that undo this in the same way.
+    pub fn undo(&mut self, changes: &[Change]) -> Vec<Change> {
+        changes.iter().rev().filter_map(|change| self.apply(change.clone())).collect()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct ExposedStates {
-    states: BTreeMap<InstanceNumber, ExposedState>,
-    /// Slots that have run, started or ended since the last check.
-    stale: Vec<u32>,
+    states: States,
+    judges: Judges,
+    /// Slots that have run, started or ended since the last check; `None`: there was no check yet.
+    stale: Option<Vec<u32>>,
     /// Instances that global checks and observers do not see.
     left_out: Vec<InstanceNumber>,
+    /// Some instance has declared a global check, and some has exposed a state.
+    has_conditions: bool,
+    has_states: bool,
 }
 
 impl ExposedStates {
@@ -42,20 +86,32 @@ impl Worker {
         if self.watch.is_some() {
             self.watch_slot(slot, false);
         }
-        if self.totals.collects_states.get() && self.exposed.stale.last() != Some(&slot) {
-            self.exposed.stale.push(slot);
+        if let Some(stale) = self.exposed.stale.as_mut().filter(|stale| stale.last() != Some(&slot)) {
+            stale.push(slot);
+            if let Some(instance) = &self.slots[slot as usize].instance {
+                self.exposed.judges.settle(slot, instance);
+            }
         }
     }
 
     /// Runs the global checks if an exposed state has changed since the last call. Called before time moves on, so no
     /// state that lasts is missed. Only virtual time has common instants.
+    #[inline]
     pub(super) fn check_changes(&mut self) {
-        if self.is_virtual
-            && self.totals.collects_states.get()
-            && self.expose_changes()
-            && self.totals.has_global_checks.get()
+        if self.is_virtual && self.totals.collects_states.get() {
+            self.check_states(false);
+        }
+    }
+
+    /// Warns at the end of the last instance if global checks have had nothing to look at.
+    pub(super) fn warn_if_nothing_exposed(&self, slot: u32) {
+        if let Some(instance) = &self.slots[slot as usize].instance
+            && self.live == 1
+            && self.exposed.has_conditions
+            && !self.exposed.has_states
         {
-            self.check_exposed_states();
+            let text = "check.global has seen no state: no instance has exposed one with check.expose";
+            instance.context().warn("exposed states", || text.to_owned());
         }
     }
 
@@ -66,12 +122,16 @@ impl Worker {
 
     /// Runs the global checks: a condition may depend on the time too. Returns the state that each live instance
     /// exposes, by number; nothing if nobody collects them.
-    pub fn run_global_checks(&mut self) -> Vec<(InstanceNumber, ExposedState)> {
-        if !self.totals.collects_states.get() {
-            return Vec::new();
+    pub fn run_global_checks(&mut self) -> Vec<(InstanceNumber, Option<Vec<u8>>)> {
+        if self.totals.collects_states.get() && !self.rounds.is_within_instant() {
+            self.check_states(true);
         }
-        self.expose_changes();
-        self.check_exposed_states()
+        self.exposed
+            .states
+            .all()
+            .iter()
+            .map(|(number, state)| (*number, state.as_deref().map(Vec::from)))
+            .collect()
     }
 
     /// Returns the message with which other states would violate a global check of an instance. The check runs in a copy
@@ -80,12 +140,15 @@ impl Worker {
         &self,
         judge: InstanceNumber,
         name: &str,
-        states: &[(InstanceNumber, ExposedState)],
+        states: &[(InstanceNumber, Option<Vec<u8>>)],
     ) -> io::Result<Option<String>> {
         let Some((_, instance)) = self.slot_of(judge) else { return Ok(None) };
         let verdict = || {
             instance.prepare_look();
-            instance.run_global_check(states);
+            let states: Vec<_> =
+                states.iter().map(|(number, state)| (*number, state.as_deref().map(Rc::from))).collect();
+            (0..instance.global_conditions())
+                .for_each(|index| instance.evaluate_condition(index, &states, false));
             instance.global_violation(name).map_or(Vec::new(), |message| format!("!{message}").into_bytes())
         };
         // SAFETY: an instance and its simulated world belong to this thread.
@@ -111,46 +174,38 @@ impl Worker {
         }
     }
 
-    /// Asks instances that have run for their state. Returns whether one has changed.
-    fn expose_changes(&mut self) -> bool {
-        if self.exposed.states.is_empty() {
-            // The first instance has just declared a check.
-            self.exposed.stale = (0..self.slots.len() as u32).collect();
-        }
-        let mut changed = false;
-        for slot in std::mem::take(&mut self.exposed.stale) {
-            let slot = &self.slots[slot as usize];
-            if !self.exposed.shows(slot.number) {
-                continue;
-            }
-            match slot.instance.as_ref() {
-                Some(instance) if instance.is_killed() => {
-                    changed |= self.exposed.states.remove(&slot.number).is_some()
-                }
-                Some(instance) => {
-                    let state = instance.exposed_state();
-                    let before = self.exposed.states.insert(slot.number, state);
-                    let state = &self.exposed.states[&slot.number];
-                    if before.as_ref() != Some(state) {
-                        instance.context().trace_exposure(state.as_deref());
-                        changed = true;
-                    }
-                }
-                // The number may belong to a new instance already.
-                None if !self.by_number.contains_key(&slot.number) => {
-                    changed |= self.exposed.states.remove(&slot.number).is_some();
-                }
-                None => {}
+    /// Asks the instances that have run for their states, and evaluates the conditions if something has changed or `is_due`.
+    fn check_states(&mut self, mut is_due: bool) {
+        let mut stale = self.exposed.stale.take().unwrap_or_else(|| (0..self.slots.len() as u32).collect());
+        stale.sort_unstable();
+        stale.dedup();
+        let mut undo = Vec::new();
+        for slot in stale.drain(..) {
+            undo.extend(self.update_state(slot));
+            if self.exposed.judges.update(&self.slots, slot) {
+                (is_due, self.exposed.has_conditions) = (true, true);
             }
         }
-        changed
+        self.exposed.stale = Some(stale);
+        if is_due || !undo.is_empty() {
+            self.exposed.judges.evaluate(&self.slots, &self.exposed.states, undo);
+        }
     }
 
-    fn check_exposed_states(&self) -> Vec<(InstanceNumber, ExposedState)> {
-        let shown: Vec<_> =
-            self.exposed.states.iter().map(|(number, state)| (*number, state.clone())).collect();
-        let instances = self.slots.iter().filter_map(|slot| slot.instance.as_ref());
-        instances.filter(|instance| instance.has_global_check()).for_each(|one| one.run_global_check(&shown));
-        shown
+    /// Returns the change that leads back to the earlier state of a slot.
+    fn update_state(&mut self, slot: u32) -> Option<Change> {
+        let slot = &self.slots[slot as usize];
+        // The number may belong to a new instance, whose first run replaces the state.
+        if slot.instance.is_none() && self.by_number.contains_key(&slot.number) {
+            return None;
+        }
+        let is_live = |instance: &&Instance| !instance.is_killed() && !instance.context().is_unstarted();
+        let instance = slot.instance.as_ref().filter(|_| self.exposed.shows(slot.number)).filter(is_live);
+        let Some(instance) = instance else { return self.exposed.states.apply(Change(slot.number, None)) };
+        let state: ExposedState = instance.exposed_state().map(Rc::from);
+        self.exposed.has_states |= state.is_some();
+        let undo = self.exposed.states.apply(Change(slot.number, Some(state.clone())))?;
+        instance.context().trace_exposure(state.as_deref());
+        Some(undo)
     }
 }

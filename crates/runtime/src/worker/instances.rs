@@ -106,6 +106,11 @@ impl Worker {
         }
     }
 
+    /// Whether all instances have ended, and their data have left.
+    pub fn is_empty(&self) -> bool {
+        self.live == 0 && !self.driver.borrow().has_unsent_data()
+    }
+
     /// Ends an instance.
     pub fn stop(&mut self, number: InstanceNumber) {
         if let Some(&slot) = self.by_number.get(&number) {
@@ -129,6 +134,7 @@ impl Worker {
         self.account_cpu(None);
         self.since = self.driver.borrow().now();
         self.account_cpu(Some(slot));
+        self.expose_again(slot);
         let entry = &self.slots[slot as usize];
         if entry.instance.as_ref().is_some_and(|instance| instance.begin_graceful_stop(self.since, grace)) {
             self.queue(slot);
@@ -140,7 +146,15 @@ impl Worker {
     /// Pauses an instance until [`Worker::resume`]. Its wakes are kept.
     pub fn suspend(&mut self, number: InstanceNumber) {
         if let Some(&slot) = self.by_number.get(&number) {
-            self.slots[slot as usize].suspended = true;
+            let entry = &mut self.slots[slot as usize];
+            entry.suspended = true;
+            entry.instance.iter().for_each(|instance| instance.pause_work(true));
+            if let Some(throttle) =
+                entry.throttle.as_mut().filter(|throttle| throttle.works_until > self.since)
+            {
+                // Its piece of work has no end until it resumes.
+                throttle.works_until = Duration::MAX;
+            }
         }
     }
 
@@ -149,7 +163,11 @@ impl Worker {
         let Some(&slot) = self.by_number.get(&number) else { return };
         let entry = &mut self.slots[slot as usize];
         entry.suspended = false;
-        if entry.throttle.as_mut().is_some_and(|throttle| std::mem::take(&mut throttle.missed_run)) {
+        entry.instance.iter().for_each(|instance| instance.pause_work(false));
+        let has_missed =
+            entry.throttle.as_mut().is_some_and(|throttle| std::mem::take(&mut throttle.missed_run));
+        self.reschedule_work(slot);
+        if has_missed {
             self.queue(slot);
         }
     }
@@ -171,6 +189,9 @@ impl Worker {
                 instance.take_resumes();
             }
             instance.set_conditions(conditions);
+        }
+        if !entry.suspended {
+            self.reschedule_work(slot);
         }
     }
 
@@ -212,6 +233,7 @@ impl Worker {
         }
         self.charge_runs();
         self.watch_slot(slot, true);
+        self.warn_if_nothing_exposed(slot);
         self.expose_again(slot);
         let entry = &mut self.slots[slot as usize];
         entry.deadline = NO_DEADLINE;

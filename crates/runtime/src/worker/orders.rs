@@ -31,6 +31,7 @@ pub fn apply(engine: &mut impl ScenarioEngine, order: Order) {
         Order::Suspend(node) => engine.worker().suspend(node),
         Order::Resume(node) => engine.worker().resume(node),
         Order::Stop(node) => engine.worker().kill(node),
+        Order::End(node) => engine.worker().stop(node),
         Order::Leave(node, grace) => engine.worker().stop_gracefully(node, grace),
         Order::Start(StartOrder { node, keeps_files, conditions, suspended }) => {
             engine.worker().stop(node);

@@ -38,7 +38,8 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
     (
         "package",
         r##"
-        local kept = { loaded = true, preload = true, seeall = true }
+        local kept = { loaded = true, preload = true, seeall = true, config = true, path = true }
+        check(package.path == "", "path")
         for name in pairs(package) do check(kept[name], name) end
         check(require "package" == package, "require")
         print("contained")

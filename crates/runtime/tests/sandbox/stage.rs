@@ -145,6 +145,7 @@ impl Stage {
                 Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
                 Report::Started { .. }
                 | Report::Limit { .. }
+                | Report::Warning { .. }
                 | Report::Viewed { .. }
                 | Report::Check { .. }
                 | Report::Measured { .. }

@@ -75,7 +75,7 @@ pub struct ExploreArgs {
 impl ExploreArgs {
     /// The arguments of one run. `schedule`: the file with its decisions.
     pub fn simulation(&self, schedule: Option<PathBuf>) -> SimArgs {
-        SimArgs { schedule, ..SimArgs::quiet(self.world.clone(), self.time_limit) }
+        SimArgs { schedule, excuse_deadlines: true, ..SimArgs::quiet(self.world.clone(), self.time_limit) }
     }
 
     /// What counts as a violation.

@@ -107,8 +107,7 @@ impl Exploration {
         match outcome {
             Ok(outcome) => {
                 self.shared.has_checks.fetch_or(outcome.checks, SeqCst);
-                // A deadline means nothing if messages take as long as they like.
-                if outcome.found.is_some_and(|found| found.within.is_none()) {
+                if outcome.found.is_some() {
                     self.shared.report(&explorer.path);
                 }
                 self.shared.runs.fetch_add(u64::from(!explorer.is_given_up), SeqCst);

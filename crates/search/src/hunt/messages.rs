@@ -20,6 +20,8 @@ pub struct RunRequest {
     pub judge_after: Option<Duration>,
     /// The program is known to have a judge.
     pub needs_verdict: bool,
+    /// See `splay sim --excuse-deadlines`.
+    pub excuse_deadlines: bool,
     /// Fault script.
     pub faults: String,
     /// See [`super::TestCase::latency`].

@@ -141,14 +141,15 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     } else {
         verdict::judge_after(&start, pool.generator.until)
     };
-    pool.judge_after = Some(judge_after);
+    (pool.judge_after, pool.excuse_deadlines) = (Some(judge_after), !user_faults);
     let first = first_run(&start, &mut pool, &interrupt)?;
     if let Some((instance, error)) = first.failure.as_ref().filter(|_| !args.failures) {
         note(&format!("instance {instance} fails without a generated fault: {error}"));
     }
+    first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
-    pool.generator.until = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
+    let early_end = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
     pool.needs_verdict = !has_twins && verdict::is_judged(&program, &first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
@@ -162,6 +163,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         start,
         user_faults,
         generator: &generator,
+        early_end,
         twins,
         runs,
         budget: args.budget,

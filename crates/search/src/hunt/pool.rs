@@ -29,6 +29,8 @@ pub struct RunnerPool {
     pub judge_after: Option<Duration>,
     /// See [`RunRequest`].
     pub needs_verdict: bool,
+    /// See `splay sim --excuse-deadlines`.
+    pub excuse_deadlines: bool,
     /// Contains the temporary folders of the runners, so it is dropped after them.
     _folder: TemporaryFolder,
 }
@@ -60,6 +62,7 @@ impl RunnerPool {
             last_run_id: 0,
             judge_after: None,
             needs_verdict: false,
+            excuse_deadlines: false,
             generator,
             _folder: folder,
         })
@@ -77,6 +80,7 @@ impl RunnerPool {
             limit: case.limit,
             judge_after: self.judge_after,
             needs_verdict: self.needs_verdict,
+            excuse_deadlines: self.excuse_deadlines,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,

@@ -148,6 +148,10 @@ impl<'a> HuntReport<'a> {
         sim.world.set_seed(small.seed);
         (sim.world.instances, sim.time_limit) = (small.instances, small.limit);
         sim.judge_after = self.judge_after;
+        // An interrupted hunt has not measured its last run.
+        sim.excuse_deadlines = after
+            .as_ref()
+            .map_or(self.args.world.scenario.faults.is_none(), |outcome| outcome.excused.is_some());
         // The run may have waited for its verdict.
         if found.at > small.limit {
             sim.time_limit = Duration::from_secs(found.at.as_secs() + 1);

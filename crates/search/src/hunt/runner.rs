@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, STATUS_MACHINE};
 use splay_engines::input::network_options::be_silent_about_topologies;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::pool::write_line;
@@ -29,6 +29,7 @@ pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
     // A hunt that is killed leaves no process behind.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(Failure::system("watch the parent process"))?;
+    splay_engines::memory_guard::watch(|| std::process::exit(STATUS_MACHINE.into()))?;
     be_silent_about_topologies();
     let program = Arc::new(Program::load(&args.world.app)?);
     // The hunt knows what this process has told it before.
@@ -48,7 +49,7 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     let mut sim = args.simulation();
     sim.world.set_seed(request.seed);
     (sim.world.instances, sim.time_limit) = (request.instances, request.limit);
-    sim.judge_after = request.judge_after;
+    (sim.judge_after, sim.excuse_deadlines) = (request.judge_after, request.excuse_deadlines);
     if let Some(latency) = &request.latency {
         sim.world.network = sim.world.network.with_latency(latency);
     }

@@ -10,7 +10,7 @@ use splay_engines::report::check_results::VerdictState;
 use splay_model::script::Script;
 use splay_model::seed::{Purpose, SplitMix64};
 
-use super::generate::{FaultGenerator, active_periods, is_twin, only_reorders};
+use super::generate::{FaultGenerator, active_periods, only_reorders};
 use super::injection::PointKind;
 use super::messages::RunOutcome;
 use super::pool::{FinishedRun, RunId, RunnerPool};
@@ -35,6 +35,9 @@ pub struct Search<'a> {
     /// Whether the user gave the faults with `--faults`.
     pub user_faults: bool,
     pub generator: &'a FaultGenerator,
+    /// Every second new script ends its faults by this time, so that the longest deadline is judged. The others use the whole
+    /// time of faults, so that a deadline hides no later violation.
+    pub early_end: Duration,
     pub twins: TwinChoice,
     /// Greatest number of runs.
     pub runs: u64,
@@ -164,7 +167,11 @@ impl Search<'_> {
         if corpus.cases.is_empty() || random.unit() >= MUTATION_FRACTION {
             let instances = self.cluster_size(random);
             let script = self.twins.vary(&first.script, random);
-            let script = self.generator.for_run(instances, &script).add_rules(&script, random);
+            let mut generator = self.generator.for_run(instances, &script);
+            if number % 2 == 1 {
+                generator.until = self.early_end;
+            }
+            let script = generator.add_rules(&script, random);
             return TestCase { seed, instances, script, latency, ..first.clone() };
         }
         // Prefer recent runs: they reached states that need more steps.
@@ -208,8 +215,13 @@ impl Search<'_> {
                     && let Some((case, outcome)) = made.remove(&learned)
                 {
                     targets.learn(&case, &outcome.injections.points);
-                    follow_ups
-                        .extend(outcome.found.as_ref().and_then(|found| self.without_excuse(&case, found)));
+                    follow_ups.extend(
+                        outcome
+                            .excused
+                            .as_ref()
+                            .or(outcome.found.as_ref())
+                            .and_then(|found| self.without_excuse(&case, found)),
+                    );
                     corpus.learn(case, &outcome);
                     learned += 1;
                 }
@@ -267,7 +279,7 @@ pub fn smallest_cluster(instances: u32) -> u32 {
 pub fn counts_as_violation(found: &FoundViolation, script: &Script, user_faults: bool) -> bool {
     let Some(within) = found.within.filter(|_| !user_faults) else { return true };
     let since = found.at.saturating_sub(within);
-    let faults = script.faults.iter().filter(|rule| !only_reorders(&rule.fault) && !is_twin(&rule.fault));
+    let faults = script.faults.iter().filter(|rule| rule.fault.excuses_deadlines());
     let mut times = faults.flat_map(active_periods);
     !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
 }

@@ -81,6 +81,8 @@ struct RunMonitor {
     /// See [`Judgement`].
     verdict_after: Option<Duration>,
     found: Option<FoundViolation>,
+    excused: Option<FoundViolation>,
+    warnings: Vec<String>,
     failure: Option<(u32, String)>,
     check_results: CheckResults,
     goals: BTreeMap<String, bool>,
@@ -140,6 +142,8 @@ impl RunMonitor {
         }
         Outcome {
             found: self.found,
+            excused: self.excused,
+            warnings: self.warnings,
             failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
@@ -213,6 +217,7 @@ impl RunMonitor {
         let since = |at: Duration| at.saturating_sub(EPOCH);
         let (at, instance, what) = match report {
             Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
+            Report::Warning { text, .. } => return self.warnings.push(text),
             Report::ThreadDied { instance, at, error, .. } => (at, instance, error),
             Report::Ended { instance, at, reason, .. } => match reason {
                 EndReason::Exit(status) if status != 0 => {
@@ -250,6 +255,13 @@ impl RunMonitor {
                     (Some(instance), global && name != VERDICT, Vec::new());
                 let found = FoundViolation { at, instance, name, message, within, is_global, operations };
                 self.found.get_or_insert(found);
+            }
+            CheckReport::Excused { within } => {
+                self.excused.get_or_insert(FoundViolation {
+                    at,
+                    within: Some(within),
+                    ..FoundViolation::default()
+                });
             }
             // A declared state counts as reached if any run reaches it.
             CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),

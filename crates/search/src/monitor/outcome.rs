@@ -43,6 +43,10 @@ impl FaultEvents {
 pub struct Outcome<Injections = ()> {
     /// The first violation.
     pub found: Option<FoundViolation>,
+    /// The first missed deadline that a fault has excused.
+    pub excused: Option<FoundViolation>,
+    /// Warnings of the runtime.
+    pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.
     pub failure: Option<(u32, String)>,
     pub events: FaultEvents,

@@ -32,6 +32,10 @@ impl VirtualDriver {
             recorder.borrow_mut().observe(Observation::Step(&step));
         }
         for (rule, fault) in steps.faults_before(&step) {
+            // The fault comes after the earlier steps, so their packets leave first.
+            while self.network.holds_packets(owner) {
+                self.network.release_packets(owner);
+            }
             let provisional = if fault.kills() {
                 steps.killed.insert(owner);
                 Ctx::running().into_iter().for_each(Ctx::kill_at_step);

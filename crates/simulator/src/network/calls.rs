@@ -97,6 +97,16 @@ impl Network {
 
     /// See [`splay_runtime::driver::Driver::close`].
     pub fn close(&mut self, id: SocketId) {
+        let Ok(socket) = self.get(id) else { return };
+        match socket.state {
+            SocketState::Stream(_) | SocketState::Connecting { .. } => {
+                self.depart(socket.owner, move |network| network.remove_socket(id));
+            }
+            _ => self.remove_socket(id),
+        }
+    }
+
+    fn remove_socket(&mut self, id: SocketId) {
         let Some(socket) = self.take_out(id) else { return };
         if let Some(local) = socket.local.filter(|_| socket.claimed) {
             self.ports.release(self.side(&socket), local, id);
@@ -120,6 +130,7 @@ impl Network {
 
     /// See [`splay_runtime::driver::Driver::close_all`].
     pub fn close_all(&mut self, owner: Owner) {
+        self.discard_held_packets(owner);
         let Some(owned) = self.owned.get(owner.0 as usize) else { return };
         // Connections that wait to be accepted close with their listener.
         for key in SmallVec::<[u32; 4]>::from_slice(owned) {

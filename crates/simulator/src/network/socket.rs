@@ -219,6 +219,7 @@ pub(super) struct Inbox(Option<Box<Waiting>>);
 
 #[derive(Debug)]
 struct Waiting {
+    since: Time,
     first: ReceivedDatagram,
     others: VecDeque<ReceivedDatagram>,
     /// Bytes of the receive buffer in use.
@@ -240,10 +241,12 @@ impl Inbox {
 
     /// Adds a datagram, unless the inbox would exceed `limit`. One datagram always has room.
     #[inline]
-    pub(super) fn push(&mut self, arrived: ReceivedDatagram, limit: usize) -> bool {
+    pub(super) fn push(&mut self, arrived: ReceivedDatagram, limit: usize, now: Time) -> bool {
         let cost = arrived.bytes.len() + OVERHEAD_BYTES;
         match &mut self.0 {
-            None => self.0 = Some(Box::new(Waiting { first: arrived, others: VecDeque::new(), cost })),
+            None => {
+                self.0 = Some(Box::new(Waiting { first: arrived, others: VecDeque::new(), cost, since: now }))
+            }
             Some(waiting) if waiting.cost + cost > limit => return false,
             Some(waiting) => {
                 waiting.cost += cost;
@@ -251,6 +254,12 @@ impl Inbox {
             }
         }
         true
+    }
+
+    /// The time at which it was last empty; `None`: it is empty.
+    #[inline]
+    pub(super) fn waits_since(&self) -> Option<Time> {
+        self.0.as_ref().map(|waiting| waiting.since)
     }
 
     /// The oldest datagram.

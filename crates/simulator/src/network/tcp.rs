@@ -82,12 +82,14 @@ impl Network {
         }
         socket.state = SocketState::Connecting { peer: Box::new(to), end: None };
         let ends = Endpoints::new(from, to);
-        self.note(EntryKind::Connection, owner, b"c", &ends, b"");
-        let at = self.hosts.host_at(owner, to.ip());
-        match self.tcp {
-            TcpModel::Linux => self.open_connection(client, ends, at),
-            TcpModel::Ideal => self.open_ideal(client, ends, at),
-        }
+        self.depart(owner, move |network| {
+            network.note(EntryKind::Connection, owner, b"c", &ends, b"");
+            let at = network.hosts.host_at(owner, to.ip());
+            match network.tcp {
+                TcpModel::Linux => network.open_connection(client, ends, at),
+                TcpModel::Ideal => network.open_ideal(client, ends, at),
+            }
+        });
         Err(error(libc::EAGAIN))
     }
 
@@ -207,14 +209,29 @@ impl Network {
         if taken.is_empty() {
             return if data.is_empty() { Ok(0) } else { Err(error(libc::EAGAIN)) };
         }
-        let here = socket.local.unwrap_or_else(|| unspecified(Family::V4));
-        let (owner, ends) = (socket.owner, Endpoints::new(here, stream.peer_address));
-        match stream.linux() {
-            Some(end) => self.write_connection(end, taken),
-            None => self.write_ideal(from, taken),
+        let owner = socket.owner;
+        if self.holds_packets(owner) {
+            let bytes = taken.to_vec();
+            self.depart(owner, move |network| network.write_stream(from, &bytes));
+        } else {
+            self.write_stream(from, taken);
         }
-        self.note(EntryKind::Stream, owner, b"", &ends, taken);
         Ok(taken.len())
+    }
+
+    /// Passes accepted bytes to the connection, unless that has broken since.
+    fn write_stream(&mut self, from: SocketRef, bytes: &[u8]) {
+        let Some(Socket { state: SocketState::Stream(stream), local, owner, .. }) = self.get_mut(from) else {
+            return;
+        };
+        let here = local.unwrap_or_else(|| unspecified(Family::V4));
+        let (owner, ends) = (*owner, Endpoints::new(here, stream.peer_address));
+        match stream.linux() {
+            _ if stream.reset => return,
+            Some(end) => self.write_connection(end, bytes),
+            None => self.write_ideal(from, bytes),
+        }
+        self.note(EntryKind::Stream, owner, b"", &ends, bytes);
     }
 
     /// See [`splay_runtime::driver::Driver::recv`].
@@ -261,9 +278,18 @@ impl Network {
         };
         let closes_write = how != Shutdown::Read && !std::mem::replace(&mut stream.write_closed, true);
         let closes_read = how != Shutdown::Write && !std::mem::replace(&mut stream.read_closed, true);
+        let owner = socket.owner;
+        self.depart(owner, move |network| network.shut_down_stream(which, closes_read, closes_write));
+        Ok(())
+    }
+
+    fn shut_down_stream(&mut self, which: SocketRef, closes_read: bool, closes_write: bool) {
+        let Some(socket) = self.get_mut(which) else { return };
+        let SocketState::Stream(stream) = &socket.state else { return };
         let here = socket.local.unwrap_or_else(|| unspecified(Family::V4));
         let (owner, ends) = (socket.owner, Endpoints::new(here, stream.peer_address));
         match stream.linux() {
+            _ if stream.reset => return,
             Some(end) if stream.write_closed && stream.read_closed => {
                 self.change_connection(end, |connection| connection.shut_down(end.side));
             }
@@ -277,9 +303,8 @@ impl Network {
             self.note(EntryKind::Connection, owner, b"e", &ends, b"");
         }
         if closes_read || closes_write {
-            self.mark(id, which.generation, closes_read, closes_write);
+            self.mark(which.id, which.generation, closes_read, closes_write);
         }
-        Ok(())
     }
 
     /// Stops listening as Linux does: waiting connections are reset, and the socket stays bound.

@@ -3,7 +3,8 @@
 use std::io;
 use std::net::SocketAddr;
 
-use splay_runtime::driver::{Family, Mark, SocketId, Transport};
+use splay_model::seed::Seeding;
+use splay_runtime::driver::{Family, Mark, SocketId, Transport, WatchMode};
 
 use super::calls::{destination, unspecified};
 use super::datagrams::Datagram;
@@ -124,14 +125,16 @@ impl Network {
             None => self.address_datagram(id, data.len(), address)?,
         };
         let at = self.hosts.host_at(owner, ends.to().ip());
-        self.note(EntryKind::Datagram, owner, b"", &ends, data);
         let datagram =
             Datagram { sender: SocketRef { id, generation }, owner, ends, at, mark, bytes: data.into() };
-        if at.is_none() && is_for_many(datagram.ends.to().ip()) {
-            self.send_to_many(datagram);
-        } else {
-            self.send_datagram(datagram);
-        }
+        self.depart(owner, move |network| {
+            network.note(EntryKind::Datagram, owner, b"", &datagram.ends, &datagram.bytes);
+            if at.is_none() && is_for_many(datagram.ends.to().ip()) {
+                network.send_to_many(datagram);
+            } else {
+                network.send_datagram(datagram);
+            }
+        });
         Ok(data.len())
     }
 
@@ -198,9 +201,13 @@ impl Network {
     pub(super) fn deliver(&mut self, id: SocketId, mut arrived: ReceivedDatagram) {
         let Some(socket) = self.sockets.get_mut(id.0 as usize) else { return };
         arrived.from = seen_by(socket.family, arrived.from);
+        // Computing takes no time, so an idle server keeps up with any number of datagrams of one instant.
+        let keeps_up = self.seed.seeding > Seeding::V1 && socket.watch == Some(WatchMode::Readable);
         let limit = socket.options.receive_buffer as usize;
         let SocketState::Datagrams(datagrams) = &mut socket.state else { return };
-        if !datagrams.inbox.push(arrived, limit) {
+        let limit =
+            if keeps_up && datagrams.inbox.waits_since() == Some(self.now) { usize::MAX } else { limit };
+        if !datagrams.inbox.push(arrived, limit, self.now) {
             self.counters.drops += 1;
         } else if socket.watch.is_some() && socket.report.add(true, false) {
             self.reports.push(SocketRef { id, generation: socket.generation });

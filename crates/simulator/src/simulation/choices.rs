@@ -87,6 +87,8 @@ impl Simulation {
     pub fn choose(&mut self, chooser: Chooser) {
         self.driver(|driver| driver.network_mut().hold_messages());
         self.worker.collect_exposed_states();
+        // A deadline means nothing if messages take as long as they like.
+        self.excuses.begin();
         self.choices = Some(Choices { chooser, waits_until: Duration::ZERO, steps_at_once: 0 });
     }
 

@@ -83,6 +83,8 @@ pub struct SimulationConfig {
     pub scenario: ScenarioConfig,
     /// Virtual time from which verdicts of `proof.judge` count, as checks; `None`: they count at once, and are no checks.
     pub judge_after: Option<Duration>,
+    /// A deadline of `check.eventually` does not count under a fault or a chosen order of messages.
+    pub excuses_deadlines: bool,
     /// Order of messages and timers; `None`: that of the latencies. The network must have no model then.
     pub schedule: Option<Vec<Move>>,
     /// Real time that a thread may run without yielding; `None`: no limit, and no OS thread that watches.
@@ -112,6 +114,7 @@ impl SimulationConfig {
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },
             scenario: ScenarioConfig::default(),
             judge_after: None,
+            excuses_deadlines: false,
             schedule: None,
             slice: Some(SLICE),
         }

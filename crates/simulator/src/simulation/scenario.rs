@@ -57,14 +57,16 @@ impl Simulation {
     }
 
     fn apply_orders(&mut self, orders: Vec<Order>, loses_power: bool) {
-        let changes_life =
-            |order: &&Order| matches!(order, Order::Start(_) | Order::Stop(_) | Order::Leave(..));
+        let changes_life = |order: &&Order| {
+            matches!(order, Order::Start(_) | Order::Stop(_) | Order::End(_) | Order::Leave(..))
+        };
         self.worker.watch_jump(orders.iter().filter(changes_life).count());
         orders.into_iter().for_each(|order| self.apply_order(order, loses_power));
     }
 
     fn report(&mut self, change: ScenarioChange) {
         let at = self.now();
+        self.excuses.follow(at, &change);
         let (instance, text) = match &change {
             ScenarioChange::Churn { event, .. } => (event.node, format!("{:?}", event.action).to_lowercase()),
             ScenarioChange::FaultBegan(fault) => (0, fault.to_string()),

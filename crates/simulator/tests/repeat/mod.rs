@@ -22,11 +22,10 @@ const INSTANCES: &str = "SPLAY_TEST_INSTANCES";
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Runs a program. Returns a summary of the run in one line, and the lines that the program logged.
-pub fn simulate(program: Program, seed: u64, instances: u32) -> (String, Vec<String>) {
+pub fn simulate(program: Program, seed: Seed, instances: u32) -> (String, Vec<String>) {
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
-    let config =
-        SimulationConfig { instances, seed: Seed::new(seed), ..SimulationConfig::new(Arc::new(program)) };
+    let config = SimulationConfig { instances, seed, ..SimulationConfig::new(Arc::new(program)) };
     let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report {
         Report::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
         Report::ThreadDied { error, .. } => heard.borrow_mut().push(error),
@@ -46,7 +45,7 @@ pub fn be_child() {
     let Ok(program) = std::env::var(PROGRAM) else { return };
     let instances = std::env::var(INSTANCES).ok().and_then(|text| text.parse().ok()).unwrap_or(3);
     let program = Program::load(Path::new(&program)).expect("loads");
-    let (fingerprint, lines) = simulate(program, 7, instances);
+    let (fingerprint, lines) = simulate(program, Seed::new(7), instances);
     // With one processor core the test harness has already begun a line.
     println!();
     for line in lines {

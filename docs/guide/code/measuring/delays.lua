@@ -10,7 +10,7 @@ measured = nil -- a plain table: other instances can read it
 local function measure()
   local delays, mine = stats.running(), {}
   for _ = 1, p.calls do
-    local peer = misc.random_pick(nodes.without(job.nodes, job.me))
+    local peer = nodes.random(1)[1]
     local delay = rpc.ping(peer, 2)
     if delay then
       delays:add(delay * 1e3)

@@ -45,7 +45,7 @@ impl From<&SettingsArgs> for ExpandOptions {
     fn from(args: &SettingsArgs) -> Self {
         ExpandOptions {
             seed: args.seed,
-            seeding: args.seeding.version,
+            seeding: args.seeding.version(),
             latest_wins: args.latest_wins,
             repair: args.repair,
             ignore_empty: args.ignore_empty,

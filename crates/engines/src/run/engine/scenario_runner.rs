@@ -146,7 +146,7 @@ impl ScenarioRunner<'_> {
             let next = self.scenario.next_at().map(|at| at.saturating_sub(self.now()));
             let restart = self.scenario.has_pending_restarts().then_some(RESTART_INTERVAL);
             let wait = [next, restart].into_iter().flatten().min();
-            if self.worker.live() == 0 {
+            if self.worker.is_empty() {
                 let (true, Some(wait)) = (self.scenario.will_start(), wait) else { return Ok(false) };
                 match commands.recv_timeout(wait) {
                     Err(RecvTimeoutError::Timeout) => continue,

@@ -22,7 +22,7 @@ pub(crate) fn encode_message(
     if count > MAX_ARGUMENTS + 1 {
         return Err(EncodeError::TooManyArguments);
     }
-    let mut encoder = Encoder { stack, max_bytes, out };
+    let mut encoder = Encoder::<false> { stack, max_bytes, out };
     encoder.table_header(ARRAY, count);
     (first..=stack.top())
         .filter_map(|index| stack.slot(index))
@@ -30,9 +30,16 @@ pub(crate) fn encode_message(
     encoder.check_size()
 }
 
+/// Appends the value at an index, in the form that all equal values have.
+pub(crate) fn encode_canonical(stack: Stack, index: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    Encoder::<true> { stack, max_bytes: u32::MAX as usize, out }
+        .value(stack.slot(index).unwrap_or(Slot::NIL), 0)
+}
+
 /// Appends the value at an index.
 pub(crate) fn encode_value(stack: Stack, index: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    Encoder { stack, max_bytes: u32::MAX as usize, out }.value(stack.slot(index).unwrap_or(Slot::NIL), 0)
+    Encoder::<false> { stack, max_bytes: u32::MAX as usize, out }
+        .value(stack.slot(index).unwrap_or(Slot::NIL), 0)
 }
 
 /// Encodes an array of numbers that is in no Lua state.
@@ -50,13 +57,13 @@ const ARRAY: Headers = (0x90, 0xdc);
 const MAP: Headers = (0x80, 0xde);
 
 /// All values are reachable from the stack, which has room for one more. No Lua code runs meanwhile.
-struct Encoder<'a> {
+struct Encoder<'a, const IS_CANONICAL: bool> {
     stack: Stack,
     max_bytes: usize,
     out: &'a mut Vec<u8>,
 }
 
-impl Encoder<'_> {
+impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
     fn check_size(&self) -> Result<(), EncodeError> {
         if self.out.len() <= self.max_bytes { Ok(()) } else { Err(EncodeError::TooLarge(self.max_bytes)) }
     }
@@ -123,6 +130,8 @@ impl Encoder<'_> {
 
     #[inline(always)]
     fn number(&mut self, number: f64) {
+        // Remote calls lose the signs of -0 and NaN.
+        let number = if IS_CANONICAL && (number == 0.0 || number.is_nan()) { number.abs() } else { number };
         // The bits differ for fractions, and for -0.
         let whole = Some(number as i64).filter(|whole| (*whole as f64).to_bits() == number.to_bits());
         match whole {
@@ -186,11 +195,21 @@ impl Encoder<'_> {
         entries.sort_unstable_by(|one, other| self.compare_keys(one.0, other.0));
         let is_array = (1_u32..).zip(&entries).all(|(index, (key, _))| key.number() == Some(index.into()));
         self.table_header(if is_array { ARRAY } else { MAP }, entries.len());
+        // Keys that are tables come last. Their entries have the order of their bytes.
+        let mut by_content = Vec::new();
         for (key, value) in entries {
+            let start = self.out.len();
             if !is_array {
                 self.value(key, depth + 1)?;
             }
             self.value(value, depth + 1)?;
+            if IS_CANONICAL && key.table().is_some() {
+                by_content.push(self.out.split_off(start));
+            }
+        }
+        if IS_CANONICAL {
+            by_content.sort_unstable();
+            self.out.extend(by_content.concat());
         }
         Ok(())
     }

@@ -115,7 +115,7 @@ pub(crate) fn receive(cx: &Ctx, socket: SocketId) {
                 // An error of ICMP, or a limit of the sandbox, which reports itself.
                 Err(_) => {}
             }
-            if cx.mailbox.socket() != Some(socket) || cx.is_exiting() {
+            if cx.mailbox.socket() != Some(socket) || cx.is_exiting() || cx.is_charged.get() {
                 return;
             }
         }

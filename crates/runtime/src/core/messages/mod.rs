@@ -24,7 +24,7 @@ use crate::host::OutputStream;
 use crate::native;
 use crate::vm::layout::Thread;
 use crate::vm::node_value::{self, Origin};
-use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack};
+use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, thread_named};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.messages_core",
@@ -48,6 +48,8 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"sender", sender),
                 (c"values", values),
                 (c"warn", warn),
+                (c"linger", linger),
+                (c"peers_may_start", peers_may_start),
             ],
         );
         stack.push_int(MAX_FRAME_BYTES as i64);
@@ -63,6 +65,10 @@ const MAX_FRAME_BYTES: usize = 16 << 20;
 
 /// Shortest period in seconds. Without one, virtual time could stand still.
 const MIN_PERIOD_SECONDS: f64 = 1e-6;
+
+/// On real sockets the instances of a job start one after another, within these times on a busy machine.
+const START_SKEW: Duration = Duration::from_secs(1);
+const START_SKEW_PER_INSTANCE: Duration = Duration::from_millis(10);
 
 thread_local! {
     /// The buffer for the message that is being sent.
@@ -332,6 +338,23 @@ native! {
             cx.write(OutputStream::Err, &[b"[splay.messages] W: ", stack.check_bytes(1)?, b"\n"].concat());
         }
         Ok(Return::Values(0))
+    }
+
+    /// `linger(hook)`: see [`Ctx::set_end_hook`]. `linger(thread)`: see [`Ctx::let_outlive_program`].
+    fn linger(cx, stack) {
+        match stack.bytes(1).and_then(thread_named) {
+            Some(id) => cx.let_outlive_program(id),
+            None => cx.set_end_hook(stack),
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `peers_may_start() -> boolean`: whether other instances of the job's start may not have run yet.
+    fn peers_may_start(cx, stack) {
+        let end_of_start = |job: &Job| Duration::from_micros(job.started_us()) + START_SKEW + START_SKEW_PER_INSTANCE * job.total();
+        let is_real = !cx.driver().is_virtual();
+        stack.push_bool(is_real && cx.job.as_ref().is_some_and(|job| cx.wall() < end_of_start(job)));
+        Ok(Return::Values(1))
     }
 
     /// `counts() -> table` by kind.

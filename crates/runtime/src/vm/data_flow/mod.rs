@@ -22,7 +22,7 @@ use memory::{Code, Memory};
 
 unsafe extern "C" {
     /// See `instruction_hook.h` of `splay-luajit`.
-    safe static splay_instruction_hook: AtomicPtr<()>;
+    pub(super) safe static splay_instruction_hook: AtomicPtr<()>;
 }
 
 /// A longer run is followed only this far, which takes about ten seconds.

@@ -1,8 +1,12 @@
 //! Lua functions in LuaJIT's memory: their upvalues, and the use of globals in their bytecode.
 
+use std::hash::{Hash, Hasher};
 use std::slice;
 
-use super::{FIXED, STRING, Slot, TAG_SHIFT, Table};
+use rustc_hash::FxHasher;
+
+use super::instructions::ITERC;
+use super::{FIXED, MARKS, STRING, Slot, TAG_SHIFT, Table};
 
 /// `GCfunc` of a function in Lua; the upvalues follow.
 #[repr(C)]
@@ -89,6 +93,33 @@ impl Function {
         self.code.addr()
     }
 
+    /// The instructions of a function in Lua.
+    pub(in crate::vm) fn instructions(&self) -> &[[u8; 4]] {
+        self.prototype().code()
+    }
+
+    /// Tells functions in Lua apart that have the same chunk name and lines.
+    pub(in crate::vm) fn hash_of_code(&self) -> u64 {
+        let (prototype, mut hasher) = (self.prototype(), FxHasher::default());
+        // The compiler replaces loops and headers, which are the last operations.
+        prototype
+            .code()
+            .iter()
+            .filter(|instruction| instruction[0] < ITERC)
+            .for_each(|one| one.hash(&mut hasher));
+        let [objects, numbers, _] = prototype.counts.map(|count| count as usize);
+        (0..numbers).for_each(|index| prototype.number(index).0.hash(&mut hasher));
+        for index in 0..objects {
+            let object = std::ptr::with_exposed_provenance::<u8>(prototype.object(index) as usize);
+            // SAFETY: the function keeps its constants alive. The type of an object follows its marks.
+            unsafe {
+                (i64::from(*object.add(MARKS + 1)) == !STRING).then(|| prototype.string(index).bytes())
+            }
+            .hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
     /// LuaJIT's number of a native function; `None`: a function in Lua.
     pub(in crate::vm) fn native_number(&self) -> Option<u8> {
         (self.native != 0).then_some(self.native)
@@ -135,7 +166,7 @@ impl Prototype {
         self.frame_size.into()
     }
 
-    fn code(&self) -> &[[u8; 4]] {
+    pub fn code(&self) -> &[[u8; 4]] {
         // SAFETY: the instructions follow the header.
         unsafe { slice::from_raw_parts((&raw const *self).add(1).cast(), self.instructions as usize) }
     }

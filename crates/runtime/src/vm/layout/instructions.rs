@@ -22,7 +22,7 @@ const ISTC: u8 = 12;
 const ISFC: u8 = 13;
 const ISF: u8 = 15;
 const MOV: u8 = 18;
-const LEN: u8 = 21;
+pub(super) const LEN: u8 = 21;
 const ADDVN: u8 = 22;
 const MODNV: u8 = 31;
 const ADDVV: u8 = 32;
@@ -37,28 +37,31 @@ const USETN: u8 = 48;
 const USETP: u8 = 49;
 const TNEW: u8 = 52;
 const TDUP: u8 = 53;
-const TGETV: u8 = 56;
-const TGETB: u8 = 58;
+pub(super) const TGETV: u8 = 56;
+pub(super) const TGETB: u8 = 58;
 const TGETR: u8 = 59;
 const TSETV: u8 = 60;
 const TSETS: u8 = 61;
 const TSETB: u8 = 62;
 const TSETR: u8 = 64;
-const CALLM: u8 = 65;
-const CALLMT: u8 = 67;
-const CALLT: u8 = 68;
-const ITERC: u8 = 69;
+pub(super) const CALLM: u8 = 65;
+pub(super) const CALLMT: u8 = 67;
+pub(super) const CALLT: u8 = 68;
+pub(super) const ITERC: u8 = 69;
 const VARG: u8 = 71;
 const RET1: u8 = 76;
 const FORI: u8 = 77;
 const FORL: u8 = 79;
 const IFORL: u8 = 80;
+const BNOT: u8 = 89;
+const BAND: u8 = 90;
+const BSAR: u8 = 95;
 
 /// The variable of a numeric loop follows its three hidden ones.
 const LOOP_VARIABLE: usize = 3;
 
 /// The arguments of a call follow the function and the link of its frame.
-const FIRST_ARGUMENT: usize = 2;
+pub(super) const FIRST_ARGUMENT: usize = 2;
 
 /// A Lua function before one of its instructions.
 #[derive(Clone, Copy)]
@@ -163,9 +166,9 @@ impl<'a> Frame<'a> {
         match operation {
             ISLT..=ISNEV => [Some(a), Some(d), None],
             ISEQS..=ISNEP | GSET | RET1 => [Some(a), None, None],
-            ISTC..=ISF | MOV..=LEN | USETV => [Some(d), None, None],
+            ISTC..=ISF | MOV..=LEN | USETV | BNOT => [Some(d), None, None],
             ADDVN..=MODNV | TGETS | TGETB => [Some(b), None, None],
-            ADDVV..=POW | TGETV | TGETR => [Some(b), Some(c), None],
+            ADDVV..=POW | BAND..=BSAR | TGETV | TGETR => [Some(b), Some(c), None],
             TSETS | TSETB => [Some(a), Some(b), None],
             TSETV | TSETR => [Some(a), Some(b), Some(c)],
             _ => [None; 3],
@@ -176,7 +179,7 @@ impl<'a> Frame<'a> {
     pub fn writes(&self) -> Range<usize> {
         let (operation, [a, _, _, d]) = self.decode(0);
         match operation {
-            ISTC | ISFC | MOV..=KPRI | UGET | FNEW..=GGET | TGETV..=TGETR => a..a + 1,
+            ISTC | ISFC | MOV..=KPRI | UGET | FNEW..=GGET | TGETV..=TGETR | BNOT..=BSAR => a..a + 1,
             KNIL => a..d + 1,
             _ => 0..0,
         }

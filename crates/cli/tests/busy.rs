@@ -1,0 +1,47 @@
+//! Tests the work of a simulated processor under faults. The times follow from the costs and the factors.
+
+use crate::support::{Outcome, Workspace};
+
+/// Runs a thread in instance 1. Its function `say` prints the seconds since the start, and so does instance 2 for each message.
+fn times(body: &str, faults: &str) -> Vec<String> {
+    let workspace = Workspace::with(&format!(
+        "require 'splay.base'
+        local cpu, messages, signatures = require 'splay.cpu', require 'splay.messages', require 'splay.signatures'
+        local start = misc.time()
+        local function say() print(('%.1f'):format(misc.time() - start)) end
+        messages.on.note = say
+        signatures.set_costs {{ sign = 1 }}
+        events.run(function() if job.position == 1 then {body} end events.sleep(100) end)"
+    ));
+    workspace.write("app.faults", &format!("{faults}\nat 50s crash {{2}}\n"));
+    let outcome = Outcome::of(workspace.splay(&[
+        "sim",
+        "app.lua",
+        "-n=2",
+        "--for=60s",
+        "--latency=1ms",
+        "--faults=app.faults",
+    ]));
+    outcome.ended(0).lines().into_iter().map(str::to_owned).collect()
+}
+
+#[test]
+fn faults_act_on_unfinished_work_while_they_last() {
+    assert_eq!(times("cpu.spend(3) say()", "from 1s to 3s slow {1} by 10 times"), ["4.8"]);
+    assert_eq!(times("events.sleep(2) cpu.spend(1) say()", "from 1s to 3s slow {1} by 10 times"), ["3.9"]);
+    assert_eq!(times("cpu.spend(3) say()", "from 1s to 3s pause {1}"), ["5.0"]);
+}
+
+#[test]
+fn a_message_leaves_after_the_signatures_before_it() {
+    let body = "for _ = 1, 3 do messages.send(job.nodes[2], 'note') signatures.sign(1) end";
+    assert_eq!(times(body, ""), ["0.0", "1.0", "2.0"]);
+    assert_eq!(times(body, "at 1.5s crash {1}"), ["0.0", "1.0"]);
+    assert_eq!(times(body, "from 0.5s to 2.5s slow {1} by 10 times"), ["0.0", "2.8", "3.8"]);
+}
+
+#[test]
+fn no_thread_runs_during_a_signature() {
+    let body = "events.thread(say) signatures.sign(1) say() signatures.sign(1)";
+    assert_eq!(times(body, ""), ["1.0", "2.0"]);
+}
