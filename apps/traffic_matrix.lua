@@ -22,7 +22,8 @@ job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 local p = cli.parameters { nodes = 8, length = 1, out = "", latency = 0, bandwidth = 0,
   stay = false }
 local measured = p.nodes > 0 and math.min(p.nodes, #job.nodes) or #job.nodes
-local nodes = { unpack(job.nodes, 1, measured) }
+local nodes = {}
+for position = 1, measured do nodes[position] = job.nodes[position] end
 
 local function write(name, text)
   local file = assert(io.open(name, "w"))

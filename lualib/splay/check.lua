@@ -202,7 +202,7 @@ end
 ---
 --- If several instances declare a condition, and the variables that it uses are equal in all of
 --- them, only one evaluates it. A condition may remember what it has seen: when that instance ends,
---- the next one first gets the earlier states. The program itself must not depend on such variables.
+--- the next one first gets the earlier states. The program must not depend on such variables.
 ---
 --- ```lua
 --- check.expose(function() return { leader = false } end)

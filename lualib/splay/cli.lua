@@ -152,7 +152,7 @@ function M.crash(probability, within, after)
   local events = require "splay.events"
   events.thread(function()
     events.sleep(time)
-    print(("crashes after %.1f s"):format(time))
+    globals.print(("crashes after %.1f s"):format(time))
     globals.view = nil -- a crashed instance publishes no view
     globals.os.exit(0)
   end)

@@ -203,7 +203,7 @@ function M.judge(settings)
   end
   local verdict = ok and "correct" or detail == "unfinished" and detail or "wrong"
   local line = ("%s %s: %s"):format(settings.what, verdict, text or "no reason given")
-  print(line)
+  _G.print(line)
   core.verdict(ok, line)
   if settings.stay then return end
   local ended = type(detail) == "table" and detail or job.nodes

@@ -5,6 +5,9 @@
 --- Manual: 'splay.utils'
 local M = {}
 
+-- The program can replace `print`. In a shared state, a library has other globals than the program.
+local function print(text) _G.print(text) end
+
 local by_call = { __call = function(nodes) return nodes end }
 
 --- Returns a `job` table like the one of a deployed instance. Its nodes are on this machine at

@@ -14,9 +14,10 @@ use std::time::{Duration, Instant};
 use rustix::process::Pid;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
+use splay_engines::machine_memory::available_memory;
 use splay_engines::pool::{ChildEvent, Pool, cores};
 use splay_engines::report::options::shell_line;
-use splay_engines::sim::fork::{adopt_orphans, available_memory};
+use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 
 use crate::engine::Engine;

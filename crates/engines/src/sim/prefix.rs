@@ -23,12 +23,13 @@ use splay_simulator::simulation::Progress;
 
 use super::args::SimArgs;
 use super::folders::{FilesSnapshot, InstanceFolders};
-use super::fork::{SingleThread, fork, leave, own_memory, unshare_huge_pages};
+use super::fork::{SingleThread, fork, leave, unshare_huge_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
 use crate::failure::Failure;
 use crate::input::opened_files;
+use crate::machine_memory::own_memory;
 use crate::pool::{end_with_parent, write_line};
 use crate::report::options::Options;
 

@@ -3,7 +3,7 @@ require "splay.base"
 local messages, signatures = require "splay.messages", require "splay.signatures"
 local check = require "splay.check"
 
-local quorum = tonumber(arg[1]) or math.floor(job.total / 2) + 1
+local quorum = tonumber(arg and arg[1]) or math.floor(job.total / 2) + 1
 local proposal = math.random(1000) -- only that of node 1 is used
 local echoes, echoed, delivered = {}, nil, nil
 
