@@ -257,3 +257,13 @@ fn raw_samples_stay_exact() {
         .output();
     assert!(table.unwrap().stdout.ends_with(b",1,size,-0.1,=2+2\n"));
 }
+
+#[test]
+fn a_result_file_of_an_earlier_run_is_no_input() {
+    let writes = "io.open('out' .. job.position, 'w'):write(math.random()) and 1";
+    let workspace = workspace(writes, &format!("{EXPERIMENT}seeds = '1-5'\n"));
+    workspace.write("out1", "earlier");
+    run(&workspace);
+    assert_eq!(column(&workspace, "seed"), ["1", "2", "3", "4", "5"]);
+    assert!(run(&workspace).err.contains(" 0 of them missing"));
+}

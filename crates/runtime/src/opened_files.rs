@@ -1,6 +1,7 @@
 //! Lists the files that the instances of this process read or look for, if the host asks for that. The list has no effect on
 //! Lua states, so a simulation is the same with it. The host passes on the calls of the C library.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -20,6 +21,11 @@ const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
 const SHELL_SEPARATORS: &[u8] = b" \t\n;&|<>()=`'\"";
 
 static LIST: OnceLock<Mutex<FileList>> = OnceLock::new();
+
+thread_local! {
+    /// See [`unlisted`].
+    static IS_UNLISTED: Cell<bool> = const { Cell::new(false) };
+}
 
 /// The use that a program makes of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,11 +138,20 @@ pub fn start() {
 pub fn note(path: &Path, file_use: Use) {
     if LIST.get().is_some()
         && Ctx::running().is_some()
+        && !IS_UNLISTED.get()
         && !KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder))
         && let Some(mut list) = list()
     {
         list.add(path, file_use);
     }
+}
+
+/// Lets the runtime read a file for itself while an instance runs, without making it an input.
+pub(crate) fn unlisted<T>(read: impl FnOnce() -> T) -> T {
+    IS_UNLISTED.set(true);
+    let result = read();
+    IS_UNLISTED.set(false);
+    result
 }
 
 /// Adds the words of a shell command that the running instance is about to start, because each can name a file.
