@@ -51,9 +51,12 @@ local function is_broken(condition, held, reason)
   return not held
 end
 
+-- An instance that works or is paused at the deadline comes to rest only after it.
 local function is_met_or_late(wait, held, reason)
-  if held or now() < wait.deadline then return held end
-  violate(wait.name, reason or ("not within %g s"):format(wait.within), wait.within)
+  if not held and now() < wait.deadline then return false end
+  core.decided(wait.name)
+  if held and now() <= wait.latest then return true end
+  violate(wait.name, not held and reason or ("not within %g s"):format(wait.within), wait.within)
   return true
 end
 
@@ -90,14 +93,16 @@ end
 ---
 --- Errors: raises an error if the name is no string or the condition is no function.
 ---@param name string name of the property, reported if it does not hold
----@param condition fun(): any, any? returns whether it holds, and optionally a reason if not
+---@param condition (fun(): any, any?) returns whether it holds, and optionally a reason if not
 function M.always(name, condition)
   named(name, condition, "always")
   install()
   always[#always + 1] = { name = name, fn = condition }
 end
 
---- Requires that a condition becomes true at least once within a given time.
+--- Requires that a condition becomes true at least once within a given time. It is evaluated when
+--- the instance comes to rest, at most 50 ms after that time. If a run ends before any condition of
+--- this name is true or late, its summary says so.
 ---
 --- ```lua
 --- local joined = false
@@ -107,7 +112,7 @@ end
 ---
 --- Errors: raises an error if an argument has the wrong type.
 ---@param name string name of the property, reported if it does not hold in time
----@param condition fun(): any, any? returns whether it holds, and optionally a reason if not
+---@param condition (fun(): any, any?) returns whether it holds, and optionally a reason if not
 ---@param within number seconds from now
 function M.eventually(name, condition, within)
   named(name, condition, "eventually")
@@ -115,9 +120,10 @@ function M.eventually(name, condition, within)
     error("bad argument #3 to 'eventually' (seconds expected)", 2)
   end
   install()
-  core.awaits(within)
-  local deadline = core.wake(within)
-  table.insert(eventually, { name = name, fn = condition, within = within, deadline = deadline })
+  core.awaits(within, name)
+  local wait = { name = name, fn = condition, within = within }
+  wait.deadline, wait.latest = core.wake(within)
+  table.insert(eventually, wait)
 end
 
 --- Reports a violation. Call it at a point that the program must never reach.
@@ -217,7 +223,7 @@ end
 ---
 --- Errors: none.
 ---@param name string name of the property, reported if it does not hold
----@param condition fun(nodes: table[]): any, any? gets an array of tables with `position` and
+---@param condition (fun(nodes: table[]): any, any?) gets an array of tables with `position` and
 --- `state`, the data that the instance exposes
 ---@return boolean asked true in a simulation, else false
 function M.global(name, condition)

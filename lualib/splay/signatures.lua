@@ -18,7 +18,9 @@
 ---
 --- Neither function lets other threads run, so a handler that tests, verifies and sets is atomic.
 --- The cost advances the clock of the instance. Messages, lines and samples that follow it leave
---- when the processor has done the work, and a crash before that loses them.
+--- when the processor has done the work, and a crash before that loses them. Files change at once.
+--- The clock assumes the present speed until the thread waits. A run warns if `slow` or `pause`
+--- begins or ends with more than 10 ms of such work left: call `events.yield` within long batches.
 ---
 --- Since: 0.3
 local core, cpu = require "splay.signatures_core", require "splay.cpu"

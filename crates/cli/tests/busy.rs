@@ -3,7 +3,7 @@
 use crate::support::{Outcome, Workspace};
 
 /// Runs a thread in instance 1. Its function `say` prints the seconds since the start, and so does instance 2 for each message.
-fn times(body: &str, faults: &str) -> Vec<String> {
+fn simulate(body: &str, faults: &str) -> (Outcome, Workspace) {
     let workspace = Workspace::with(&format!(
         "require 'splay.base'
         local cpu, messages, signatures = require 'splay.cpu', require 'splay.messages', require 'splay.signatures'
@@ -22,7 +22,11 @@ fn times(body: &str, faults: &str) -> Vec<String> {
         "--latency=1ms",
         "--faults=app.faults",
     ]));
-    outcome.ended(0).lines().into_iter().map(str::to_owned).collect()
+    (outcome.ended(0), workspace)
+}
+
+fn times(body: &str, faults: &str) -> Vec<String> {
+    simulate(body, faults).0.lines().into_iter().map(str::to_owned).collect()
 }
 
 #[test]
@@ -44,4 +48,26 @@ fn a_message_leaves_after_the_signatures_before_it() {
 fn no_thread_runs_during_a_signature() {
     let body = "events.thread(say) signatures.sign(1) say() signatures.sign(1)";
     assert_eq!(times(body, ""), ["1.0", "2.0"]);
+}
+
+#[test]
+fn a_fault_within_a_batch_of_signatures_is_followed_or_warned_of() {
+    let batch = |between| {
+        format!(
+            "signatures.set_costs {{ sign = 0.001 }} for _ = 1, 2000 do signatures.sign(1) {between} end say()"
+        )
+    };
+    let (fault, warning) = ("at 1s slow {1} by 10 times", "1.000 s of signatures left");
+    assert!(simulate(&batch(""), fault).0.err.contains(warning));
+    let (outcome, _) = simulate(&batch("events.yield()"), fault);
+    assert_eq!(outcome.lines(), ["11.0"]);
+    assert!(!outcome.err.contains("signatures left"), "{outcome:#?}");
+}
+
+#[test]
+fn work_after_the_end_of_the_run_gives_no_samples() {
+    let body =
+        "events.sleep(49.5) for _ = 1, 100 do signatures.sign(1) require 'splay.measure'('signed', 1) end";
+    let (_, workspace) = simulate(body, "");
+    assert_eq!(workspace.read("runs/app/latest/samples.csv").matches("signed").count(), 10);
 }

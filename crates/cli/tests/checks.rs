@@ -129,3 +129,29 @@ fn an_excused_deadline_hides_no_later_violation() {
     let words: Vec<&str> = ["sim"].into_iter().chain(command.split_whitespace()).collect();
     assert!(Outcome::of(workspace.splay(&words)).ended(1).err.contains("gave up"), "{report}");
 }
+
+fn done_after(work: &str, within: u32) -> String {
+    format!(
+        "local done, signatures = false, require 'splay.signatures'
+        check.eventually('in time', function() return done end, {within})
+        events.run(function() {work} done = true events.sleep(1) end)"
+    )
+}
+
+#[test]
+fn work_does_not_postpone_a_deadline() {
+    for work in [
+        "events.sleep(2)",
+        "require('splay.cpu').spend(2)",
+        "signatures.set_costs { sign = 2 } signatures.sign(1)",
+    ] {
+        is_violated(&done_after(work, 1), "not within 1 s");
+        assert!(!simulate(&done_after(work, 2), &[]).ended(0).err.contains("not checked"));
+    }
+}
+
+#[test]
+fn a_deadline_after_the_end_is_named() {
+    let outcome = simulate(&done_after("events.sleep(30)", 20), &[]).ended(0);
+    assert!(outcome.err.contains("splay: not checked: `in time`;"), "{outcome:#?}");
+}

@@ -214,7 +214,9 @@ pub enum CheckReport {
     /// An instance has reached this state.
     Reached { name: String },
     /// A condition has to become true within this time.
-    Awaited { within: Duration },
+    Awaited { name: String, within: Duration },
+    /// Such a condition is true or late.
+    Decided { name: String },
     /// A condition has missed its deadline, which a fault excuses.
     Excused { within: Duration },
     /// An instance has called `proof.judge`, whose verdict counts after this time.

@@ -69,6 +69,8 @@ pub struct CheckResults {
     violations: Vec<Violation>,
     declared: BTreeSet<String>,
     reached: BTreeSet<String>,
+    /// The names of `check.eventually`, and whether any condition of that name is decided.
+    awaited: BTreeMap<String, bool>,
     verdict: VerdictState,
     /// A run without a verdict is a violation.
     pub needs_verdict: bool,
@@ -114,12 +116,13 @@ impl CheckResults {
             }
             CheckReport::Declared { name } => drop(self.declared.insert(name)),
             CheckReport::Reached { name } => drop(self.reached.insert(name)),
+            CheckReport::Awaited { name, .. } => drop(self.awaited.entry(name).or_default()),
+            CheckReport::Decided { name } => drop(self.awaited.insert(name, true)),
             CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
                 self.verdict = VerdictState::Awaited(after);
             }
             CheckReport::VerdictGiven => self.verdict = VerdictState::Given,
             CheckReport::VerdictAwaited { .. }
-            | CheckReport::Awaited { .. }
             | CheckReport::Excused { .. }
             | CheckReport::Assumed { .. } => {}
             CheckReport::Operation { history, model, number, phase } => {
@@ -190,6 +193,11 @@ impl CheckResults {
     /// The violations in the order of their discovery.
     pub fn violations(&self) -> &[Violation] {
         &self.violations
+    }
+
+    /// The names of `check.eventually` of which no condition has become true or late.
+    pub fn still_awaited(&self) -> Vec<&str> {
+        self.awaited.iter().filter(|(_, is_decided)| !**is_decided).map(|(name, _)| name.as_str()).collect()
     }
 
     /// Histories that were too long to check.

@@ -51,6 +51,7 @@ pub struct RunState {
     thread_errors: u64,
     cause: Option<StopCause>,
     broken: bool,
+    has_samples: bool,
     latest: Duration,
     delays: Vec<f64>,
     check_results: CheckResults,
@@ -68,6 +69,7 @@ impl RunState {
             thread_errors: 0,
             cause: None,
             broken: false,
+            has_samples: false,
             latest: Duration::ZERO,
             delays: Vec::new(),
             check_results: CheckResults::default(),
@@ -135,12 +137,12 @@ impl RunState {
                 self.check_results.apply(event.at, *instance, &check);
             }
             EventKind::Checked { instance, check } => self.check_results.apply(event.at, *instance, check),
+            EventKind::Measured { .. } => self.has_samples = true,
             EventKind::Counted { kinds } => self.kinds.add(kinds),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
             EventKind::Violated { instance: None, .. }
             | EventKind::Warning { .. }
             | EventKind::Viewed { .. }
-            | EventKind::Measured { .. }
             | EventKind::Call { .. } => {}
         }
     }
@@ -162,6 +164,10 @@ impl RunState {
 
     pub fn check_results(&self) -> &CheckResults {
         &self.check_results
+    }
+
+    pub fn has_samples(&self) -> bool {
+        self.has_samples
     }
 
     pub fn kinds(&self) -> &MessageKinds {

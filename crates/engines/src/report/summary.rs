@@ -32,6 +32,7 @@ const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begi
 
 fn only_finished(run_state: &RunState) -> bool {
     run_state.status() == 0
+        && !run_state.has_samples()
         && run_state
             .instances()
             .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, Ending::Finished))))
@@ -103,6 +104,10 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
     list_messages(&mut text, threads, "lost threads");
     for history in run_state.check_results().undecided() {
         let _ = writeln!(text, "splay: {history}");
+    }
+    if let (0, [name, others @ ..]) = (run_state.status(), &run_state.check_results().still_awaited()[..]) {
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let _ = writeln!(text, "splay: not checked: `{name}`{more}; the instances ended before the deadline");
     }
     for warning in run_state.kinds().warnings() {
         let _ = writeln!(text, "splay: {warning}");

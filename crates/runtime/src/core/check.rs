@@ -27,6 +27,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"declare", declare),
                 (c"reached", reached),
                 (c"awaits", awaits),
+                (c"decided", decided),
                 (c"assumes", assumes),
                 (c"judge_after", judge_after),
                 (c"awaits_verdict", awaits_verdict),
@@ -40,6 +41,9 @@ pub const MODULE: NativeModule = NativeModule {
         );
     },
 };
+
+/// Real timers fire late, so a condition that becomes true exactly at its deadline is seen after it.
+const TIMER_SLACK: Duration = Duration::from_millis(50);
 
 /// Functions of `splay.check`, as references of the registry; 0: none.
 #[derive(Default)]
@@ -178,10 +182,16 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `awaits(seconds)`: a condition has to become true within that time.
+    /// `awaits(seconds, name)`: a condition has to become true within that time.
     fn awaits(cx, stack) {
         let within = Duration::from_secs_f64(stack.check_number(1)?.clamp(0.0, 1e9));
-        report(cx, CheckReport::Awaited { within });
+        report(cx, CheckReport::Awaited { name: text(stack, 2)?, within });
+        Ok(Return::Values(0))
+    }
+
+    /// `decided(name)`: such a condition is true or late.
+    fn decided(cx, stack) {
+        report(cx, CheckReport::Decided { name: text(stack, 1)? });
         Ok(Return::Values(0))
     }
 
@@ -255,13 +265,14 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `wake(seconds) -> time`: runs a pass after that time, if the program has not ended.
+    /// `wake(seconds) -> time, latest`: runs a pass after that time, if the program has not ended. Up to `latest` it is on time.
     fn wake(cx, stack) {
         let seconds = stack.check_number(1)?.clamp(0.0, 1e9);
         let time = cx.now() + Duration::from_secs_f64(seconds);
         cx.run_at(time, false, Box::new(|_| ()));
         stack.push_number(time.as_secs_f64());
-        Ok(Return::Values(1))
+        stack.push_number(if cx.repeats_earlier_release() { f64::INFINITY } else { (time + TIMER_SLACK).as_secs_f64() });
+        Ok(Return::Values(2))
     }
 
     /// `simulated() -> boolean`

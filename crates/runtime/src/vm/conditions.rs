@@ -53,7 +53,9 @@ impl Ctx {
         if conditions.clock_drift != machine.conditions.get().clock_drift {
             machine.since.set(self.now());
         }
-        self.stretch_work(conditions.slowness.max(1.0) / machine.conditions.get().slowness.max(1.0));
+        if conditions.slowness != machine.conditions.get().slowness {
+            self.stretch_work(conditions.slowness.max(1.0) / machine.conditions.get().slowness.max(1.0));
+        }
         machine.conditions.set(conditions);
     }
 

@@ -2,7 +2,8 @@
 //!
 //! A thread waits for a piece of `cpu.spend`. A *charge*, such as the cost of a signature, is a piece for which the thread does
 //! not wait. The thread goes on with a clock that is ahead, and its packets, lines and samples are held until the piece ends. No
-//! other thread runs before that, so a handler stays atomic.
+//! other thread runs before that, so a handler stays atomic. Suspending the thread instead would show half of a handler to global
+//! checks and observers.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -12,6 +13,9 @@ use super::ctx::Running;
 use super::{Ctx, Instance};
 use crate::host::{OutputStream, Report, Sample};
 use crate::scheduler::threads::ThreadId;
+
+/// The clock of a charged thread misses a fault by the work that is left at that moment. More than this gets a warning.
+const MAX_UNNOTICED_WORK: Duration = Duration::from_millis(10);
 
 /// Output that follows a charge.
 pub(super) enum HeldOutput {
@@ -166,7 +170,23 @@ impl Ctx {
         if self.has_processor() {
             let now = self.driver.borrow().now();
             self.finish_work(now);
+            self.warn_of_long_charges();
             self.processor(change);
+        }
+    }
+
+    fn warn_of_long_charges(&self) {
+        let left: Duration = self.processor(|processor| {
+            processor.pieces.iter().take(processor.charges).map(|piece| piece.left).sum()
+        });
+        if left > MAX_UNNOTICED_WORK {
+            self.warn("long charges", || {
+                format!(
+                    "a fault changes the speed while a thread has {:.3} s of signatures left, so its clock and timers follow the \
+                     earlier speed; call events.yield() between signatures, or use cpu.spend",
+                    left.as_secs_f64()
+                )
+            });
         }
     }
 
@@ -177,11 +197,13 @@ impl Ctx {
         });
     }
 
-    /// Gives up the charges of an instance that ends. `keeps_output`: their lines and samples are reported.
-    pub(super) fn abandon_charges(&self, keeps_output: bool) {
+    /// Gives up the charges of an instance that ends. `keeps_lines`: their lines are reported, because they can explain a
+    /// violation. Their samples would count work that was not done.
+    pub(super) fn abandon_charges(&self, keeps_lines: bool) {
         if self.is_charged.take() {
             for piece in self.processor(std::mem::take).pieces {
-                if let (Purpose::Charge(held), true) = (piece.purpose, keeps_output) {
+                if let (Purpose::Charge(mut held), true) = (piece.purpose, keeps_lines) {
+                    held.retain(|output| matches!(output, HeldOutput::Line { .. }));
                     self.release(held);
                 }
             }

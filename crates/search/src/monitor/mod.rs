@@ -266,7 +266,8 @@ impl RunMonitor {
             // A declared state counts as reached if any run reaches it.
             CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),
             CheckReport::Reached { name } => drop(self.goals.insert(name, true)),
-            CheckReport::Awaited { within } => self.longest_wait = self.longest_wait.max(Some(within)),
+            CheckReport::Decided { .. } => {}
+            CheckReport::Awaited { within, .. } => self.longest_wait = self.longest_wait.max(Some(within)),
             CheckReport::Operation { ref history, ref phase, .. } => {
                 let succeeded = matches!(phase, Phase::Ok(_));
                 match self.histories.get_mut(history) {
