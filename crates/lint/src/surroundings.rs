@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use fixedbitset::FixedBitSet;
 use petgraph::Direction::Incoming;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
-use roaring::RoaringBitmap;
 
 use crate::calls::runs_threads;
 use crate::{Facts, is_library};
 
 /// Numbers of files.
-type Files = RoaringBitmap;
+type Files = FixedBitSet;
 
 /// Which files have which facts. A program is a set of these files, so programs that overlap copy no facts.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl<'a> FactIndex<'a> {
     /// Takes the facts of each file, and the numbers of the files that each requires.
     pub fn of(files: impl Iterator<Item = Option<&'a Facts>>, requires: &[Vec<usize>]) -> FactIndex<'a> {
         let mut index = FactIndex::default();
-        for (file, facts) in (0..).zip(files) {
+        for (file, facts) in files.enumerate() {
             index.graph.add_node(());
             if let Some(facts) = facts {
                 index.add(file, facts);
@@ -45,11 +45,10 @@ impl<'a> FactIndex<'a> {
         index.reached = vec![Files::new(); requires.len()];
         // Files that require each other form a group. A group comes after all that it requires.
         for group in kosaraju_scc(&index.graph) {
-            let mut reached: Files = group.iter().map(|file| file.index() as u32).collect();
+            let mut reached: Files = group.iter().map(|file| file.index()).collect();
             for &other in group.iter().flat_map(|file| &requires[file.index()]) {
                 reached |= &index.reached[other];
             }
-            reached.optimize();
             for file in group {
                 index.reached[file.index()].clone_from(&reached);
             }
@@ -57,21 +56,21 @@ impl<'a> FactIndex<'a> {
         index
     }
 
-    fn add(&mut self, file: u32, facts: &'a Facts) {
+    fn add(&mut self, file: usize, facts: &'a Facts) {
         for assigned in &facts.assigned {
-            self.assigned.entry(&assigned.name).or_default().insert(file);
+            self.assigned.entry(&assigned.name).or_default().grow_and_insert(file);
             if !assigned.in_function || assigned.function {
-                self.declared.entry(&assigned.name).or_default().insert(file);
+                self.declared.entry(&assigned.name).or_default().grow_and_insert(file);
             }
         }
         for member in &facts.own_members {
-            self.own_members.entry(member).or_default().insert(file);
+            self.own_members.entry(member).or_default().grow_and_insert(file);
         }
         for (name, _) in facts.requires.iter().filter(|(name, _)| is_library(name)) {
-            self.libraries.entry(name).or_default().insert(file);
+            self.libraries.entry(name).or_default().grow_and_insert(file);
         }
         for kind in &facts.kinds.handled {
-            self.handled_kinds.entry(kind).or_default().insert(file);
+            self.handled_kinds.entry(kind).or_default().grow_and_insert(file);
         }
         self.dynamic.extend(facts.dynamic.then_some(file));
         self.running_threads.extend(runs_threads(facts).then_some(file));
@@ -152,7 +151,7 @@ mod tests {
         // 1 and 2 require each other. 5 stands alone.
         let requires = [vec![1, 4], vec![2], vec![1, 3], vec![], vec![], vec![], vec![3]];
         let index = FactIndex::of(requires.iter().map(|_| None), &requires);
-        let program = |file| index.program(file).files.into_iter().collect::<Vec<u32>>();
+        let program = |file| index.program(file).files.ones().collect::<Vec<usize>>();
         assert_eq!(program(1), [0, 1, 2, 3, 4]);
         assert_eq!(program(2), [1, 2, 3]);
         assert_eq!(program(3), [1, 2, 3, 6]);
