@@ -1,9 +1,14 @@
 //! Embeds the applications of apps/ with the figures of their papers.
 
+#[path = "../runtime/source_entries.rs"]
+mod source_entries;
+
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
+
+use source_entries::source_entries;
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
@@ -16,10 +21,8 @@ fn main() {
 /// The lists of applications and of the files of their figures as Rust code, in the order of their names, and a digest of all.
 fn applications(folder: &Path) -> String {
     println!("cargo:rerun-if-changed={}", folder.display());
-    let entries = fs::read_dir(folder).expect("read the folder apps");
-    let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("directory entry").path()).collect();
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "lua"));
-    files.sort();
+    let mut files = source_entries(folder);
+    files.retain(|file| file.is_file() && file.extension().is_some_and(|extension| extension == "lua"));
     let mut digest = DefaultHasher::new();
     let mut names = Vec::new();
     let mut code = String::from("static APPLICATIONS: &[Application] = &[\n");
@@ -35,11 +38,10 @@ fn applications(folder: &Path) -> String {
     writeln!(code, "];\nstatic FIGURE_FILES: &[FigureFile] = &[").expect("to a string");
     for application in &names {
         let folder = folder.join(application);
-        let Ok(entries) = fs::read_dir(&folder) else { continue };
-        println!("cargo:rerun-if-changed={}", folder.display());
-        let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("directory entry").path()).collect();
-        files.sort();
-        for file in files {
+        if !folder.is_dir() {
+            continue;
+        }
+        for file in source_entries(&folder).into_iter().filter(|file| file.is_file()) {
             println!("cargo:rerun-if-changed={}", file.display());
             fs::read(&file).expect("read a file of a figure").hash(&mut digest);
             let name = file.file_name().expect("has a name").to_string_lossy();

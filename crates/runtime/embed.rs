@@ -1,7 +1,11 @@
 //! Embeds Lua files: a module of build scripts.
 
-use std::fs;
+#[path = "source_entries.rs"]
+mod source_entries;
+
 use std::path::{Path, PathBuf};
+
+pub use source_entries::source_entries;
 
 /// Finds the Lua files below a folder, by name. The file `a/b.lua` is the library `a.b`. Folders at the top whose name is in
 /// `skipped` are left out.
@@ -14,9 +18,7 @@ pub fn lua_files(folder: &Path, skipped: &[&str]) -> Vec<(String, PathBuf)> {
 
 fn collect(folder: &Path, prefix: &str, skipped: &[&str], found: &mut Vec<(String, PathBuf)>) {
     println!("cargo:rerun-if-changed={}", folder.display());
-    let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("read {}: {error}", folder.display()));
-    for entry in entries {
-        let path = entry.expect("directory entry").path();
+    for path in source_entries(folder) {
         let name = path.file_stem().expect("has a name").to_string_lossy().into_owned();
         if path.is_dir() {
             if !skipped.contains(&name.as_str()) {

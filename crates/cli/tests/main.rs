@@ -48,6 +48,7 @@ mod seeds;
 mod sharing;
 mod sim;
 mod steps;
+mod stray_files;
 mod support;
 mod swarm;
 mod test;
