@@ -58,3 +58,26 @@ fn a_run_that_outgrows_the_memory_keeps_its_samples() {
     assert_eq!(workspace.summary()["stopped_by"], "out_of_memory");
     assert_eq!(workspace.result("samples.csv").matches("early").count(), 2);
 }
+
+#[test]
+fn each_simulation_appends_its_rows_once() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+        events.run(function()
+          if job.position > 1 then return end
+          for _, row in ipairs { 'a', 'b' } do
+            local file = io.open('rows', 'a')
+            for _ = 1, 5000 do events.sleep(0.01) end
+            file:write(row)
+            file:close()
+          end
+        end)",
+    );
+    for (words, runs) in
+        [(["-n=3", "--seeds=1-20"], 20), (["-n=3", "--verify"], 1), (["-n=1", "--verify"], 1)]
+    {
+        workspace.write("rows", "head");
+        Outcome::of(workspace.splay(&[&["sim", "app.lua"], &words[..]].concat())).ended(0);
+        assert_eq!(workspace.read("rows"), format!("head{}", "ab".repeat(runs)), "{words:?}");
+    }
+}

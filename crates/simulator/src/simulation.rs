@@ -19,6 +19,7 @@ use std::time::Duration;
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
 use splay_model::seed::Seeding;
 use splay_model::{ListError, NodeLists};
+use splay_runtime::disk::FileUse;
 use splay_runtime::driver::Owner;
 use splay_runtime::host::{
     CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
@@ -409,9 +410,9 @@ impl Simulation {
         }
     }
 
-    /// Returns files that one instance wrote to its own folder and none read, each after the name that the program
-    /// gave it. See [`SimulationConfig::own_folders`].
-    pub fn result_files(&self) -> Vec<(PathBuf, PathBuf)> {
+    /// Returns files that one instance wrote to its own folder and none read, each with its use.
+    /// See [`SimulationConfig::own_folders`].
+    pub fn result_files(&self) -> Vec<(PathBuf, FileUse)> {
         self.disks.borrow().results()
     }
 

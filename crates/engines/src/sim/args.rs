@@ -190,7 +190,7 @@ pub struct SimArgs {
     /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
     #[arg(long, hide = true)]
     pub trunk: bool,
-    /// Write no file of the instances to the current folder: a hunt confirms its violation with this run.
+    /// Write no file of the instances to the current folder: this run repeats another, for a hunt or --verify.
     #[arg(long, hide = true)]
     pub own_files: bool,
     /// Give the program this name in its error messages: an archive repeats a run from another path.

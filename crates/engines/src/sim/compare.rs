@@ -44,8 +44,11 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
     let temporary = TemporaryFolder::create("verify")?;
     let file = |name: &str| temporary.path().join(format!("{name}.rec"));
     let start = |name: &str| {
-        let mut command =
-            command(&options, &temporary.path().join(name), &["--record".as_ref(), file(name).as_ref()])?;
+        let recording = file(name);
+        let mut more: Vec<&OsStr> = vec!["--record".as_ref(), recording.as_ref()];
+        // Only one of the runs leaves results in the current folder.
+        more.extend((name == "second").then_some(OsStr::new("--own-files")));
+        let mut command = command(&options, &temporary.path().join(name), &more)?;
         if name == "second" {
             command.env("SPLAY_PADDING", "x".repeat(PADDING_BYTES)).env("TZ", "Asia/Tokyo");
         }

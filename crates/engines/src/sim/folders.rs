@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
+use splay_runtime::disk::FileUse;
 use splay_runtime::fork::descriptors::{link_of, open_descriptors, replace_descriptor};
 
 use crate::failure::Failure;
@@ -144,6 +145,16 @@ impl FilesSnapshot {
         }
         Ok(FilesSnapshot { parent: parent.to_owned(), open: self.open.clone() })
     }
+}
+
+/// Copies a result of an instance to the current folder. Appended bytes are appended in one write, because other runs may add to the
+/// same file.
+pub(super) fn copy_result(path: &Path, file_use: &FileUse) -> io::Result<()> {
+    let Some(start) = file_use.appends_after else { return fs::copy(path, &file_use.name).map(drop) };
+    let (mut own, mut added) = (File::open(path)?, Vec::new());
+    own.seek(SeekFrom::Start(start))?;
+    own.read_to_end(&mut added)?;
+    File::options().append(true).create(true).open(&file_use.name)?.write_all(&added)
 }
 
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {

@@ -14,7 +14,7 @@ use splay_simulator::simulation::{Progress, nodes};
 
 use super::args::SimArgs;
 use super::capture::Capture;
-use super::folders::InstanceFolders;
+use super::folders::{InstanceFolders, copy_result};
 use super::listing::{format_entry, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
@@ -138,8 +138,8 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         })
     })?;
     if !args.own_files {
-        for (name, path) in simulation.result_files() {
-            std::fs::copy(&path, &name).map_err(|source| Failure::Write { path: name, source })?;
+        for (path, file_use) in simulation.result_files() {
+            copy_result(&path, &file_use).map_err(|source| Failure::Write { path: file_use.name, source })?;
         }
     }
     if let Some(capture) = capture {

@@ -54,6 +54,8 @@ pub struct FileUse {
     pub reads: bool,
     /// It has written the file.
     pub writes: bool,
+    /// It has only appended, after this many bytes from the current folder.
+    pub appends_after: Option<u64>,
 }
 
 impl OwnFolder {
@@ -128,9 +130,13 @@ impl OwnFolder {
         if let (Some(folder), true) = (own.parent(), parent.is_none_or(Path::is_dir)) {
             std::fs::create_dir_all(folder)?;
         }
-        if sees_shared && access != Access::Truncate && name.exists() {
-            std::fs::copy(name, &own)?;
-        }
+        let is_copied = sees_shared && access != Access::Truncate && name.exists();
+        let copied_bytes = if is_copied { std::fs::copy(name, &own)? } else { 0 };
+        file_use.appends_after = match access {
+            Access::Append if sees_shared => Some(copied_bytes),
+            Access::Append if own.exists() => file_use.appends_after,
+            _ => None,
+        };
         Ok(own)
     }
 

@@ -39,9 +39,9 @@ impl InstanceDisks {
         self.disks.values().all(|(disk, _)| disk.stays_within(folder))
     }
 
-    /// Returns the results in the instances' own folders, each with the name that the program gave it: files that
+    /// Returns the results in the instances' own folders, each with its use: files that
     /// one instance wrote and none read.
-    pub(super) fn results(&self) -> Vec<(PathBuf, PathBuf)> {
+    pub(super) fn results(&self) -> Vec<(PathBuf, FileUse)> {
         let mut users: BTreeMap<PathBuf, Vec<(PathBuf, FileUse)>> = BTreeMap::new();
         for folder in self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref()) {
             for (path, file_use) in folder.uses() {
@@ -52,7 +52,7 @@ impl InstanceDisks {
         let is_result = |(path, file_use): &(PathBuf, FileUse)| {
             file_use.writes && !file_use.reads && file_use.name.is_relative() && path.is_file()
         };
-        single.filter(is_result).map(|(path, file_use)| (file_use.name, path)).collect()
+        single.filter(is_result).collect()
     }
 
     /// Loses a part of what the killed instance has not synced.
