@@ -22,8 +22,7 @@ pub struct ThreadMoment {
 impl ThreadClock {
     /// Clock of the calling thread.
     pub fn current() -> ThreadClock {
-        // SAFETY: only returns a number.
-        ThreadClock::of(unsafe { libc::gettid() })
+        ThreadClock::of(rustix::thread::gettid().as_raw_pid())
     }
 
     /// Clock of the thread with this identifier in the kernel.

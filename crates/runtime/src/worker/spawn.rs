@@ -53,8 +53,7 @@ pub fn spawn(
             Err(error) => return drop(ready.send(Err(error))),
         };
         let activity: Arc<WorkerActivity> = Arc::default();
-        // SAFETY: only returns a number.
-        let kernel_id = unsafe { libc::gettid() };
+        let kernel_id = rustix::thread::gettid().as_raw_pid();
         let _ =
             ready.send(Ok(SpawnedWorker { waker: driver.waker(), activity: activity.clone(), kernel_id }));
         let driver: Box<dyn Driver> = match traffic {
