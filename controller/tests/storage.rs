@@ -144,16 +144,12 @@ async fn a_second_controller_on_the_same_folder_is_refused() {
 }
 
 /// Mounts a small disk; `None` without the rights to do so.
-#[allow(clippy::print_stdout)]
 pub fn small_disk(folder: &std::path::Path) -> Option<()> {
     let mut command = Command::new("mount");
     command.args(["-t", "tmpfs", "-o", "size=20m", "none"]).arg(folder);
     let mounted =
         rustix::process::geteuid().is_root() && command.status().is_ok_and(|status| status.success());
-    if !mounted {
-        println!("skipped: only root can mount a small disk");
-    }
-    mounted.then_some(())
+    splay_testing::needs("root, to mount a small disk", mounted).then_some(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

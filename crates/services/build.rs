@@ -1,6 +1,6 @@
 //! Embeds the Lua files of each service: `lua/NAME` becomes the array in `NAME.rs`.
 
-#[path = "../runtime/embed.rs"]
+#[path = "../lualib/embed.rs"]
 mod embed;
 
 use std::path::PathBuf;

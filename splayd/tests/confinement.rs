@@ -73,8 +73,7 @@ fn jobd_finds_names_after_the_files_for_them_were_replaced() {
     let namespaces = ["--mount", "--map-root-user"];
     let works = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
     if !works(Command::new("unshare").args(namespaces).arg("true")) {
-        assert!(std::env::var_os("CI").is_none(), "this test needs mount namespaces");
-        return;
+        return splay_testing::skip("needs mount namespaces");
     }
     let found = probe(|words| {
         let mut command = Command::new("unshare");

@@ -25,17 +25,13 @@ struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Returns `None` without the rights to mount one.
-    #[allow(clippy::print_stdout)]
     fn mount(folder: PathBuf) -> Option<SmallDisk> {
         std::fs::create_dir_all(&folder).unwrap();
         let mut command = Command::new("mount");
         command.args(["-t", "tmpfs", "-o", "size=16m,mode=711", "none"]).arg(&folder);
         let mounted =
             rustix::process::geteuid().is_root() && command.status().is_ok_and(|status| status.success());
-        if !mounted {
-            println!("skipped: only root can mount a small disk");
-        }
-        mounted.then_some(SmallDisk(folder))
+        splay_testing::needs("root, to mount a small disk", mounted).then_some(SmallDisk(folder))
     }
 }
 

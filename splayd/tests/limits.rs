@@ -161,12 +161,11 @@ async fn many_lines_arrive_each_once_and_in_order() {
     }
 }
 
-/// Needs root, which can switch to another user.
 #[tokio::test]
 async fn jobd_runs_as_the_configured_user() {
     // SAFETY: the call only returns a number.
     if unsafe { libc::geteuid() } != 0 {
-        return;
+        return splay_testing::skip("needs root, to switch to another user");
     }
     let folder = tempfile::tempdir().unwrap();
     std::fs::set_permissions(folder.path(), std::os::unix::fs::PermissionsExt::from_mode(0o711)).unwrap();

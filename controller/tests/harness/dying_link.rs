@@ -46,8 +46,7 @@ impl DyingLink {
                     libc::setsockopt(descriptor, libc::IPPROTO_TCP, libc::TCP_REPAIR, value, size) == 0
                 };
             if !set {
-                assert!(std::env::var("CI").as_deref() != Ok("true"), "TCP_REPAIR needs CAP_NET_ADMIN");
-                println!("skipped: only root can let a connection vanish");
+                splay_testing::skip("needs CAP_NET_ADMIN, to let a connection vanish");
                 return false;
             }
             link.abort();

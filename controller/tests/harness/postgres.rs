@@ -1,5 +1,5 @@
 //! A PostgreSQL server in a temporary folder, on loopback. Without Debian's package `postgresql`
-//! the tests are skipped, unless `CI=true`.
+//! the tests are skipped.
 #![allow(clippy::print_stdout)]
 
 use std::path::PathBuf;
@@ -97,11 +97,7 @@ fn as_root() -> bool {
 pub fn server() -> Option<Postgres> {
     let server = Postgres::start();
     if server.is_none() {
-        assert!(
-            std::env::var("CI").as_deref() != Ok("true"),
-            "PostgreSQL is missing: install Debian's package postgresql"
-        );
-        println!("skipped: PostgreSQL is not installed");
+        splay_testing::skip("needs PostgreSQL");
     }
     server
 }

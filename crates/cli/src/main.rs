@@ -8,6 +8,7 @@ mod testbed;
 use std::process::ExitCode;
 
 use splay_engines::input::opened_files;
+use splay_lualib as _;
 use splay_runtime::memory::Allocator;
 
 /// Several workers allocate and free thousands of small Lua tables, lines and buffers. mimalloc does that

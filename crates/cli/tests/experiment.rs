@@ -111,7 +111,7 @@ fn killed_and_divided_runs_are_the_same_table() {
 #[test]
 fn twin_containers_record_the_values_of_one() {
     if !has_namespaces() {
-        return println!("skipped: needs namespaces");
+        return splay_testing::skip("needs namespaces");
     }
     let workspace = workspace();
     let whole = experiment(&workspace, &["run", "calls.toml"]).ended(0);

@@ -6,7 +6,7 @@
 //!
 //! * a `lua` or `toml` block that shows a whole file of `docs/guide/code/` puts what it shows into the folder, as
 //!   a reader saves it; a command further down must name it. With a range of lines it is an excerpt of a
-//!   file that the page has put there, or puts there later. `scripts/check reference` keeps listings as
+//!   file that the page has put there, or puts there later. `scripts/generate` keeps listings as
 //!   the files are;
 //! * a `sh` block is run; its status must be 0, or what `sh,status=1` says;
 //! * a `text` or `json` block right after it is what it prints (`transcript.rs` tells what may differ);
@@ -175,7 +175,7 @@ fn put(page: &Page, index: usize, folder: &Path) -> Result<(), String> {
     };
     let current = fs::read_to_string(&listing.file).map_err(|error| format!("a listing's file: {error}"))?;
     if !current.contains(&block.text) || (!listing.part && current != block.text) {
-        return Err("the listing is not what its file is; `./scripts/check reference` writes it anew".into());
+        return Err("the listing is not what its file is; `./scripts/generate` writes it anew".into());
     }
     let name = listing.file.file_name().expect("a file").to_string_lossy().into_owned();
     if listing.part {

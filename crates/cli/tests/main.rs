@@ -4,6 +4,7 @@ mod attach;
 mod busy;
 mod c_module;
 mod check;
+mod check_steps;
 mod checks;
 mod churn;
 mod costs;
@@ -63,3 +64,5 @@ mod traffic;
 mod upkeep;
 mod valgrind;
 mod watching;
+
+use splay_lualib as _;

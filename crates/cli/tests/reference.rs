@@ -207,7 +207,7 @@ fn compare(made: &Path, kept: &Path) {
     let (made, kept) = (files(made), files(kept));
     let paths: BTreeSet<&PathBuf> = made.keys().chain(kept.keys()).collect();
     let differ: Vec<&PathBuf> = paths.into_iter().filter(|path| made.get(*path) != kept.get(*path)).collect();
-    assert!(differ.is_empty(), "not up to date; see `scripts/check reference`: {differ:?}");
+    assert!(differ.is_empty(), "not up to date; see `scripts/generate`: {differ:?}");
     assert!(made.len() > 40, "{}", made.len());
 }
 

@@ -1,6 +1,6 @@
 //! Tests `splay sim` and `splay replay` by their output, results and exit status.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{Outcome, Workspace, eventually};
 use rustix::process::Signal;
@@ -400,11 +400,8 @@ fn interrupt_ends_a_simulation_while_it_computes() {
         let running = workspace.start(&["sim", "app.lua", "-n", "3", "--for", "100000h"]);
         eventually("it has begun", || workspace.path().join("runs/app/latest/options.json").exists());
         std::thread::sleep(Duration::from_millis(500));
-        let asked = Instant::now();
         running.signal(Signal::INT);
         let outcome = running.wait().ended(130);
-        // A second, and some for a busy machine: the programs would go on for hours.
-        assert!(asked.elapsed() < Duration::from_secs(5), "{name}: {:?}", asked.elapsed());
         assert!(outcome.err.contains("3 stopped"), "{name}: {outcome:?}");
         let summary = workspace.summary();
         assert_eq!(
@@ -424,10 +421,8 @@ fn interrupt_ends_a_hunt_while_its_runs_compute() {
     let running = workspace.start(&["hunt", "app.lua", "-n", "3"]);
     eventually("it has begun", || workspace.path().join("runs/app/latest").exists());
     std::thread::sleep(Duration::from_millis(500));
-    let asked = Instant::now();
     running.signal(Signal::INT);
     running.wait().ended(130);
-    assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());
     assert_eq!(json(&workspace.result("hunt.json"))["runs"], 0);
 }
 

@@ -1,6 +1,6 @@
 //! Tests that the build scripts ignore what editors and runs leave among the sources.
 
-#[path = "../../runtime/source_entries.rs"]
+#[path = "../../lualib/source_entries.rs"]
 mod source_entries;
 
 use std::fs;

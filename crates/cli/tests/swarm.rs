@@ -10,19 +10,6 @@ use rustix::process::Signal;
 /// Size of the file in bytes: the last piece and its last block are shorter.
 const SIZE: u32 = 1_000_003;
 
-#[allow(clippy::disallowed_methods)]
-fn has_client() -> bool {
-    let found = Command::new("aria2c").arg("--version").stdout(Stdio::null()).status().is_ok();
-    assert!(found || std::env::var_os("CI").is_none(), "aria2c is missing (package aria2)");
-    if !found {
-        #[expect(clippy::print_stderr, reason = "who runs the tests should know")]
-        {
-            eprintln!("skipped: aria2c is missing (package aria2)");
-        }
-    }
-    found
-}
-
 /// Data in which all pieces differ.
 fn contents() -> Vec<u8> {
     (0..SIZE).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8).collect()
@@ -71,7 +58,7 @@ impl Drop for Guard {
 
 #[test]
 fn a_real_client_takes_and_gives() {
-    if !has_client() {
+    if !crate::support::is_installed("aria2c") {
         return;
     }
     let workspace = Workspace::new();

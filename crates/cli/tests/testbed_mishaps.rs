@@ -107,7 +107,7 @@ mount --bind etc /etc
 #[test]
 fn a_running_job_finds_names_after_their_file_was_replaced() {
     if !rustix::process::geteuid().is_root() || !has_namespaces() {
-        return println!("skipped: only root can give splayd another /etc");
+        return splay_testing::skip("only root can give splayd another /etc");
     }
     let workspace = Workspace::with(
         r#"require "splay.base"

@@ -20,3 +20,6 @@ pub mod shipped;
 pub mod sim;
 pub mod temporary;
 pub mod viewer;
+
+#[cfg(test)]
+use splay_lualib as _;

@@ -1,6 +1,9 @@
 //! The applications that come with the command. [`program`] resolves the program argument of every command: a
 //! file, or the name of one of these.
 
+mod contents;
+mod listing;
+
 use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -10,6 +13,8 @@ use std::sync::OnceLock;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use splay_model::similarity::most_similar;
 use splay_runtime::requires::required;
+
+use contents::{APPLICATIONS, FIGURE_FILES, FILES, digest};
 
 /// An application that comes with the command.
 #[derive(Debug)]
@@ -27,11 +32,9 @@ pub struct FigureFile {
     pub content: &'static [u8],
 }
 
-include!(concat!(env!("OUT_DIR"), "/applications.rs"));
-
 /// Returns all applications, sorted by name.
 pub fn all() -> &'static [Application] {
-    APPLICATIONS
+    &APPLICATIONS
 }
 
 /// Finds an application by its name.
@@ -214,7 +217,7 @@ fn folder() -> Result<&'static Path, String> {
         let temporary = std::env::temp_dir().join(format!("splay-{user}"));
         let mut last = String::new();
         for parent in caches.into_iter().chain([temporary]) {
-            let folder = parent.join(format!("applications-{DIGEST}"));
+            let folder = parent.join(format!("applications-{:016x}", digest(&FILES)));
             match store(&folder) {
                 Ok(()) => return Ok(folder),
                 Err(error) => last = format!("cannot write {}: {error}", folder.display()),
@@ -239,10 +242,8 @@ fn store(folder: &Path) -> io::Result<()> {
     if fs::metadata(folder)?.uid() != rustix::process::getuid().as_raw() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the folder is another user's"));
     }
-    let programs = APPLICATIONS.iter().map(|app| (format!("{}.lua", app.name), app.source.as_bytes()));
-    let figures = FIGURE_FILES.iter().map(|file| (file.name.to_owned(), file.content));
-    for (name, content) in programs.chain(figures) {
-        let path = folder.join(&name);
+    for &(name, content) in FILES.iter() {
+        let path = folder.join(name);
         if fs::read(&path).is_ok_and(|bytes| bytes == content) {
             continue;
         }
@@ -310,7 +311,7 @@ mod tests {
         assert_eq!(fs::read_to_string(folder.join("chord.lua")).unwrap(), find("chord").unwrap().source);
         let folders = all().iter().filter(|application| application.files().next().is_some()).count();
         assert_eq!(fs::read_dir(&folder).unwrap().count(), all().len() + folders);
-        for file in FIGURE_FILES {
+        for file in FIGURE_FILES.iter() {
             assert_eq!(fs::read(folder.join(file.name)).unwrap(), file.content, "{}", file.name);
         }
     }

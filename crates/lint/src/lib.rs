@@ -18,6 +18,9 @@ mod tree;
 mod versions;
 mod waits;
 
+#[cfg(test)]
+use splay_lualib as _;
+
 use std::borrow::Cow;
 
 use splay_runtime::program::{Program, ProgramError};

@@ -23,6 +23,9 @@ pub mod standalone;
 pub mod vm;
 pub mod worker;
 
+#[cfg(test)]
+use splay_lualib as _;
+
 pub use vm::profiler as profile;
 
 use splay_luajit as _;

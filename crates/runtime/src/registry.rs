@@ -6,7 +6,11 @@ use std::sync::OnceLock;
 use crate::core::MODULES;
 use crate::vm::NativeModule;
 
-include!(concat!(env!("OUT_DIR"), "/libraries.rs"));
+// SAFETY: `splay-lualib` defines them with these types. If the linker misses them, a program lacks `use splay_lualib as _;`.
+unsafe extern "Rust" {
+    safe static SPLAY_LUALIB_SOURCES: &'static [Source];
+    safe static SPLAY_LUALIB_ANNOTATIONS: &'static [Source];
+}
 
 /// Name and text of an embedded Lua file.
 pub type Source = (&'static str, &'static [u8]);
@@ -96,7 +100,7 @@ impl Registry {
     fn new(extensions: &[Extension]) -> Registry {
         let mut registry = Registry {
             modules: MODULES.iter().collect(),
-            sources: SOURCES.to_vec(),
+            sources: SPLAY_LUALIB_SOURCES.to_vec(),
             parts: PARTS.iter().collect(),
         };
         for extension in extensions {
@@ -131,6 +135,16 @@ pub fn native_modules() -> &'static [&'static NativeModule] {
 /// Name and text of every embedded Lua file, in the order of their names.
 pub fn sources() -> &'static [Source] {
     &Registry::get().sources
+}
+
+/// The text of a file in lualib/meta, which describes native objects.
+///
+/// # Panics
+/// If there is no such file.
+pub fn annotations(name: &str) -> &'static str {
+    let (_, text) =
+        SPLAY_LUALIB_ANNOTATIONS.iter().find(|file| file.0 == name).expect("a file of lualib/meta");
+    str::from_utf8(text).expect("annotations are UTF-8")
 }
 
 /// Every Lua file that is no library of its own.

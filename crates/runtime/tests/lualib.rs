@@ -30,7 +30,7 @@ fn test_files() -> Vec<PathBuf> {
 }
 
 #[test]
-fn library_tests_pass() {
+fn library_tests_pass_in_real_time() {
     let files = test_files();
     assert!(!files.is_empty(), "no test file");
     let passed = side_by_side(&files, |file| {

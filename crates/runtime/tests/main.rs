@@ -11,3 +11,5 @@ mod servers;
 mod shares;
 mod side_by_side;
 mod views;
+
+use splay_lualib as _;

@@ -12,6 +12,9 @@ pub mod traffic;
 mod failure;
 mod tls_options;
 
+#[cfg(test)]
+use splay_lualib as _;
+
 use std::process::ExitCode;
 
 use clap::{ArgMatches, FromArgMatches};

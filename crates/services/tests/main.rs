@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_lualib as _;
 use splay_model::seed::Seed;
 use splay_runtime::driver::Driver;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};

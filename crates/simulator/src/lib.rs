@@ -25,6 +25,9 @@ pub mod simulation;
 pub mod steps;
 mod time;
 
+#[cfg(test)]
+use splay_lualib as _;
+
 pub use driver::{EPOCH, VirtualDriver, VirtualWaker};
 pub use model::ModelConfig;
 pub use network::{NetworkConfig, TcpModel};

@@ -20,3 +20,5 @@ fn child() {
     repeat::be_child();
 }
 mod measures;
+
+use splay_lualib as _;

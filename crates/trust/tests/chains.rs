@@ -157,14 +157,8 @@ impl Case {
     }
 }
 
-#[allow(clippy::print_stderr)]
 fn has_openssl() -> bool {
-    let found = Command::new("openssl").arg("version").output().is_ok();
-    assert!(found || std::env::var_os("CI").is_none_or(|ci| ci != "true"), "openssl is not installed");
-    if !found {
-        eprintln!("SKIPPED: openssl is not installed");
-    }
-    found
+    splay_testing::needs("openssl", Command::new("openssl").arg("version").output().is_ok())
 }
 
 #[test]

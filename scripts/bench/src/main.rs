@@ -12,6 +12,8 @@ mod tcp;
 mod testbed;
 mod traffic;
 
+use splay_lualib as _;
+
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 

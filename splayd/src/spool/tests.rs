@@ -314,17 +314,13 @@ struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
     /// Returns `None` without the rights to mount one.
-    #[allow(clippy::print_stdout)]
     fn mount() -> Option<SmallDisk> {
         let folder = tempfile::tempdir().unwrap();
         let mut command = std::process::Command::new("mount");
         command.args(["-t", "tmpfs", "-o", "size=1m", "none"]).arg(folder.path());
         let mounted =
             rustix::process::geteuid().is_root() && command.status().is_ok_and(|status| status.success());
-        if !mounted {
-            println!("skipped: only root can mount a small disk");
-        }
-        mounted.then_some(SmallDisk(folder))
+        splay_testing::needs("root, to mount a small disk", mounted).then_some(SmallDisk(folder))
     }
 }
 

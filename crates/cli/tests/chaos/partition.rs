@@ -103,10 +103,7 @@ fn a_network_that_fails_loses_nothing() {
 fn hosts_that_are_cut_off_come_back() {
     let lab = match Lab::new(3) {
         Ok(lab) => lab,
-        Err(why) => {
-            eprintln!("skipped: no network namespaces here ({why})");
-            return;
-        }
+        Err(why) => return splay_testing::skip(&format!("needs network namespaces ({why})")),
     };
     let splayds = vec![lab.machine(2), lab.machine(3)];
     let plan = Plan { controller: lab.machine(1), splayds, ..Plan::here(2, 4) };

@@ -224,8 +224,7 @@ fn the_patterns_work_with_it() {
 #[test]
 fn the_patterns_work_with_etcd() {
     if !Path::new("/usr/bin/etcd").exists() {
-        assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "etcd-server is not installed");
-        return;
+        return splay_testing::skip("needs etcd-server");
     }
     let workspace = Workspace::new();
     let ports = support::free_ports(2);

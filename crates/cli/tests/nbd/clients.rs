@@ -22,13 +22,8 @@ pub fn client(program: &str) -> Command {
     command
 }
 
-#[allow(clippy::disallowed_methods, clippy::print_stderr)]
 fn found(there: bool, what: &str, package: &str) -> bool {
-    assert!(there || std::env::var_os("CI").is_none(), "{what} is missing (package {package})");
-    if !there {
-        eprintln!("skipped: {what} is missing (package {package})");
-    }
-    there
+    splay_testing::needs(&format!("{what} (package {package})"), there)
 }
 
 /// Whether a program is installed; in CI it must be.

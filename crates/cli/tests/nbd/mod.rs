@@ -269,10 +269,9 @@ fn a_file_system_lives_on_it() {
 }
 
 /// Writes a file into the mounted file system. Returns false, with a notice, if nothing can be mounted.
-#[allow(clippy::print_stderr)]
 fn mounts(folder: &Path, uri: &str) -> bool {
     let skip = |why: &str| {
-        eprintln!("skipped: mounting ({why})");
+        splay_testing::skip(&format!("mounting ({why})"));
         false
     };
     if !rustix::process::geteuid().is_root() || !Path::new("/dev/fuse").exists() {

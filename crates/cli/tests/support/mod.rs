@@ -6,12 +6,11 @@ pub mod certificates;
 pub mod terminal;
 pub mod testbed;
 
+use std::cell::Cell;
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use assert_cmd::Command;
@@ -187,14 +186,18 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// The first of `count` consecutive free ports. Tests run concurrently in several processes, so each process
+/// The first of `count` consecutive free ports. Tests run concurrently in several threads and processes, so each thread
 /// has a range of its own, below the ports that commands search.
 pub fn free_ports(count: u16) -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    static RANGE: OnceLock<(u16, File)> = OnceLock::new();
-    let (base, _locked) = RANGE.get_or_init(range_of_ports);
+    thread_local! {
+        static NEXT: Cell<u16> = const { Cell::new(0) };
+        static RANGE: (u16, File) = range_of_ports();
+    }
+    let base = RANGE.with(|(base, _locked)| *base);
     loop {
-        let first = base + NEXT.fetch_add(count, Ordering::Relaxed) % (PORTS_PER_PROCESS - count);
+        let offset = if NEXT.get() + count > PORTS_PER_THREAD { 0 } else { NEXT.get() };
+        NEXT.set(offset + count);
+        let first = base + offset;
         let free = |port| {
             TcpListener::bind(("127.0.0.1", port)).is_ok() && UdpSocket::bind(("127.0.0.1", port)).is_ok()
         };
@@ -204,14 +207,14 @@ pub fn free_ports(count: u16) -> u16 {
     }
 }
 
-const PORTS_PER_PROCESS: u16 = 200;
+const PORTS_PER_THREAD: u16 = 200;
 
 /// Reserves a range of ports until the file is closed.
 fn range_of_ports() -> (u16, File) {
     let user = rustix::process::getuid().as_raw();
     let folder = std::env::temp_dir().join(format!("splay-test-ports-{user}"));
     std::fs::create_dir_all(&folder).expect("temporary folders can be made");
-    let mut ranges = (10_000..20_000).step_by(PORTS_PER_PROCESS.into());
+    let mut ranges = (10_000..20_000).step_by(PORTS_PER_THREAD.into());
     let locked = ranges.find_map(|base| {
         let file = File::create(folder.join(base.to_string())).expect("a file of ours");
         file.try_lock().is_ok().then_some((base, file))
@@ -225,19 +228,11 @@ pub fn has_namespaces() -> bool {
     std::process::Command::new("unshare").args(words).output().is_ok_and(|output| output.status.success())
 }
 
-/// Whether a program that a test needs is installed. If it is not, the test is skipped, or fails in CI.
+/// Whether a program that a test needs is installed. If it is not, the test is skipped.
 #[allow(clippy::disallowed_methods)]
 pub fn is_installed(program: &str) -> bool {
     let found = std::process::Command::new("sh").args(["-c", &format!("command -v {program}")]).output();
-    let found = found.is_ok_and(|output| output.status.success());
-    assert!(found || std::env::var_os("CI").is_none(), "{program} is missing");
-    if !found {
-        #[expect(clippy::print_stderr, reason = "who runs the tests should know")]
-        {
-            eprintln!("skipped: {program} is missing");
-        }
-    }
-    found
+    splay_testing::needs(program, found.is_ok_and(|output| output.status.success()))
 }
 
 /// The Python of `scripts/python-tools`, or the system's if it has these modules. Without one, the test is skipped.
@@ -248,6 +243,5 @@ pub fn python_with(modules: &str) -> Option<String> {
     };
     let found =
         std::env::var("SPLAY_TABLES_PYTHON").ok().or_else(|| Some("python3".to_owned()).filter(has_modules));
-    assert!(found.is_some() || std::env::var_os("CI").is_none(), "no Python has {modules}");
-    found
+    splay_testing::needs(&format!("Python with {modules}"), found.is_some()).then_some(found?)
 }

@@ -1,7 +1,7 @@
 //! The documentation of all embedded libraries by module. Several sources may form a module.
 //! [`crate::docs::annotations`] parses them.
 
-use splay_runtime::registry::{part, parts, sources};
+use splay_runtime::registry::{annotations, part, parts, sources};
 
 use crate::docs::annotations::{Entry, Module, parse};
 
@@ -17,12 +17,8 @@ pub const SHARED_TABLES: &[(&str, &str)] = &[
     ("socket.core", "splay.socket"),
 ];
 
-/// Annotations of native objects: name, module that creates them, and file.
-pub const NATIVE: &[(&str, &str, &str)] = &[
-    ("globals", GLOBALS, include_str!("../../../../lualib/meta/globals.lua")),
-    ("sockets", "splay.socket", include_str!("../../../../lualib/meta/sockets.lua")),
-    ("tls", "ssl", include_str!("../../../../lualib/meta/tls.lua")),
-];
+/// Annotations of native objects: name of the file, and module that creates them.
+pub const NATIVE: &[(&str, &str)] = &[("globals", GLOBALS), ("sockets", "splay.socket"), ("tls", "ssl")];
 
 /// Name of the pseudo-module that describes globals.
 pub const GLOBALS: &str = "globals";
@@ -71,8 +67,8 @@ pub fn catalogue() -> Vec<Named> {
             add(module, parsed, main);
         }
     }
-    for (_, module, source) in NATIVE {
-        add(module, parse(source), *module == GLOBALS);
+    for (file, module) in NATIVE {
+        add(module, parse(annotations(file)), *module == GLOBALS);
     }
     modules
 }

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use splay_dissect::payload::payload;
 use splay_model::Node;
 use splay_simulator::Simulation;
 use splay_simulator::network::inspect::PacketView;
 use splay_simulator::simulation::address;
-
-use crate::report::payload::payload;
 
 /// Lua code that prints the globals of the application, without those of libraries.
 pub const GLOBALS: &str = r#"

@@ -1,6 +1,5 @@
 //! Reports on runs: events, the state computed from them, and the reporters that print and store them.
 
-pub mod calls;
 pub mod check_results;
 pub mod counters;
 pub mod draw;
@@ -9,9 +8,7 @@ mod event_log;
 mod hints;
 mod kinds;
 mod logs;
-pub(crate) mod message;
 pub mod options;
-pub mod payload;
 mod perfetto;
 pub(crate) mod profile;
 pub mod progress;

@@ -18,6 +18,7 @@ use pcap_file::pcapng::blocks::interface_description::{
     InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
 use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
+use splay_dissect::payload::address;
 use splay_simulator::EPOCH;
 use splay_simulator::Time;
 use splay_simulator::observer::{Observation, Observer};
@@ -25,7 +26,6 @@ use splay_simulator::recording::EntryKind;
 use splay_transport::tcp::SEGMENT_BYTES;
 
 use crate::failure::Failure;
-use crate::report::payload::address;
 
 /// Initial values of Linux for the hop limit and the receive window.
 const TIME_TO_LIVE: u8 = 64;

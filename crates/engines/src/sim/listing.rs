@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use splay_dissect::payload::{address, call, cut, whole_payload};
 use splay_simulator::recording::{Entry, EntryKind, PacketNote, hash};
 use splay_simulator::simulation::position;
 
 use super::notable::{Message, notable};
-use crate::report::payload::{address, call, cut, whole_payload};
 
 /// Formats an entry as a line: `    12.345678 [ 3] sends 10.0.0.3:20000 > 10.0.0.1:20000 {...}`. Long ones are cut.
 pub fn format_entry(entry: &Entry) -> String {

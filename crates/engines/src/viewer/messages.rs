@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use serde::Serialize;
+use splay_dissect::calls::{Calls, Content};
 use splay_simulator::Time;
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::Packet;
 
 use super::traffic::Traffic;
-use crate::report::calls::{Calls, Content};
 
 /// A page has all messages of a run up to this size. More would make it slow to open and to send.
 const WHOLE: Size = Size { messages: 50_000, bytes: 4_000_000 };

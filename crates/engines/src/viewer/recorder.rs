@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
+use splay_dissect::payload::address;
 use splay_model::view::View;
 use splay_plot::{InstanceView, Overlay, ring_positions};
 use splay_simulator::observer::{Observation, Observer};
@@ -26,7 +27,6 @@ use super::words::{Words, sources};
 use crate::failure::{Failure, print_status};
 use crate::report::event::{Ending, Event, EventKind};
 use crate::report::options::{Options, shell_line};
-use crate::report::payload::address;
 use crate::report::reporter::{Reporter, ReporterError};
 use crate::report::run_state::RunState;
 use crate::shipped::without_folder;

@@ -171,7 +171,7 @@ fn joined(values: impl Iterator<Item = Json>) -> Json {
 
 /// The fields of an exposed table, or the value itself as `state`.
 fn exposed_fields(bytes: &[u8]) -> State {
-    let whole = || State::from([("state".to_owned(), crate::report::payload::payload(bytes).into())]);
+    let whole = || State::from([("state".to_owned(), splay_dissect::payload::payload(bytes).into())]);
     let Ok(mut fields) = Reader::new(bytes) else { return whole() };
     let mut state = State::new();
     while let Ok(Some((name, value))) = fields.next_entry() {
@@ -192,7 +192,7 @@ fn exposed_value(value: Value<'_>) -> Json {
     } else if let Ok(mut items) = Items::new(value.raw()) {
         joined(std::iter::from_fn(|| items.next_item().ok().flatten()).map(exposed_value))
     } else {
-        crate::report::payload::payload(value.raw()).into()
+        splay_dissect::payload::payload(value.raw()).into()
     }
 }
 

@@ -41,15 +41,11 @@ impl Drop for Real {
     }
 }
 
-/// Starts Debian's etcd. Returns `None` where it is not installed, and fails if `CI` is set.
+/// Starts Debian's etcd. Returns `None` where it is not installed.
 pub fn real() -> Option<Real> {
     let program = ["/usr/bin/etcd", "/usr/local/bin/etcd"].into_iter().find(|path| Path::new(path).exists());
     let Some(program) = program else {
-        assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "etcd-server is not installed");
-        #[expect(clippy::print_stderr, reason = "the reader of the test output should know")]
-        {
-            eprintln!("skipped: etcd-server is not installed");
-        }
+        splay_testing::skip("needs etcd-server");
         return None;
     };
     // Another test can take a port before etcd listens on it.

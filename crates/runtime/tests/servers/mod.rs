@@ -34,16 +34,9 @@ impl Drop for Server {
 
 /// Whether a program that a test needs is installed. If it is not, the test is skipped on a developer's
 /// machine, and fails on CI.
-#[allow(clippy::print_stderr)]
 pub fn is_there(package: &str, probe: &mut Command) -> bool {
     let found = probe.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    if found.is_ok_and(|status| status.success()) {
-        return true;
-    }
-    let hint = format!("Debian's package {package} is not installed");
-    assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "{hint}");
-    eprintln!("SKIPPED: {hint}");
-    false
+    splay_testing::needs(&format!("Debian's package {package}"), found.is_ok_and(|status| status.success()))
 }
 
 /// Whether a module of Debian's Python is installed.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splay_engines::report::payload::show_value;
+use splay_dissect::payload::show_value;
 use splay_runtime::codec::benc::{Items, Value, read_node, write_integer};
 
 /// Keys in bencode. A shorter number is a smaller one, so the length comes first.

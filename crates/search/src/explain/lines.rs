@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::report::calls::call_text;
+use splay_dissect::calls::call_text;
 use splay_engines::viewer::explanation::{ExplanationLine, LineKind};
 use splay_plot::svg::shortened;
 use splay_runtime::vm::data_flow::{FailedCall, Trigger, Value, Write};

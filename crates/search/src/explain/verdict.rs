@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::report::calls::Content;
+use splay_dissect::calls::Content;
 use splay_runtime::vm::data_flow::{Point, ResultRead, Write};
 
 use super::lines::{READ, is_telling, value_text};

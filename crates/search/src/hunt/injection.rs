@@ -1,74 +1,23 @@
-//! Injection points: the points between two steps of a node. Points are of one kind if their steps are, whatever their nodes
-//! and data. This file counts the kinds that a run shows, injects the run's targeted faults, and describes points in words.
+//! Injects the targeted faults of a run at their injection points, and describes these in words.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-use splay_engines::report::calls::{Call, Calls, Meaning, first_word};
+use splay_dissect::points::{Point, PointKind, Points, StepName};
 use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
-use splay_runtime::codec::benc::{Items, Reader};
-use splay_runtime::driver::{FileChange, Step};
-use splay_simulator::observer::ConnectionId;
-use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
 
 use super::generate::FaultGenerator;
 use super::targets::TargetedFault;
 
-/// Further kinds of a run are ignored: messages of binary protocols can look all different.
-const MAX_KINDS: usize = 500;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PointKind {
-    /// Hash of the steps before and after it.
-    hash: u64,
-    /// The step after it.
-    pub next: StepKind,
-    /// The node has written data that a power failure can lose.
-    pub unsynced: bool,
-    /// It has just received an answer that grants something, such as a lock or a lease.
-    pub granted: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum StepKind {
-    /// A timer or a message makes the node run.
-    Wake,
-    Send,
-    File,
-    Wait,
-}
-
-/// A step in words.
-#[derive(Default)]
-struct StepName {
-    text: String,
-    /// The other node of a message, behind `to` or `from`.
-    peer: Option<(&'static str, u32)>,
-    /// Hash of the text without digits, and of the truth of an answer.
-    hash: u64,
-    is_grant: bool,
-}
-
-impl std::fmt::Display for StepName {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)?;
-        self.peer.filter(|(_, node)| *node != 0).map_or(Ok(()), |(way, node)| write!(f, " {way} {node}"))
-    }
-}
-
 /// The injection points of one run.
 pub struct Injector {
     generator: FaultGenerator,
-    calls: Calls,
-    /// By node: its last step, unless it has waited since.
-    previous: BTreeMap<u32, StepName>,
-    /// Number of injection points of each kind, in the time of faults.
-    pub counts: BTreeMap<PointKind, u32>,
+    /// Those in the time of faults.
+    pub points: Points,
     targeted: Vec<TargetedFault>,
     /// The rules of the script, and those that targeted faults have added.
     rules: Vec<FaultRule>,
+    /// A rule of the script begins before a step.
+    has_rule_at_step: bool,
     /// The targeted faults that were injected, and their rules.
     pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
@@ -79,10 +28,9 @@ impl Injector {
     pub fn new(generator: FaultGenerator, rules: Vec<FaultRule>, targeted: Vec<TargetedFault>) -> Injector {
         Injector {
             generator,
-            calls: Calls::default(),
-            previous: BTreeMap::new(),
-            counts: BTreeMap::new(),
+            points: Points::default(),
             targeted,
+            has_rule_at_step: rules.iter().any(|rule| rule.before_step.is_some()),
             rules,
             injected: Vec::new(),
             sentences: Vec::new(),
@@ -94,34 +42,23 @@ impl Injector {
         if step.at >= self.generator.until {
             return None;
         }
-        let (next, name) = self.name(step)?;
-        let previous = self.previous.remove(&step.node).unwrap_or_default();
-        let kind = PointKind {
-            hash: previous.hash.rotate_left(1) ^ name.hash,
-            next,
-            unsynced: step.has_unsynced_data,
-            granted: previous.is_grant,
-        };
-        let rule = self.count(kind).and_then(|count| self.inject(kind, count, step));
-        let begins_here = |rule: &&FaultRule| {
-            (rule.when.start(), rule.before_step) == (step.at, Some(step.number))
-                && rule.stepping_node() == Some(step.node)
-        };
-        self.sentences
-            .extend(self.rules.iter().filter(begins_here).map(|rule| sentence(rule, step, &previous, &name)));
-        if next != StepKind::Wait {
-            self.previous.insert(step.node, name);
+        let point = self.points.before(step)?;
+        let rule = point.number.and_then(|count| self.inject(point.kind, count, step));
+        if self.has_rule_at_step || !self.injected.is_empty() {
+            self.describe(step, &point);
         }
+        self.points.pass(step.node, point);
         rule
     }
 
-    /// Counts an injection point. Returns its number among those of its kind, from 1.
-    fn count(&mut self, kind: PointKind) -> Option<u32> {
-        let has_room = self.counts.len() < MAX_KINDS;
-        let count =
-            if has_room { self.counts.entry(kind).or_default() } else { self.counts.get_mut(&kind)? };
-        *count += 1;
-        Some(*count)
+    /// Adds a sentence for each fault that begins at this point.
+    fn describe(&mut self, step: &NodeStep<'_>, point: &Point) {
+        for rule in &self.rules {
+            let is_due = matches!(rule.before_step, Some(number) if number == step.number && rule.when.start() == step.at);
+            if is_due && rule.stepping_node() == Some(step.node) {
+                self.sentences.push(sentence(rule, step, &point.previous, &point.next));
+            }
+        }
     }
 
     /// Uses up a targeted fault that is due. A fault that is not allowed at present waits for the next point of its kind.
@@ -144,73 +81,6 @@ impl Injector {
         self.injected.push((self.targeted.remove(index), rule.to_string()));
         Some(rule)
     }
-
-    /// Names a step; `None`: it is no part of the protocol.
-    fn name(&mut self, step: &NodeStep<'_>) -> Option<(StepKind, StepName)> {
-        let (kind, (text, truth), peer) = match step.step {
-            Step::Timer => (StepKind::Wake, ("a timer".to_owned(), None), None),
-            Step::Wait => (StepKind::Wait, (String::new(), None), None),
-            Step::Receive(from, bytes) => {
-                (StepKind::Wake, self.message(from, step.node, step.connection, bytes)?, Some(("from", from)))
-            }
-            Step::Send(to, bytes) => {
-                (StepKind::Send, self.message(step.node, to, step.connection, bytes)?, Some(("to", to)))
-            }
-            Step::File(change, name) => {
-                let verb = match change {
-                    FileChange::Create => "emptying",
-                    FileChange::Write => "writing",
-                    FileChange::Sync => "syncing",
-                    FileChange::Rename => "renaming",
-                    FileChange::Remove => "removing",
-                };
-                (StepKind::File, (format!("{verb} `{}`", name.display()), None), None)
-            }
-        };
-        let marks = [kind as u8, truth.map_or(2, u8::from)];
-        let essence: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_digit()).chain(marks).collect();
-        Some((
-            kind,
-            StepName {
-                text,
-                peer,
-                hash: hash(&essence) as u64,
-                is_grant: kind == StepKind::Wake && truth == Some(true),
-            },
-        ))
-    }
-
-    /// Names a message. For an answer, also returns whether it grants something, such as a vote, a lock or a lease.
-    fn message(
-        &mut self,
-        from: u32,
-        to: u32,
-        connection: Option<ConnectionId>,
-        bytes: &[u8],
-    ) -> Option<(String, Option<bool>)> {
-        let answer = |call: Option<Call>| {
-            call.map_or("an answer".to_owned(), |call| format!("the answer of `{}`", call.function))
-        };
-        Some(match self.calls.read(from, to, connection, bytes) {
-            Some(Meaning::Free) => return None,
-            Some(Meaning::Message(message)) => (format!("`{}`", message.kind), None),
-            Some(Meaning::Ping) => ("a ping".to_owned(), None),
-            Some(Meaning::Call(call, _)) => (format!("`{}`", call.function), None),
-            Some(Meaning::Answer(call, results)) => (answer(call), Some(grants(results))),
-            Some(Meaning::Error(call, _)) => (answer(call), Some(false)),
-            None => (format!("`{}`", first_word(bytes)), None),
-        })
-    }
-}
-
-/// Whether there are results, and none is false. Of a dictionary, which has a nil among them, the first one counts.
-fn grants(results: &[u8]) -> bool {
-    let Ok(mut items) = Items::new(results) else {
-        let first = Reader::new(results).ok().and_then(|mut entries| entries.next_at(1));
-        return first.is_some_and(|first| !first.is_nil() && first.as_bool() != Some(false));
-    };
-    let mut values = std::iter::from_fn(|| items.next_item().ok().flatten()).peekable();
-    values.peek().is_some() && values.all(|value| value.as_bool() != Some(false))
 }
 
 /// Says at which injection point a fault began: "instance 1 crashed between `decide` to 2 and writing `decisions`".

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_dissect::points::PointKind;
 use splay_model::seed::Seed;
 
 use super::generate::FaultGenerator;
-use super::injection::PointKind;
 use super::targets::TargetedFault;
 use crate::monitor::Outcome;
 

@@ -70,7 +70,7 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     })?;
     let mut injector = injector.borrow_mut();
     let injections = Injections {
-        points: std::mem::take(&mut injector.counts).into_iter().collect(),
+        points: std::mem::take(&mut injector.points.counts).into_iter().collect(),
         injected: std::mem::take(&mut injector.injected),
         sentences: std::mem::take(&mut injector.sentences),
     };

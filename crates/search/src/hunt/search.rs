@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use splay_dissect::points::PointKind;
 use splay_engines::failure::Failure;
 use splay_engines::report::check_results::VerdictState;
 use splay_model::script::Script;
 use splay_model::seed::{Purpose, SplitMix64};
 
 use super::generate::{FaultGenerator, active_periods, only_reorders};
-use super::injection::PointKind;
 use super::messages::RunOutcome;
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::targets::{TargetedFault, Targets};

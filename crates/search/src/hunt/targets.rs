@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_dissect::points::{PointKind, StepKind};
 use splay_model::faults::{CrashMode, Fault, LinkSet};
 use splay_model::script::{FaultRule, NodeSelector, RuleTime};
 use splay_model::seed::SplitMix64;
@@ -14,7 +15,6 @@ use splay_simulator::steps::NodeStep;
 
 use super::TestCase;
 use super::generate::{FaultGenerator, MAX_DELAY, node_set, round_to_millis};
-use super::injection::{PointKind, StepKind};
 use super::kind::FaultKind;
 
 /// A targeted fault lasts from this fraction of the time of faults to all of it: long enough for a timeout or a lease to expire.

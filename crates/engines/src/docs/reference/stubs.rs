@@ -1,6 +1,8 @@
 //! Generates stubs for editors: one file per module with LuaLS annotations. Editors cannot use the sources
 //! instead: some functions are native, and others are looked up by name at run time.
 
+use splay_runtime::registry::annotations;
+
 use crate::docs::annotations::{Entry, Module, Type};
 use crate::docs::catalogue::{GLOBALS, NATIVE, Named};
 use crate::docs::reference::{File, same_as};
@@ -16,7 +18,7 @@ pub fn stubs(catalogue: &[Named]) -> Vec<File> {
     });
     let native = NATIVE
         .iter()
-        .map(|(name, _, source)| File { path: format!("{name}.lua"), text: (*source).to_owned() });
+        .map(|(name, _)| File { path: format!("{name}.lua"), text: annotations(name).to_owned() });
     native.chain(made).collect()
 }
 
@@ -32,7 +34,9 @@ fn stub(name: &str, module: &Module) -> String {
     }
     // Annotations written by hand have a file of their own.
     let by_hand = |kind: &Type| {
-        NATIVE.iter().any(|(_, _, source)| kind.source.iter().all(|line| source.contains(line.as_str())))
+        NATIVE
+            .iter()
+            .any(|(name, _)| kind.source.iter().all(|line| annotations(name).contains(line.as_str())))
     };
     let mut classes: Vec<&str> = vec!["M"];
     // If an object has the name of its module, the module's table gets no name.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use splay_runtime::codec::benc::{Items, Reader, Value};
 use splay_simulator::observer::{ConnectionId, Packet};
 
-use super::message::OneWayMessage;
-use super::payload::{show_value, whole_payload};
+use crate::message::OneWayMessage;
+use crate::payload::{show_value, whole_payload};
 
 /// Calls whose answers are still recognised, at least.
 const KNOWN_CALLS: usize = 200_000;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use splay_runtime::codec::benc::{Items, Reader, Value, read_node, skip};
 
-use super::message::OneWayMessage;
+use crate::message::OneWayMessage;
 
 /// Longer payloads are cut.
 const SHOWN_BYTES: usize = 300;

@@ -1,4 +1,4 @@
-//! Lists a folder of sources without the files that editors and runs leave there: a module of build scripts.
+//! Lists a folder of sources without the files that editors and runs leave there.
 
 use std::fs;
 use std::path::{Path, PathBuf};
