@@ -9,6 +9,7 @@ pub mod testbed;
 use std::cell::Cell;
 use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -80,7 +81,16 @@ impl Workspace {
 
     /// Starts a command in the background.
     pub fn start(&self, words: &[&str]) -> Running {
-        let child = std::process::Command::new(assert_cmd::cargo::cargo_bin("splay"))
+        let mut command = std::process::Command::new(assert_cmd::cargo::cargo_bin("splay"));
+        // It would ignore hang-ups if the tests run under `nohup`.
+        // SAFETY: `signal` may be called between `fork` and `exec`.
+        unsafe {
+            command.pre_exec(|| {
+                libc::signal(libc::SIGHUP, libc::SIG_DFL);
+                Ok(())
+            });
+        }
+        let child = command
             .current_dir(self.path())
             .args(words)
             .stdin(Stdio::null())
@@ -169,7 +179,10 @@ impl Running {
 
     pub fn wait(self) -> Outcome {
         let Running { child, guard } = self;
-        let output = child.wait_with_output().expect("it ends");
+        let (sender, ended) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send(child.wait_with_output()));
+        let output =
+            ended.recv_timeout(Duration::from_secs(200)).expect("the command ends").expect("its output");
         // Another process may have its number by now.
         std::mem::forget(guard);
         output.into()
