@@ -1,5 +1,6 @@
 --- Checks properties while a program runs, in every engine. The first violation ends the run with
---- exit status 1. Each call adds a check, also if an earlier one has the same name.
+--- exit status 1. On a testbed the job goes on, and the instance counts as failed when it ends.
+--- Each call adds a check, also if an earlier one has the same name.
 ---
 --- ```lua
 --- local holding = 0
@@ -93,7 +94,7 @@ end
 ---
 --- Errors: raises an error if the name is no string or the condition is no function.
 ---@param name string name of the property, reported if it does not hold
----@param condition (fun(): any, any?) returns whether it holds, and optionally a reason if not
+---@param condition fun(): any, any? returns whether it holds, and optionally a reason if not
 function M.always(name, condition)
   named(name, condition, "always")
   install()
@@ -112,7 +113,7 @@ end
 ---
 --- Errors: raises an error if an argument has the wrong type.
 ---@param name string name of the property, reported if it does not hold in time
----@param condition (fun(): any, any?) returns whether it holds, and optionally a reason if not
+---@param condition fun(): any, any? returns whether it holds, and optionally a reason if not
 ---@param within number seconds from now
 function M.eventually(name, condition, within)
   named(name, condition, "eventually")
@@ -223,7 +224,7 @@ end
 ---
 --- Errors: none.
 ---@param name string name of the property, reported if it does not hold
----@param condition (fun(nodes: table[]): any, any?) gets an array of tables with `position` and
+---@param condition fun(nodes: table[]): any, any? gets an array of tables with `position` and
 --- `state`, the data that the instance exposes
 ---@return boolean asked true in a simulation, else false
 function M.global(name, condition)
@@ -264,7 +265,7 @@ History.__index = History
 --- Values are equal if all their digits and letters are. A number equals its text, because many
 --- stores return texts. Let the values that are written to an object or key differ: then the check
 --- is fast, also for long histories. Otherwise it searches all orders, for a second or for
---- `--check-time`.
+--- `--check-time`. A testbed does not check histories, and warns.
 ---
 --- ```lua
 --- local h = check.history("store", "map")

@@ -155,3 +155,24 @@ fn a_deadline_after_the_end_is_named() {
     let outcome = simulate(&done_after("events.sleep(30)", 20), &[]).ended(0);
     assert!(outcome.err.contains("splay: not checked: `in time`;"), "{outcome:#?}");
 }
+
+#[test]
+fn a_violation_fails_a_job_of_a_testbed_however_its_instance_ends() {
+    let workspace = Workspace::with(
+        "require 'splay.base' local check = require 'splay.check'
+        events.run(function()
+          check.history('h', 'register'):invoke('write', 1):ok()
+          if job.position == 2 then check.unreachable 'bad' end
+          if job.total == 3 then events.sleep(60) end
+        end)",
+    );
+    workspace.write("app.churn", "at 0s join 3\nat 2s leave 3\nat 3s stop\n");
+    workspace.write("e.toml", "app = 'app.lua'\nengine = 'testbed'\ninstances = 3\nfor = '2s'\n");
+    let script = "splay submit app.lua -n 2 --wait > log 2>&1 || echo $?
+        splay submit app.lua --churn app.churn --wait >&2 || echo $?
+        splay experiment run e.toml >&2 || echo $?";
+    let outcome = crate::support::testbed::inside(&workspace, 1, script).ended(0);
+    assert_eq!(outcome.out, "1\n1\n1\n", "{outcome:#?}");
+    let log = workspace.read("log");
+    assert!(log.contains("1 finished, 1 failed") && log.contains("does not check histories"), "{log}");
+}

@@ -68,6 +68,9 @@ pub struct ReportWriter {
     running: Arc<Mutex<BTreeMap<u32, u64>>>,
     /// Instances whose first thread has died of an error, while others go on.
     pub broken: BTreeSet<u32>,
+    /// The first violation of each running instance. It fails the instance, however that ends.
+    violations: BTreeMap<u32, String>,
+    has_warned_of_history: bool,
     views: ViewBuffer,
     /// The messages of the instance whose end is reported next.
     ending_messages: CountsByKind,
@@ -83,6 +86,8 @@ impl ReportWriter {
         ReportWriter {
             running,
             broken: BTreeSet::new(),
+            violations: BTreeMap::new(),
+            has_warned_of_history: false,
             views: ViewBuffer::default(),
             ending_messages: CountsByKind::new(),
             instances: HashMap::new(),
@@ -224,11 +229,7 @@ impl ReportWriter {
             // Only local runs trace calls.
             Report::Call { .. } => {}
             Report::Counted { kinds, .. } => self.ending_messages = kinds.into_iter().collect(),
-            Report::Check { instance, at, check } => {
-                if let CheckReport::Violated { name, message, .. } = *check {
-                    self.add_text(micros(at), instance, &format!("violated: {name}: {message}"));
-                }
-            }
+            Report::Check { instance, at, check } => self.handle_check(instance, micros(at), *check),
             Report::Measured { samples } => {
                 for Sample { instance, at, name, value, key } in samples {
                     let line = SampleLine { name, value, key }.to_string();
@@ -247,6 +248,23 @@ impl ReportWriter {
             Report::Ended { instance, at, reason, usage, .. } => {
                 self.instance_ended(instance, micros(at), reason, &usage);
             }
+        }
+    }
+
+    fn handle_check(&mut self, position: u32, at_us: u64, check: CheckReport) {
+        match check {
+            CheckReport::Violated { name, message, .. } => {
+                let text = format!("violated: {name}: {message}");
+                self.add_text(at_us, position, &text);
+                self.violations.entry(position).or_insert(text);
+            }
+            CheckReport::Operation { .. } if !self.has_warned_of_history => {
+                self.has_warned_of_history = true;
+                let text =
+                    "[splayd] warning: a testbed does not check histories; `splay run` and `splay sim` do";
+                self.output.add_system_line(at_us, position, text);
+            }
+            _ => {}
         }
     }
 
@@ -291,6 +309,7 @@ impl ReportWriter {
         }
         let Some(instance) = self.instances.remove(&position) else { return };
         self.broken.remove(&position);
+        let violation = self.violations.remove(&position);
         if self.running().remove(&position).is_none() {
             // The watchdog has already reported its end.
             return;
@@ -320,6 +339,10 @@ impl ReportWriter {
                 Some(stop_reason) => stop_reason,
                 None => plain(Ending::Stopped, ""),
             },
+        };
+        let (ending, detail) = match (ending, violation) {
+            (Ending::Finished | Ending::Stopped | Ending::Churn, Some(text)) => (Ending::Error, text),
+            _ => (ending, detail),
         };
         self.flush();
         self.send(FromJobd::Ended(EndReport {

@@ -6,8 +6,8 @@ use splay_protocol::api::{JobState, JobSummary, thread_deaths};
 pub const STATUSES: &str = "\
 Exit status with --wait, in addition to those above:
   0    all instances ended well, or left by churn
-  1    the job ended, and an instance failed: error, exit with another status than 0, limit, or a
-       thread that died of an error
+  1    the job ended, and an instance failed: error, exit with another status than 0, limit, a
+       violated check, or a thread that died of an error
   10   the job was killed: by a user, or after --max-time
   11   the job failed: it could not be deployed, loaded or kept
   12   the job was refused: the testbed lacks the splayds that it needs

@@ -290,7 +290,7 @@ pub enum Ending {
     Finished,
     /// The program called `os.exit` with another code.
     ExitCode,
-    /// The main chunk raised an error.
+    /// The main chunk raised an error, or the instance violated a check.
     Error,
     /// The instance exceeded a limit.
     Limit,
