@@ -140,7 +140,8 @@ end
 function M.unreachable(name, reason) violate(name, reason == nil and "was reached" or reason) end
 
 --- Requires that at least one instance reaches a point in the program. Call the returned function
---- at that point. If no instance calls it during the run, the run violates the property.
+--- at that point. If no instance calls it during the run, the run violates the property. A testbed
+--- does not check it, and warns.
 ---
 --- ```lua
 --- local repaired = check.reachable("a successor was replaced")

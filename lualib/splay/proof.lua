@@ -122,7 +122,7 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- may be "unfinished": it is too early to judge
 ---@field limit number seconds until the property must hold; if absent, 60 and 0.1 for each instance
 ---@field every number? shortest time between two attempts in seconds, default 1
----@field stay boolean? true: all instances keep running after the verdict
+---@field stay boolean? true: all instances keep running, and the verdict sets no exit status
 
 -- Ends many nodes at the same time. A busy node or a broken connection needs a second call.
 local function dismiss(rpc, list)

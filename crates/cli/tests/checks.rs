@@ -161,6 +161,7 @@ fn a_violation_fails_a_job_of_a_testbed_however_its_instance_ends() {
     let workspace = Workspace::with(
         "require 'splay.base' local check = require 'splay.check'
         events.run(function()
+          check.reachable 'never'
           check.history('h', 'register'):invoke('write', 1):ok()
           if job.position == 2 then check.unreachable 'bad' end
           if job.total == 3 then events.sleep(60) end
@@ -173,6 +174,10 @@ fn a_violation_fails_a_job_of_a_testbed_however_its_instance_ends() {
         splay experiment run e.toml >&2 || echo $?";
     let outcome = crate::support::testbed::inside(&workspace, 1, script).ended(0);
     assert_eq!(outcome.out, "1\n1\n1\n", "{outcome:#?}");
+    assert!(
+        outcome.err.contains("splay: [splayd] warning: a testbed does not check `check.reachable`"),
+        "{outcome:#?}"
+    );
     let log = workspace.read("log");
     assert!(log.contains("1 finished, 1 failed") && log.contains("does not check histories"), "{log}");
 }

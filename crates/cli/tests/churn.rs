@@ -258,3 +258,24 @@ fn chord_under_churn() {
     assert_eq!(verdict, ["ring correct: 8 nodes"], "{outcome:#?}");
     assert_eq!(outcome.status, Some(0));
 }
+
+#[test]
+fn a_testbed_has_the_node_lists_and_the_duration_of_a_simulation() {
+    let workspace = Workspace::with(
+        "require 'splay.base' print('list', job.position, #job.nodes, math.random(1e6))
+        io.open('results/out', 'w'):close() events.run(function() events.sleep(60) end)",
+    );
+    workspace.write("app.churn", "at 0s join 2\nat 1s join 1\nat 2s stop\n");
+    workspace.write("e.toml", "app = 'app.lua'\nengine = 'testbed'\nchurn = 'app.churn'\n");
+    let script = "splay sim app.lua --churn app.churn --seed 1 --sandbox | grep -o 'list.*' | sort > sim
+        splay submit app.lua --churn app.churn --seed 1 --wait | grep -o 'list.*' | sort > testbed
+        splay experiment run e.toml";
+    let outcome = support::testbed::inside(&workspace, 2, script).ended(0);
+    assert!(workspace.read("sim").starts_with("list\t1\t2\t"), "{outcome:#?}");
+    assert_eq!(workspace.read("testbed"), workspace.read("sim"));
+    let (names, values) = outcome.out.split_once('\n').unwrap();
+    let mut cells = names.split_whitespace().zip(values.split_whitespace());
+    let seconds: f64 = cells.find(|cell| cell.0 == "duration").unwrap().1.parse().unwrap();
+    // The controller ends the job after 5 s.
+    assert!((1.9..4.9).contains(&seconds), "{seconds}");
+}

@@ -1,13 +1,13 @@
 //! Turns what `splay submit --wait --json` prints into the files that a run on this machine leaves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
@@ -39,6 +39,7 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let mut samples: Vec<(u64, u32, SampleLine)> = Vec::new();
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
     let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
+    let mut notices = BTreeSet::new();
     let (mut job, mut lacks_results) = (None, false);
     for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
         let Ok(Value::Object(mut entry)) = serde_json::from_str(&line.map_err(failed)?) else { continue };
@@ -46,6 +47,11 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
         {
             let (highest, count) = lines.entry(line.position).or_default();
             (*highest, *count) = (line.number.max(*highest), *count + 1);
+            if line.text.starts_with("[splayd] warning: a testbed does not check")
+                && notices.insert(line.text.clone())
+            {
+                print_status(&line.text);
+            }
             if line.kind == "out"
                 && let Some(sample) = SampleLine::parse(&line.text)
             {
@@ -77,10 +83,12 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let members = details.map(|job| job.members).unwrap_or_default();
     let sum =
         |of: fn(&UsageTotals) -> u64| members.iter().flat_map(|member| &member.usage).map(of).sum::<u64>();
+    // The controller ends a job with churn some seconds after its last instance.
+    let ended_at = members.iter().filter_map(|member| member.ended_at).reduce(f64::max).or(job.ended_at);
     let summary = json!({
         "instances": job.instances,
         "messages": messages,
-        "duration_seconds": job.ended_at.map(|ended| ended - started),
+        "duration_seconds": ended_at.map(|ended| ended - started),
         "usage": { "sent_bytes": sum(|usage| usage.sent_bytes), "calls_made": sum(|usage| usage.calls_made) },
         "per_instance": members.iter().map(instance_row).collect::<Vec<_>>(),
     });

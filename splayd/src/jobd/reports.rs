@@ -70,7 +70,8 @@ pub struct ReportWriter {
     pub broken: BTreeSet<u32>,
     /// The first violation of each running instance. It fails the instance, however that ends.
     violations: BTreeMap<u32, String>,
-    has_warned_of_history: bool,
+    /// Kinds of checks whose warning is in the log.
+    unchecked: BTreeSet<&'static str>,
     views: ViewBuffer,
     /// The messages of the instance whose end is reported next.
     ending_messages: CountsByKind,
@@ -87,7 +88,7 @@ impl ReportWriter {
             running,
             broken: BTreeSet::new(),
             violations: BTreeMap::new(),
-            has_warned_of_history: false,
+            unchecked: BTreeSet::new(),
             views: ViewBuffer::default(),
             ending_messages: CountsByKind::new(),
             instances: HashMap::new(),
@@ -258,13 +259,17 @@ impl ReportWriter {
                 self.add_text(at_us, position, &text);
                 self.violations.entry(position).or_insert(text);
             }
-            CheckReport::Operation { .. } if !self.has_warned_of_history => {
-                self.has_warned_of_history = true;
-                let text =
-                    "[splayd] warning: a testbed does not check histories; `splay run` and `splay sim` do";
-                self.output.add_system_line(at_us, position, text);
-            }
+            CheckReport::Operation { .. } => self.warn_of_unchecked(position, at_us, "histories"),
+            CheckReport::Declared { .. } => self.warn_of_unchecked(position, at_us, "`check.reachable`"),
             _ => {}
+        }
+    }
+
+    fn warn_of_unchecked(&mut self, position: u32, at_us: u64, kind: &'static str) {
+        if self.unchecked.insert(kind) {
+            let text =
+                format!("[splayd] warning: a testbed does not check {kind}; `splay run` and `splay sim` do");
+            self.output.add_system_line(at_us, position, &text);
         }
     }
 

@@ -209,12 +209,31 @@ impl JobWorker {
             reports.add_instance(position, instance);
             reports.output.reset(position);
         }
-        let setup = &self.context.setup;
-        let limits = &setup.limits;
         if let Some(site) = self.context.traffic.as_ref().and_then(|traffic| traffic.site(position)) {
             let text = format!("[splayd] at site {site} of the topology");
             self.reports.borrow_mut().output.add_system_line(local_us(), position, &text);
         }
+        self.create_state(position, number, job);
+    }
+
+    /// Drops an instance before its first start, which stays the first for its random numbers.
+    fn unload(&mut self, position: u32) {
+        self.worker.stop(position);
+        self.starts.remove(&position);
+    }
+
+    /// Gives another node list to an instance that waits for its first start. splayd notices nothing of it.
+    fn reload(&mut self, position: u32, job: Job) {
+        let Some(instance) = self.reports.borrow_mut().instances.remove(&position) else { return };
+        self.unload(position);
+        let number = instance.number;
+        self.reports.borrow_mut().instances.insert(position, instance);
+        self.create_state(position, number, job);
+    }
+
+    fn create_state(&mut self, position: u32, number: u64, job: Job) {
+        let setup = &self.context.setup;
+        let limits = &setup.limits;
         let first = job.me().port;
         let sandbox = SandboxConfig {
             max_disk_bytes: limits.max_disk_bytes,
@@ -344,13 +363,19 @@ impl JobWorker {
                 let (mut started, unwanted): (Vec<u32>, Vec<u32>) = loaded.into_iter().partition(wanted);
                 started.sort_unstable();
                 self.context.started_us.store(start.at_us, Ordering::Relaxed);
+                // With churn, instances that start later are in no node list yet.
+                let lists = self.context.lists();
+                if !started.is_empty() && (1..lists.total() as usize).contains(&start.positions.len()) {
+                    let initial = lists.among(start.positions.clone(), 0);
+                    started.iter().for_each(|&position| self.reload(position, initial.job(position)));
+                }
                 for &position in &started {
                     self.worker.set_job_start(position, self.context.program_time(start.at_us));
                     if let Some(instance) = self.reports.borrow_mut().instances.get_mut(&position) {
                         instance.planned_us = start.at_us;
                     }
                 }
-                unwanted.into_iter().for_each(|position| self.worker.stop(position));
+                unwanted.into_iter().for_each(|position| self.unload(position));
                 // With churn, instances that start later are not live yet.
                 if !start.positions.is_empty() {
                     let (step, at_us) = (0, start.at_us);
