@@ -361,9 +361,9 @@ async fn churn_starts_and_ends_single_instances() {
     let of = |position: u32| -> Vec<&str> {
         output_lines.iter().filter(|line| line.0 == position).map(|line| line.1.as_str()).collect()
     };
-    assert_eq!(of(2), ["up 2 with 3\tnil", "leaving"]);
+    assert_eq!(of(2), ["up 2 with 2\tnil", "leaving"]);
     assert_eq!(of(3), ["up 3 with 1\tnil"]);
-    assert_eq!(of(1), ["up 1 with 3\tnil", "up 1 with 2\tnil"], "the folder of a new life is empty");
+    assert_eq!(of(1), ["up 1 with 2\tnil", "up 1 with 2\tnil"], "the folder of a new life is empty");
 }
 
 #[tokio::test]
