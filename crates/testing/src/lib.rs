@@ -1,4 +1,4 @@
-//! What the tests of several crates share.
+//! Reports skipped tests.
 
 use std::fs::File;
 use std::io::{Write, stderr};

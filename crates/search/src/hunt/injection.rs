@@ -11,7 +11,7 @@ use super::targets::TargetedFault;
 /// The injection points of one run.
 pub struct Injector {
     generator: FaultGenerator,
-    /// Those in the time of faults.
+    /// Counts only the points in the time of faults.
     pub points: Points,
     targeted: Vec<TargetedFault>,
     /// The rules of the script, and those that targeted faults have added.
