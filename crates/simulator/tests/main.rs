@@ -3,7 +3,6 @@
 mod determinism;
 mod determinism_sources;
 mod disks;
-mod driver_conformance;
 mod emulation;
 mod golden;
 mod lualib;
