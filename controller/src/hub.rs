@@ -338,6 +338,7 @@ impl HubTask {
                     settings: self.settings.clone(),
                     counters: 1,
                     views: 1,
+                    usage: 1,
                 };
                 self.send(&splayd, SessionMessage::Message(Box::new(ToSplayd::Welcome(welcome))));
                 let result = self.state.apply(now, *event);
@@ -395,6 +396,7 @@ impl HubTask {
                     commit.logs.push((splayd.clone(), *sequence, self.last_arrival, batch.clone()))
                 }
                 Action::Counters(job, rows) => commit.counters.push((job.clone(), rows.clone())),
+                Action::ReturnUse(token) => commit.returned_uses.push(token.clone()),
                 Action::Views(job, views) => commit.views.push((job.clone(), views.clone())),
                 Action::Finished(job) => {
                     commit.finished.retain(|known| known.summary.id != job.summary.id);
@@ -441,6 +443,7 @@ impl HubTask {
                 | Action::LeaveOutResult { .. }
                 | Action::ForgetJob(_)
                 | Action::Counters(..)
+                | Action::ReturnUse(_)
                 | Action::Views(..)
                 | Action::Finished(_)
                 | Action::MakeLogRoom(_)

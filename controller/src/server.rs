@@ -368,7 +368,14 @@ impl ControllerNode {
 
 fn restrict_folder(folder: &Path) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
-    std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o700))
+    match std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o700)) {
+        // A volume of Kubernetes belongs to root. The files in it are private instead.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+            Ok(())
+        }
+        restricted => restricted,
+    }
 }
 
 /// Creates the administrator `admin` if there are no users. Returns the password.

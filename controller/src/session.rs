@@ -266,9 +266,14 @@ impl Sessions {
             since_us: now,
             drained: false,
             forgotten: false,
+            borrowed_token: (hello.info.ephemeral == 1).then(|| token.to_owned()),
         };
         let result: Result<(), JoinTokenError> = self.store.enrol(token, secret, &record, now).await?;
-        result.map_err(|fault| refused(RefusedCode::Token, fault.to_string()))?;
+        result.map_err(|fault| {
+            // A pod can start before the one that it replaces has given its use back.
+            let may_wait = record.borrowed_token.is_some() && matches!(fault, JoinTokenError::UsedUp);
+            refused(if may_wait { RefusedCode::Busy } else { RefusedCode::Token }, fault.to_string())
+        })?;
         tracing::info!(splayd = record.id, name = record.info.name, "enrolled");
         Ok(record)
     }
@@ -374,6 +379,8 @@ impl Sessions {
             ToController::Report(report) => Event::Report(splayd.to_owned(), report.into()),
             ToController::Status(status) => Event::Status(splayd.to_owned(), status),
             ToController::Links(loads) => Event::Links(splayd.to_owned(), loads),
+            ToController::Usage(usage) => Event::Usage(splayd.to_owned(), usage),
+            ToController::Leave(_) => Event::Left(splayd.to_owned()),
             ToController::NeedFiles(need) => Event::NeedFiles(splayd.to_owned(), need.job, need.sha256),
             ToController::Hello(_) | ToController::Enrol(_) => {
                 return Err(refused(RefusedCode::Protocol, "a second hello or enrol"));

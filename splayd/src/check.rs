@@ -138,9 +138,9 @@ fn landlock(facts: &MachineFacts) -> Finding {
         Some(abi) => finding("landlock", FindingStatus::Ok, format!("ABI {abi}"), ""),
         None => finding(
             "landlock",
-            FindingStatus::Missing,
+            FindingStatus::Advice,
             "absent".to_owned(),
-            "jobs are confined with it: Linux 5.13 or later with Landlock enabled is needed",
+            "only the Lua sandbox keeps jobs from this user's files; Linux 5.13 and later have Landlock",
         ),
     }
 }
@@ -259,8 +259,9 @@ mod tests {
     }
 
     #[test]
-    fn no_landlock_is_missing_and_no_delegation_is_advice() {
-        assert!(!judge(MachineFacts { landlock_abi: None, ..good() }, 1).fit);
+    fn missing_confinement_is_advice() {
+        let report = judge(MachineFacts { landlock_abi: None, ..good() }, 1);
+        assert!(report.fit && status(&report, "landlock") == FindingStatus::Advice);
         let mut facts = good();
         facts.cgroup.as_mut().unwrap().delegated = false;
         let report = judge(facts, 1);

@@ -11,9 +11,9 @@ use splay_model::node::is_host_pattern;
 use splay_model::quantity::{fields, size_limit};
 use toml::Spanned;
 
-pub const DEFAULT_FILE: &str = "/etc/splay/splayd.toml";
+use crate::machine::{announced_address, default_data_folder, host_name};
 
-const DEFAULT_DATA_FOLDER: &str = "/var/lib/splayd";
+pub const DEFAULT_FILE: &str = "/etc/splay/splayd.toml";
 
 /// System services use the ports below; the original SPLAY used 22000 to 32000.
 const DEFAULT_PORTS: (u16, u16) = (22000, 32000);
@@ -112,7 +112,8 @@ pub struct ConfigOptions {
     /// Read this configuration file (default: /etc/splay/splayd.toml, if it exists)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Keep the key, unsent reports, cached files and running jobs in this folder
+    /// Keep the key, unsent reports, cached files and running jobs in this folder (default: /var/lib/splayd; without
+    /// access to it, ~/.local/state/splayd/HOSTNAME)
     #[arg(long, value_name = "DIR")]
     pub data_directory: Option<PathBuf>,
     /// Give this splayd a name
@@ -121,7 +122,7 @@ pub struct ConfigOptions {
     /// Set a label for placement, as KEY or KEY=VALUE; repeatable
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
-    /// Announce this address to the instances on other machines
+    /// Announce this address to other machines; a network (10.10.1.0/24) or an interface selects one
     #[arg(long, help_heading = "Network")]
     pub address: Option<String>,
     /// Give instances the ports of this range
@@ -368,11 +369,12 @@ impl Config {
             ));
         }
         let data = options.data_directory.clone().or(raw.data_directory);
-        let data_directory = data.unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_FOLDER));
+        let data_directory = data.unwrap_or_else(default_data_folder);
+        let address = announced_address(options.address.clone().or(raw.address).unwrap_or_default());
         Ok(Config {
             name: options.name.clone().or(raw.name).unwrap_or_else(host_name),
             labels,
-            address: options.address.clone().or(raw.address).unwrap_or_default(),
+            address: address.map_err(|message| bad("address", options.address.is_some(), message))?,
             ports,
             max_instances,
             maxima,
@@ -391,12 +393,6 @@ impl Config {
     }
 }
 
-fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let name = name.trim();
-    if name.is_empty() { "splayd".to_owned() } else { name.to_owned() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -413,7 +409,7 @@ mod tests {
             (config.ports, config.max_instances, config.spool_bytes),
             ((22000, 32000), 100, 256 << 20)
         );
-        assert_eq!(config.data_directory, Path::new(DEFAULT_DATA_FOLDER));
+        assert_eq!(config.data_directory, default_data_folder());
     }
 
     #[test]

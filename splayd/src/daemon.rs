@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splay_model::seed::Seeding;
 use splay_protocol::join::JoinToken;
-use splay_protocol::session::{RefusedCode, SplaydInfo};
+use splay_protocol::session::{Leave, RefusedCode, SplaydInfo, ToController};
 use splay_runtime::perimeter::is_elsewhere;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::confine;
 use crate::host::{HostChannels, JobHost};
 use crate::identity::{DataFolder, IdentityError, JoinedController, SplaydKey};
+use crate::machine::host_name;
 use crate::session::{
     self, ControllerAddress, SessionConfig, SessionError, SessionEvent, SessionTask, SharedState,
 };
@@ -30,6 +31,9 @@ const FINAL_REPORTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Further time to put the results that wait for the link into the spool.
 const SPOOLING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Interval at which a splayd tries the two certificates of one address.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Messages that can wait between two parts of the daemon.
 const QUEUE_LENGTH: usize = 256;
@@ -76,6 +80,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         degraded: confine::degraded(config),
         proofs: 1,
         seeding: Seeding::default().into(),
+        ephemeral: 0,
     }
 }
 
@@ -116,6 +121,41 @@ fn save_controller(
 /// Joins a controller, also if this splayd has joined one before. Returns the identifier that it gives this splayd.
 pub async fn join(config: &Config, token: JoinToken) -> Result<String, DaemonError> {
     let data = DataFolder::open(&config.data_directory)?;
+    if let Some(other) = data.replace_machine(&host_name())? {
+        tracing::warn!(
+            "{other} has joined with {} too, so both are one splayd: give each machine its own --data-directory",
+            data.path().display()
+        );
+    }
+    enrol(config, &data, token).await
+}
+
+/// If the token names another certificate at the known address, waits until either answers, and joins a new controller. The
+/// token can also be the older of the two.
+async fn follow_new_controller(
+    config: &Config,
+    data: &DataFolder,
+    token: &JoinToken,
+) -> Result<(), DaemonError> {
+    let is_replaced =
+        |known: &JoinedController| known.url == token.url && known.fingerprint != token.fingerprint;
+    let Some(JoinedController { url, fingerprint, .. }) = data.controller()?.filter(is_replaced) else {
+        return Ok(());
+    };
+    let known = ControllerAddress { url, fingerprint };
+    while !matches!(timeout(RETRY_INTERVAL, session::connect_tls(&known)).await, Ok(Ok(_))) {
+        match enrol(config, data, token.clone()).await {
+            Err(DaemonError::Session(error)) if !error.is_final() => {
+                tracing::warn!(%error, "no session; trying again")
+            }
+            joined => return joined.map(drop),
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    Ok(())
+}
+
+async fn enrol(config: &Config, data: &DataFolder, token: JoinToken) -> Result<String, DaemonError> {
     let mut session_config = joining_config(config, data.key()?, token);
     let opened = match session::open(&session_config, Vec::new(), (0, 0)).await {
         // A revoked key stays revoked, but a token enrols any new key.
@@ -135,21 +175,39 @@ pub async fn join(config: &Config, token: JoinToken) -> Result<String, DaemonErr
         let spool = Spool::open(&data.path().join("spool"), config.spool_bytes);
         spool.and_then(|mut spool| spool.discard()).map_err(|error| DaemonError::Io("spool", error))?;
     }
-    save_controller(&data, &session_config, &welcome.splayd)?;
+    save_controller(data, &session_config, &welcome.splayd)?;
     let _ = timeout(FINAL_REPORTS_TIMEOUT, socket.close(None)).await;
     Ok(welcome.splayd)
 }
 
 /// Runs until a signal ends it, or until the controller refuses this splayd permanently.
-pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonError> {
+pub async fn run(
+    mut config: Config,
+    token: Option<JoinToken>,
+    is_ephemeral: bool,
+) -> Result<(), DaemonError> {
+    // The folder itself may have the key of a permanent splayd.
+    config.data_directory.extend(is_ephemeral.then_some("ephemeral"));
     let data = DataFolder::open(&config.data_directory)?;
-    let session_config = session_config(&config, &data, token)?;
+    if is_ephemeral {
+        data.clear()?;
+    } else if let Some(token) = &token {
+        follow_new_controller(&config, &data, token).await?;
+    }
+    let mut session_config = session_config(&config, &data, token)?;
+    session_config.info.ephemeral = is_ephemeral.into();
     for missing in &session_config.info.degraded {
         tracing::warn!("confinement: {missing}");
     }
     if config.address.parse().is_ok_and(|address| is_elsewhere(&address)) {
         tracing::warn!(
             "this machine does not have the address {}: a router must forward the ports to it",
+            config.address
+        );
+    }
+    if !config.address.is_empty() && tokio::net::lookup_host((config.address.as_str(), 0)).await.is_err() {
+        tracing::warn!(
+            "the address `{}` is no interface and no known name: instances may be unreachable",
             config.address
         );
     }
@@ -237,6 +295,9 @@ pub async fn run(config: Config, token: Option<JoinToken>) -> Result<(), DaemonE
         }
     }
     host.remove_folders();
+    if is_ephemeral {
+        host.send_unnumbered(ToController::Leave(Leave {}));
+    }
     drop(host);
     // When the host is dropped, the session has no more messages to send and closes.
     let _ = timeout(Duration::from_secs(1), &mut session).await;

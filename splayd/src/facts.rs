@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 use serde::Serialize;
+use splay_system::memory::Memory;
 
 /// Folders of kernel files. Tests use folders of their own.
 #[derive(Debug, Clone)]
@@ -59,26 +60,19 @@ pub struct Cgroup {
 impl MachineFacts {
     pub fn gather(sources: &KernelFolders) -> MachineFacts {
         let limit = getrlimit(Resource::Nofile);
+        let memory = Memory::read(&sources.proc, &sources.cgroup);
         MachineFacts {
             kernel: fs::read_to_string(sources.proc.join("sys/kernel/osrelease"))
                 .ok()
                 .map(|text| text.trim().to_owned()),
             cores: std::thread::available_parallelism().ok().map(usize::from),
-            available_memory_bytes: memory_line(&sources.proc, "MemAvailable:"),
-            total_memory_bytes: memory_line(&sources.proc, "MemTotal:"),
+            available_memory_bytes: memory.map(|memory| memory.available),
+            total_memory_bytes: memory.map(|memory| memory.total),
             descriptors: Descriptors { soft: limit.current, hard: limit.maximum },
             landlock_abi: landlock_abi(),
             cgroup: cgroup(sources),
         }
     }
-}
-
-/// Returns a value of `meminfo` in bytes.
-fn memory_line(proc: &Path, name: &str) -> Option<u64> {
-    let text = fs::read_to_string(proc.join("meminfo")).ok()?;
-    let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
-    let kib: u64 = rest.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    kib.checked_mul(1024)
 }
 
 /// Asks the kernel for its version of Landlock.
@@ -126,9 +120,15 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let sources = sources(root.path());
         fs::write(sources.proc.join("meminfo"), "MemTotal:  2048 kB\nMemAvailable:  1000 kB\n").unwrap();
-        assert_eq!(memory_line(&sources.proc, "MemTotal:"), Some(2048 * 1024));
-        assert_eq!(memory_line(&sources.proc, "MemAvailable:"), Some(1_024_000));
-        assert_eq!(memory_line(&sources.proc, "Absent:"), None);
+        let memory = || {
+            let facts = MachineFacts::gather(&sources);
+            facts.total_memory_bytes.zip(facts.available_memory_bytes)
+        };
+        assert_eq!(memory(), Some((2048 * 1024, 1_024_000)));
+        fs::write(sources.proc.join("self/cgroup"), "0::/jobs/one\n").unwrap();
+        fs::write(sources.cgroup.join("jobs/memory.max"), "5000\n").unwrap();
+        fs::write(sources.cgroup.join("jobs/memory.stat"), "anon 2000\n").unwrap();
+        assert_eq!(memory(), Some((5000, 3000)), "the limit of a control group counts");
     }
 
     #[test]

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splay_protocol::session::{
-    CounterRow, Counters, Event, HostedJob, InstanceView, Phase, Settings, ShippedFile, Status, ToController,
-    ToSplayd, Views, Welcome,
+    CounterRow, Counters, Event, HostedJob, InstanceView, JobUsage, Phase, Settings, ShippedFile, Status,
+    ToController, ToSplayd, Views, Welcome,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -26,6 +26,7 @@ use crate::config::Config;
 use crate::confine::cgroup::ControlGroups;
 use crate::file_cache::FileCache;
 use crate::jobd_process::{JobdEvent, JobdEventKind};
+use crate::pipe::USAGES_PER_MESSAGE;
 use crate::ports::PortAllocator;
 use crate::session::{ControllerAddress, SharedState};
 use crate::status;
@@ -62,6 +63,8 @@ pub struct JobHost {
     settings: Settings,
     /// True if the controller stores [`Event::Counters`].
     wants_counters: bool,
+    /// The controller knows the usage of running instances.
+    wants_usage: bool,
     /// True if the controller stores [`Event::Views`].
     wants_views: bool,
     folder: PathBuf,
@@ -90,6 +93,7 @@ impl JobHost {
             files,
             settings: Settings::default(),
             wants_counters: false,
+            wants_usage: false,
             wants_views: false,
             folder,
             generation: 0,
@@ -108,7 +112,7 @@ impl JobHost {
     }
 
     /// Sends a message that may be lost.
-    fn send_unnumbered(&self, message: ToController) {
+    pub fn send_unnumbered(&self, message: ToController) {
         if self.channels.messages.try_send(message).is_err() {
             tracing::debug!("a message is dropped: the session does not keep up");
         }
@@ -128,6 +132,7 @@ impl JobHost {
     pub fn session_opened(&mut self, welcome: Welcome) {
         self.apply_settings(welcome.settings);
         self.wants_counters = welcome.counters == 1;
+        self.wants_usage = welcome.usage == 1;
         self.wants_views = welcome.views == 1;
         self.next_status = Instant::now();
         for (id, job) in &self.jobs {
@@ -239,6 +244,13 @@ impl JobHost {
                 // One message per tick is enough, however often jobd reports.
                 if let Some(loads) = job.link_loads.take() {
                     host.send_unnumbered(ToController::Links(loads));
+                }
+                let instances: Vec<_> = std::mem::take(&mut job.usage).into_iter().collect();
+                for part in instances.chunks(USAGES_PER_MESSAGE).filter(|_| host.wants_usage) {
+                    host.send_unnumbered(ToController::Usage(JobUsage {
+                        job: id.clone(),
+                        instances: part.to_vec(),
+                    }));
                 }
                 if job.has_timed_out(now) {
                     let reason = format!("ran for max_seconds {}", job.order.max_seconds);

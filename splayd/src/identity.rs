@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Error of the data folder.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    #[error("{path}: {source}")]
+    #[error("use {path} (--data-directory chooses the folder)")]
     File { path: PathBuf, source: io::Error },
     /// The file does not hold an Ed25519 key.
     #[error("{0}: not an Ed25519 key; remove it and join again")]
@@ -66,6 +66,28 @@ impl DataFolder {
             std::fs::TryLockError::Error(source) => IdentityError::File { path: lock_path, source },
         })?;
         Ok(DataFolder { path: path.to_owned(), _lock: lock })
+    }
+
+    /// Removes everything that an earlier splayd has left.
+    pub fn clear(&self) -> Result<(), IdentityError> {
+        let failed = |source| IdentityError::File { path: self.path.clone(), source };
+        for entry in std::fs::read_dir(&self.path)
+            .map_err(failed)?
+            .flatten()
+            .filter(|entry| entry.file_name() != "lock")
+        {
+            std::fs::remove_file(entry.path())
+                .or_else(|_| std::fs::remove_dir_all(entry.path()))
+                .map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    /// Notes which machine joins with this folder. Returns the one before, if that was another.
+    pub fn replace_machine(&self, name: &str) -> Result<Option<String>, IdentityError> {
+        let path = self.path.join("machine");
+        let earlier = std::fs::read_to_string(&path).ok().filter(|earlier| earlier != name);
+        write_private(&path, name.as_bytes()).map(|()| earlier)
     }
 
     pub fn path(&self) -> &Path {

@@ -12,6 +12,7 @@ mod host;
 mod identity;
 mod jobd;
 mod jobd_process;
+mod machine;
 mod names;
 mod pipe;
 mod ports;
@@ -92,10 +93,14 @@ enum Command {
     #[command(after_help = "Examples:\n  splayd run\n  splayd run --config ./splayd.toml\n  \
                             splayd run --join splay-join:v1:eyJ1cmwi... --max-instances 500")]
     Run {
-        /// Join this controller first, if splayd has not joined one; @FILE: read the token from
+        /// Join this controller first, if splayd has not joined it; @FILE: read the token from
         /// this file
         #[arg(long, value_name = "TOKEN")]
         join: Option<String>,
+        /// Join as a new splayd at each start, as a pod does. After its end the controller forgets it, and the token gets
+        /// its use back
+        #[arg(long, requires = "join")]
+        ephemeral: bool,
         #[command(flatten)]
         options: ConfigOptions,
     },
@@ -117,7 +122,7 @@ fn main() -> ExitCode {
     match Arguments::parse().command {
         Command::Check { instances, json, options } => exit_code(check(instances, json, &options)),
         Command::Join { token, options } => exit_code(join(&token, &options)),
-        Command::Run { join, options } => exit_code(run(join.as_deref(), &options)),
+        Command::Run { join, ephemeral, options } => exit_code(run(join.as_deref(), ephemeral, &options)),
         Command::Jobd { .. } => {
             init_logging();
             splay_services::init();
@@ -206,13 +211,13 @@ fn join(token: &str, options: &ConfigOptions) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn run(token: Option<&str>, options: &ConfigOptions) -> anyhow::Result<ExitCode> {
+fn run(token: Option<&str>, is_ephemeral: bool, options: &ConfigOptions) -> anyhow::Result<ExitCode> {
     init_logging();
     let token = token.map(read_token).transpose()?;
     let config = Config::load(options)?;
     splay_runtime::real::raise_descriptor_limit();
     let runtime = runtime()?;
-    let outcome = runtime.block_on(daemon::run(config, token));
+    let outcome = runtime.block_on(daemon::run(config, token, is_ephemeral));
     runtime.shutdown_background();
     outcome?;
     Ok(ExitCode::SUCCESS)

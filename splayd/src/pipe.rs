@@ -179,7 +179,12 @@ pub enum FromJobd {
     Work(JobWork),
     /// Views of instances, with local times.
     Views(Vec<InstanceView>),
+    /// Resources that running instances have used so far, with their positions.
+    Usage(Vec<(u32, UsageTotals)>),
 }
+
+/// Most instances in one message about their usage.
+pub const USAGES_PER_MESSAGE: usize = 1000;
 
 /// See [`FromJobd::Work`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]

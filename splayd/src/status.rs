@@ -5,19 +5,16 @@ use std::path::Path;
 
 use splay_protocol::session::Status;
 use splay_runtime::disk_share::DiskSpace;
+use splay_system::memory::Memory;
 
 /// Reads load, memory, disk and uptime. `data` is a folder on the disk that counts.
 pub fn read_status(data: &Path) -> Status {
-    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let bytes = |name: &str| -> u64 {
-        let line = meminfo.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-        line.trim().trim_end_matches(" kB").parse::<u64>().unwrap_or(0) * 1024
-    };
+    let memory = Memory::of_process().unwrap_or_default();
     let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
     Status {
         load_milli: parse_load(&fs::read_to_string("/proc/loadavg").unwrap_or_default()),
-        free_memory_bytes: bytes("MemAvailable:"),
-        memory_bytes: bytes("MemTotal:"),
+        free_memory_bytes: memory.available,
+        memory_bytes: memory.total,
         free_disk_bytes: DiskSpace::of(data).map_or(0, |disk| disk.free),
         uptime_seconds: uptime.split('.').next().and_then(|text| text.parse().ok()).unwrap_or(0),
         ..Status::default()

@@ -6,7 +6,6 @@ mod confinement;
 mod daemon;
 mod fake;
 mod full_disk;
-mod install;
 mod limits;
 mod moves;
 mod native;

@@ -1,4 +1,4 @@
-//! Handlers for the logs and results of jobs.
+//! Handlers for the logs of jobs.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,20 +10,18 @@ use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
-use splay_protocol::api::{ErrorCode, JobEventKind, LogLine, LogsInfo, ResultFile};
+use splay_protocol::api::{JobEventKind, LogLine, LogsInfo};
 use splay_protocol::log_lines::LineKind;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::event_stream::{EventSource, StreamEvent, send_events};
-use super::page::{Page, PageParams};
 use super::user_slots::Slot;
-use super::{ApiError, ApiResult, ApiState, Caller, QueryParams};
+use super::{ApiError, ApiResult, ApiState, Caller};
 use crate::clock::now_us;
 use crate::hub::JobFeed;
 use crate::log_reader::{LogFilter, LogRange, LogReader, OwnedLine, last_lines, uncompress_lines};
-use crate::result_files::is_safe_path;
-use crate::store::{BlockInfo, ResultKey, ResultRow, StoreError};
+use crate::store::{BlockInfo, StoreError};
 
 /// Size of the parts in which a log is sent.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -406,65 +404,4 @@ pub async fn follow(
         over,
     };
     send_events(follower, over, slot).await
-}
-
-pub async fn results(
-    State(app): State<Arc<ApiState>>,
-    caller: Caller,
-    Path(id): Path<String>,
-    QueryParams(page): QueryParams<PageParams>,
-) -> ApiResult<Page<ResultFile>> {
-    super::jobs::visible_spec(&app, &caller, &id).await?;
-    page.cut(app.store.results(&id).await?, |file| format!("{}/{}", file.position, file.path))
-}
-
-struct ResultStream {
-    app: Arc<ApiState>,
-    job: String,
-    position: u32,
-    path: String,
-    offset: u64,
-    _slot: Slot,
-}
-
-pub async fn result(
-    State(app): State<Arc<ApiState>>,
-    caller: Caller,
-    Path((id, position, path)): Path<(String, String, String)>,
-) -> ApiResult<Response> {
-    super::jobs::visible_spec(&app, &caller, &id).await?;
-    let missing = || ApiError::missing("result", &format!("{position}/{path}"));
-    let number: u32 = position.parse().map_err(|_| missing())?;
-    if !is_safe_path(&path) {
-        return Err(missing());
-    }
-    let key = ResultKey { job: id.clone(), position: number, path: path.clone() };
-    match app.store.result_row(&key).await?.ok_or_else(missing)? {
-        ResultRow::Stored { bytes, received } if received < bytes => {
-            let text =
-                format!("result `{number}/{path}` is not whole: {received} of {bytes} bytes have arrived");
-            return Err(ApiError::new(ErrorCode::Conflict, text));
-        }
-        ResultRow::Stored { .. } => {}
-        ResultRow::Missing { why, .. } => {
-            let text = format!("result `{number}/{path}` is not stored: {why}");
-            return Err(ApiError::new(ErrorCode::NotFound, text));
-        }
-    }
-    let slot = app.open_stream(&caller)?;
-    let reading = ResultStream { app, job: id, position: number, path, offset: 0, _slot: slot };
-    let body = Body::from_stream(stream::unfold(Some(reading), |reading| async move {
-        let mut reading = reading?;
-        let ResultStream { app, job, position, path, offset, .. } = &mut reading;
-        match app.config.results.read(&app.store, job, *position, path, *offset).await {
-            Ok(bytes) if bytes.is_empty() => None,
-            Ok(bytes) => {
-                *offset += bytes.len() as u64;
-                Some((Ok(bytes), Some(reading)))
-            }
-            Err(error) => Some((Err(error), None)),
-        }
-    }));
-    Ok(([(CONTENT_TYPE, "application/octet-stream"), (X_CONTENT_TYPE_OPTIONS, "nosniff")], body)
-        .into_response())
 }

@@ -11,6 +11,7 @@ mod metrics;
 pub(crate) mod openapi;
 mod overlay;
 mod page;
+mod results;
 mod splayds;
 mod submit;
 mod user_slots;
@@ -311,8 +312,9 @@ pub fn router(app: ApiState, limit: Duration) -> Router {
         .route("/jobs/{id}/plot", get(overlay::plot))
         .route("/jobs/{id}/logs", get(logs::logs))
         .route("/jobs/{id}/logs/follow", get(logs::follow))
-        .route("/jobs/{id}/results", get(logs::results))
-        .route("/jobs/{id}/results/{position}/{*path}", get(logs::result));
+        .route("/jobs/{id}/results", get(results::results))
+        .route("/jobs/{id}/results.tar", get(results::archive))
+        .route("/jobs/{id}/results/{position}/{*path}", get(results::result));
     Router::new()
         .nest(splay_protocol::api::BASE, v1)
         .route(PATH, get(session))

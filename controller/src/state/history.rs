@@ -5,7 +5,7 @@ use splay_protocol::api::{JobEvent, JobEventKind, JobState};
 use super::record_growth::RecordPart;
 use super::{Action, Micros, State};
 
-/// Size of a history on a disk with room: a million starts and ends of instances.
+/// Size of a history on a disk with room: 800,000 starts and ends of instances.
 const MAX_HISTORY_BYTES: u64 = 256 << 20;
 
 /// Size of a history on a full disk. The history must be able to say that logs and results are left out.
@@ -17,8 +17,12 @@ const PAID_HISTORY_BYTES: u64 = 4 << 10;
 /// Size of an event in the database, without its text.
 const EVENT_BYTES: u64 = 256;
 
+/// Size of the usage in the event of an end.
+const USAGE_BYTES: usize = 160;
+
 fn size_of_event(what: &JobEventKind) -> u64 {
     let text = match what {
+        JobEventKind::InstanceEnded { detail, usage: Some(_), .. } => detail.len() + USAGE_BYTES,
         JobEventKind::State { why: text, .. }
         | JobEventKind::InstanceEnded { detail: text, .. }
         | JobEventKind::Limit { limit: text, .. }

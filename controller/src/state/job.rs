@@ -314,6 +314,9 @@ pub struct Seat {
     /// Resources that the instance used.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredUsage>")]
     pub usage: Option<UsageTotals>,
+    /// The last report of the resources while it runs.
+    #[serde(skip)]
+    pub current_usage: Option<UsageTotals>,
 }
 
 impl Seat {
@@ -352,6 +355,7 @@ impl Default for Seat {
             ending: None,
             detail: String::new(),
             usage: None,
+            current_usage: None,
         }
     }
 }

@@ -11,6 +11,9 @@ use super::placement::PlacementRequest;
 use super::splayds::Splayd;
 use super::wording::{counted, singular};
 
+pub(super) const MIXED_ADDRESSES: &str =
+    "have an address that would mix loopback with others in the job (see `splay nodes`)";
+
 /// Why a splayd does not match. The text follows a number of splayds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mismatch {
@@ -52,7 +55,34 @@ impl<'a> Survey<'a> {
                 survey.away.push(splayd);
             }
         }
+        survey.keep_one_kind_of_address(request);
         survey
+    }
+
+    /// A job never mixes loopback addresses with others, because only one side would reach the other. It takes the kind that it
+    /// has or must have, and otherwise loopback addresses only if they alone suffice.
+    fn keep_one_kind_of_address(&mut self, request: &PlacementRequest<'_>) {
+        let suffice = |on_loopback: bool| {
+            let of_kind = self.fitting.iter().filter(|splayd| splayd.is_on_loopback() == on_loopback);
+            let seats =
+                of_kind.map(|splayd| u64::from(request.most(splayd, splayd.record.info.max_instances)));
+            seats.sum::<u64>() >= u64::from(request.least)
+        };
+        let is_bound = |splayd: &&&Splayd| {
+            request.held.contains_key(&splayd.record.id)
+                || request.spec.submission.mandatory.iter().any(|word| splayd.has_name(word))
+        };
+        let on_loopback = match self.known.iter().find(is_bound) {
+            Some(splayd) => splayd.is_on_loopback(),
+            None if self.fitting.iter().chain(&self.away).all(|splayd| splayd.is_on_loopback()) => true,
+            None => suffice(true) && !suffice(false),
+        };
+        let before = self.fitting.len();
+        self.fitting.retain(|splayd| splayd.is_on_loopback() == on_loopback);
+        self.away.retain(|splayd| splayd.is_on_loopback() == on_loopback);
+        if self.fitting.len() < before {
+            self.reasons.insert(MIXED_ADDRESSES.to_owned(), (before - self.fitting.len()) as u32);
+        }
     }
 
     /// Describes why the matching splayds do not suffice. `ever`: their seats that the job may take.

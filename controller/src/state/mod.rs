@@ -56,8 +56,8 @@ use splay_model::ListType;
 use splay_model::churn::ChurnSchedule;
 use splay_protocol::api::{JobEvent, JobEventKind, JobState, MissingResult, SplaydState};
 use splay_protocol::session::{
-    CounterRow, HostedJob, InstanceView, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo, Status,
-    ToSplayd,
+    CounterRow, HostedJob, InstanceView, JobUsage, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo,
+    Status, ToSplayd,
 };
 pub use splayds::{Splayd, SplaydRecord, matches};
 pub use spread::{DelayHistogram, spread};
@@ -145,6 +145,10 @@ pub enum Event {
     Report(String, CheckedReport),
     /// Load that a job's instances put on the links of their emulated network.
     Links(String, LinkLoads),
+    /// Usage of the instances that run on a splayd.
+    Usage(String, JobUsage),
+    /// An ephemeral splayd ends.
+    Left(String),
     /// Files that a splayd is missing: splayd, job, digests.
     NeedFiles(String, String, Vec<String>),
     /// The session of a splayd has sent parts of files, and more wait.
@@ -253,6 +257,8 @@ pub enum Action {
     Close(String, RefusedCode, String),
     /// Acknowledge the reports of a splayd up to this number.
     Ack(String, u64),
+    /// Give a join token one use back.
+    ReturnUse(String),
     /// Store and publish an event of a job.
     Event(String, JobEvent),
     /// Store and publish log lines.
@@ -470,6 +476,14 @@ impl State {
             Event::Report(splayd, report) => self.report(now, &splayd, report),
             Event::Links(splayd, loads) => {
                 self.link_loads(now, &splayd, loads);
+                Ok(())
+            }
+            Event::Usage(splayd, usage) => {
+                self.set_current_usage(&splayd, usage);
+                Ok(())
+            }
+            Event::Left(splayd) => {
+                self.forget_if_ephemeral(now, &splayd);
                 Ok(())
             }
             Event::NeedFiles(splayd, job, digests) => self.need_files(&splayd, &job, digests),

@@ -12,7 +12,7 @@ use splay_model::seed::Purpose;
 use super::Micros;
 use super::exclusive::{ExclusiveLimits, choose_machines};
 use super::job::JobSpec;
-use super::matching::{Mismatch, Survey, mismatch};
+use super::matching::{MIXED_ADDRESSES, Mismatch, Survey, mismatch};
 use super::splayds::Splayd;
 use super::wording::singular;
 
@@ -154,7 +154,7 @@ fn missing_mandatory(survey: &Survey<'_>, request: &PlacementRequest<'_>) -> Opt
             continue;
         }
         let mismatch = mismatch(splayd, request);
-        let why = singular(mismatch.as_ref().map(Mismatch::why).unwrap_or_default());
+        let why = singular(mismatch.as_ref().map_or(MIXED_ADDRESSES, Mismatch::why));
         return Some(if named(&survey.away, word) {
             PlacementError::Away(format!("splayd `{word}` must take part, and it {why}"))
         } else {
@@ -284,6 +284,26 @@ mod tests {
 
     fn ask(instances: u32) -> Submission {
         Submission { instances, factor: 1.0, ..Submission::default() }
+    }
+
+    #[test]
+    fn a_job_never_mixes_loopback_and_other_addresses() {
+        let mut all = splayds(3, 10);
+        all.get_mut("s001").unwrap().record.peer = "127.0.1.1".to_owned();
+        all.get_mut("s002").unwrap().record.peer = "192.0.2.7".to_owned();
+        let used =
+            |submission| placed(&all, submission, 1).map(|seats| Vec::from_iter(BTreeSet::from_iter(seats)));
+        assert_eq!(used(ask(10)).unwrap(), ["s002"]);
+        assert_eq!(used(ask(11)).unwrap(), ["s000", "s001"]);
+        assert!(used(ask(21)).unwrap_err().why().contains("2 have an address that would mix loopback"));
+        let with = |names: &[&str]| Submission {
+            mandatory: names.iter().map(|name| name.to_string()).collect(),
+            ..ask(3)
+        };
+        assert_eq!(used(with(&["s000"])).unwrap(), ["s000", "s001"]);
+        assert!(
+            used(with(&["s000", "s002"])).unwrap_err().why().contains("it has an address that would mix")
+        );
     }
 
     #[test]

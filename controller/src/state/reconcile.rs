@@ -204,6 +204,16 @@ impl State {
         let waited = now.saturating_sub(since);
         let seconds = (waited - waited.checked_rem(grace).unwrap_or(0)) / 1_000_000;
         self.lose_offline_hosts(now, id, &format!("it was offline for more than {seconds} s"));
+        self.forget_if_ephemeral(now, id);
+    }
+
+    /// A splayd that an administrator has revoked keeps the use of its token.
+    pub(super) fn forget_if_ephemeral(&mut self, now: Micros, id: &str) {
+        let splayd = self.splayds.get_mut(id).filter(|splayd| !splayd.record.revoked);
+        let Some(token) = splayd.and_then(|splayd| splayd.record.borrowed_token.take()) else { return };
+        self.actions.push(Action::ReturnUse(token));
+        self.lose_all_jobs(now, id, "it has ended");
+        self.revoke(now, id).and_then(|()| self.forget(now, id)).expect("it was there above");
     }
 
     pub(super) fn lose_all_jobs(&mut self, now: Micros, splayd: &str, why: &str) {

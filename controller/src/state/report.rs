@@ -3,7 +3,7 @@
 
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{
-    CounterRow, Ending, Event as SplaydEvent, InstanceEnded, InstanceStarted, Report, UsageTotals,
+    CounterRow, Ending, Event as SplaydEvent, InstanceEnded, InstanceStarted, JobUsage, Report, UsageTotals,
 };
 
 use super::checked_report::Fault;
@@ -175,6 +175,15 @@ impl State {
         self.actions.push(Action::Counters(id.to_owned(), rows));
     }
 
+    pub(super) fn set_current_usage(&mut self, splayd: &str, usage: JobUsage) {
+        let Some(job) = self.jobs.get_mut(&usage.job) else { return };
+        for (position, usage) in usage.instances {
+            if let Some(seat) = job.seat_mut(splayd, position) {
+                seat.current_usage = Some(usage);
+            }
+        }
+    }
+
     /// Logs a warning about data for a job whose logs and results were removed.
     pub(super) fn warn_late_data(&self, id: &str) {
         tracing::warn!(job = id, "data after the removal of logs and results is ignored");
@@ -241,8 +250,12 @@ impl State {
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
         if !known {
             let (position, ending, detail, step) = (event.position, event.ending, event.detail, event.step);
-            let late_ms = late as f64 / 1000.0;
-            self.add_event(at, id, JobEventKind::InstanceEnded { position, ending, detail, step, late_ms });
+            let (late_ms, usage) = (late as f64 / 1000.0, Some(event.usage));
+            self.add_event(
+                at,
+                id,
+                JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage },
+            );
         }
         self.review_job_soon(now, id);
     }
@@ -285,7 +298,7 @@ impl State {
             self.add_event(
                 now,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0 },
+                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage: None },
             );
         }
     }

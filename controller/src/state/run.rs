@@ -1,5 +1,6 @@
 //! From the start to the end of a job: the common start, the time limit, and the stop.
 
+use splay_protocol::api::TIME_LIMIT;
 use splay_protocol::api::{InstanceState, JobState, thread_deaths};
 use splay_protocol::session::{Ending, StartOrder, StopOrder, ToSplayd};
 
@@ -53,14 +54,14 @@ impl State {
         let limit = job.spec.submission.max_time;
         let end = start.saturating_add(micros(limit));
         if job.progress.state == JobState::Starting && now >= start {
-            let why = format!("the splayds start {}", counted(self.initial_count(id), "instance"));
+            let why = format!("it began with {}", counted(self.initial_count(id), "instance"));
             self.set_job_state(now, id, JobState::Running, why, Some(end));
         }
         if self.jobs[id].progress.state != JobState::Running {
             return;
         }
         if now >= end {
-            self.stop_job(now, id, JobState::Killed, format!("it reached its time limit of {limit} s"));
+            self.stop_job(now, id, JobState::Killed, format!("{TIME_LIMIT} of {limit} s"));
             return;
         }
         self.fill_vacant_positions(now, id);
@@ -290,7 +291,7 @@ impl State {
             self.add_event(
                 now,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0 },
+                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage: None },
             );
         }
         self.vacate_positions(id, splayd);

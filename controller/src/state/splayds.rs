@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splay_model::node::is_loopback;
 use splay_protocol::api::SplaydState;
 use splay_protocol::session::{SplaydInfo, Status};
 use splay_protocol::submission::{Filters, Near};
@@ -41,6 +42,9 @@ pub struct SplaydRecord {
     /// True if an administrator removed the revoked splayd from the lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forgotten: bool,
+    /// The join token of an ephemeral splayd, until the token has its use back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub borrowed_token: Option<String>,
 }
 
 /// A splayd in memory.
@@ -83,6 +87,11 @@ impl Splayd {
     /// Address at which other hosts reach its instances.
     pub fn address(&self) -> &str {
         if self.record.info.address.is_empty() { &self.record.peer } else { &self.record.info.address }
+    }
+
+    /// True if only its own machine reaches its instances.
+    pub fn is_on_loopback(&self) -> bool {
+        is_loopback(self.address())
     }
 
     /// Its labels. The administrator's labels override its own.

@@ -42,6 +42,7 @@ pub(super) fn record(id: &str, seats: u32) -> SplaydRecord {
         since_us: 0,
         drained: false,
         forgotten: false,
+        borrowed_token: None,
     }
 }
 

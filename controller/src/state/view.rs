@@ -109,6 +109,7 @@ impl State {
                 detail: if failed_earlier { "an earlier life failed: see its log" } else { &seat.detail }
                     .to_owned(),
                 usage: seat.usage,
+                current_usage: seat.current_usage.filter(|_| seat.state == InstanceState::Running),
                 failed: failed_last || failed_earlier,
             })
         };

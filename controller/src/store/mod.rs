@@ -127,6 +127,8 @@ pub struct Commit {
     pub parts: Vec<ResultPart>,
     /// Work of jobs on single splayds.
     pub counters: Vec<(String, Vec<CounterRow>)>,
+    /// Join tokens that get a use back.
+    pub returned_uses: Vec<String>,
     /// Views of jobs' instances.
     pub views: Vec<(String, Vec<InstanceView>)>,
     /// Jobs that have ended.
@@ -149,6 +151,7 @@ impl Commit {
             && self.logs.is_empty()
             && self.results.is_empty()
             && self.counters.is_empty()
+            && self.returned_uses.is_empty()
             && self.views.is_empty()
             && self.finished.is_empty()
             && self.removed.is_empty()
@@ -315,6 +318,10 @@ impl Store {
         results::store_parts(connection, &commit.parts).await?;
         results::store_rows(connection, &commit.results).await?;
         counters::add(connection, &commit.counters).await?;
+        for token in &commit.returned_uses {
+            let query = sqlx::query("UPDATE join_tokens SET used = used - 1 WHERE id = $1 AND used > 0");
+            query.bind(token.clone()).execute(&mut *connection).await?;
+        }
         views::replace(connection, &commit.views).await?;
         for job in &commit.removed {
             results::remove_job_data(connection, job).await?;

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use splay_protocol::api::{JobEvent, JobEventKind, JobState};
-use splay_protocol::session::Ending;
+use splay_protocol::session::{Ending, UsageTotals};
 
-use super::job::{StoredEnding, StoredJobState};
+use super::form::Optional;
+use super::job::{StoredEnding, StoredJobState, StoredUsage};
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobEvent")]
@@ -35,6 +36,8 @@ enum StoredEventKind {
         detail: String,
         step: u64,
         late_ms: f64,
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredUsage>")]
+        usage: Option<UsageTotals>,
     },
     Limit {
         position: u32,

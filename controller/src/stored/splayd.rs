@@ -41,6 +41,8 @@ pub struct StoredSplaydInfo {
     proofs: u8,
     #[serde(skip_serializing_if = "is_zero")]
     seeding: u8,
+    #[serde(skip_serializing_if = "is_zero")]
+    ephemeral: u8,
 }
 
 fn is_zero(flag: &u8) -> bool {

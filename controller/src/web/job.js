@@ -4,7 +4,7 @@ import { download, follow, get, post, text } from "./api.js";
 import { charts } from "./charts.js";
 import { often } from "./jobs.js";
 import { overlay } from "./overlay.js";
-import { ago, h, shower, size, span, state, table, when } from "./page.js";
+import { ago, clock, h, shower, size, span, state, table, when, zone } from "./page.js";
 
 /** Lines kept on the page; the whole log can be downloaded. */
 const MOST_LINES = 5000;
@@ -12,13 +12,16 @@ const MOST_LINES = 5000;
 /** Failed instances with their errors; the cells show all. */
 const MOST_FAILURES = 10;
 
+/** Rows of running instances. */
+const MOST_RUNNING = 5;
+
 function figure(value, title) {
   return h("div", { class: "card" }, h("b", null, value), h("span", { class: "dim" }, title));
 }
 
 function figures(job) {
   const { start_skew: skew, churn } = job;
-  const used = job.members.map((member) => member.usage).filter(Boolean);
+  const used = job.members.map((member) => member.current_usage ?? member.usage).filter(Boolean);
   const sum = (field) => used.reduce((total, usage) => total + usage[field], 0);
   const ms = (value) => `${value.toFixed(1)} ms`;
   return h("div", { class: "cards" },
@@ -29,8 +32,34 @@ function figures(job) {
     churn && figure(`${churn.done} / ${churn.steps}`, "churn events"),
     churn?.lateness && figure(ms(churn.lateness.p99_ms), "churn delay, 99th percentile"),
     figure(job.logs.lines.toLocaleString(), "log lines"),
-    used.length > 0 && figure(sum("calls_made").toLocaleString(), "remote calls of ended instances"),
-    used.length > 0 && figure(size(sum("sent_bytes")), "sent by them"));
+    used.length > 0 && figure(sum("calls_made").toLocaleString(), "remote calls"),
+    used.length > 0 && figure(size(sum("sent_bytes")), "sent"));
+}
+
+/**
+ * A line for each setting that tells the jobs of a sweep apart.
+ * @param {{description: string, arguments: string[], environment: Record<string, string>}} submission
+ */
+function parameters({ description, arguments: words, environment }) {
+  const quoted = words.map((word) => (/^\S+$/.test(word) ? word : JSON.stringify(word)));
+  const groups = environment.SPLAY_GROUPS?.replace(/\/\d+/g, "");
+  const lines = [["Description", description], ["Arguments", quoted.join(" ")], ["Groups", groups]];
+  return lines.map(([title, value]) => value && h("div", { class: "wrap" }, h("span", { class: "dim" }, `${title}: `), value));
+}
+
+/**
+ * The running instances with the most memory.
+ * @param {{members: {position: number, splayd_name: string, current_usage?: Record<string, number>}[]}} job
+ */
+function running({ members }) {
+  const all = members.filter((member) => member.current_usage);
+  all.sort((one, other) => other.current_usage.memory_bytes - one.current_usage.memory_bytes);
+  const row = ({ position, splayd_name: splayd, current_usage: usage }) => [
+    position, splayd, span(usage.cpu_us / 1e6), size(usage.memory_bytes), size(usage.sent_bytes), size(usage.received_bytes),
+  ];
+  return all.length > 0 && h("section", { class: "usage" }, h("h2", null, "Running instances"),
+    table(["Instance", "Splayd", ">CPU", ">Memory", ">Sent", ">Received"], all.slice(0, MOST_RUNNING).map(row)),
+    all.length > MOST_RUNNING && h("p", { class: "dim" }, `and ${all.length - MOST_RUNNING} with less memory: point at their cells`));
 }
 
 /** A cell for each instance. */
@@ -38,7 +67,9 @@ function instances(job, choose) {
   const cell = (member) => {
     const ending = member.failed && member.ending === "finished" ? "failed" : member.ending;
     const how = member.state === "ended" ? ending ?? "ended" : member.state;
-    const title = `${member.position}: ${how.replace("_", " ")} on ${member.splayd_name}, ${member.ip}:${member.port} ${member.detail}`;
+    const usage = member.current_usage ?? member.usage;
+    const used = usage ? `\n${size(usage.memory_bytes)} of memory, ${size(usage.sent_bytes)} sent, ${size(usage.received_bytes)} received` : "";
+    const title = `${member.position}: ${how.replace("_", " ")} on ${member.splayd_name}, ${member.ip}:${member.port} ${member.detail}${used}`;
     return h("i", { class: how, title, onclick: () => choose(member.position) });
   };
   return h("div", { class: "grid" }, job.members.map(cell));
@@ -70,7 +101,7 @@ function happened({ at, kind, ...event }) {
     moved: () => `instance ${event.position} moved from ${event.from} to ${event.to}`,
     note: () => event.text,
   }[kind];
-  return [new Date(at * 1000).toLocaleTimeString(), told ? told() : kind];
+  return [clock(at), told ? told() : kind];
 }
 
 /** The log, as it grows, with what the reader looks for. */
@@ -88,7 +119,7 @@ function log({ signal, attempt }, id) {
     return `?${asked}`;
   };
   const line = ({ at_us: at, position: of, kind: what, text: written }) => Object.assign(h("div", { class: what },
-    h("span", { class: "at" }, new Date(at / 1000).toISOString().slice(11, 23)), h("span", { class: "of" }, ` [${of}] `), written), { at });
+    h("span", { class: "at" }, clock(at / 1e6)), h("span", { class: "of" }, ` [${of}] `), written), { at });
   // Splayds send their lines at different times.
   const insert = (added) => {
     let before = lines.lastChild;
@@ -115,16 +146,21 @@ function log({ signal, attempt }, id) {
     read();
     lines.scrollIntoView({ block: "nearest" });
   };
-  return { choose, part: h("section", null, h("h2", null, "Log"), h("div", { class: "row" }, position, kind, wanted, save), lines) };
+  return { choose, part: h("section", null, h("h2", null, "Log ", h("small", { class: "dim" }, `times in ${zone}`)), h("div", { class: "row" }, position, kind, wanted, save), lines) };
 }
 
-function results(files, missing, id, attempt) {
+function results(files, { files: missing, interrupted_splayds: interrupted }, id, attempt) {
   const row = ({ position, path, bytes, received_bytes: here }) => [
     h("button", { type: "button", class: "quiet", onclick: () => attempt(() => download("/jobs/{id}/results/{position}/{path}", { id, position, path }, `${position}-${path.replaceAll("/", "-")}`)) }, path),
     position, here < bytes ? `${size(here)} of ${size(bytes)}` : size(bytes),
   ];
   const rows = [...files.map(row), ...missing.map(({ position, path, why }) => [`${path} is not stored: ${why}`, position, ""])];
-  return rows.length > 0 && h("section", null, h("h2", null, "Results"), table(["File", ">Instance", ">Size"], rows));
+  const saveAll = () => attempt(() => download("/jobs/{id}/results.tar", { id }, `${id}.tar`));
+  const warning = `${interrupted.join(", ")} failed or fell silent during the job: log lines and result files from there may be missing.`;
+  return rows.length + interrupted.length > 0 && h("section", null, h("h2", null, "Results"),
+    interrupted.length > 0 && h("p", { class: "failed" }, warning),
+    files.length > 0 && h("button", { type: "button", class: "quiet", onclick: saveAll }, "Download results"),
+    rows.length > 0 && table(["File", ">Instance", ">Size"], rows));
 }
 
 function actions(job, { me, attempt }) {
@@ -157,7 +193,7 @@ export async function job(page, id) {
       h("div", { class: "row" }, h("h1", null, found.name || id), state(found.state), h("span", { class: "dim wide" }, found.why), actions(found, page)),
       h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "; private" : ""}`),
       found.submission.exclusive && h("div", { class: "dim" }, "Exclusive: no other job runs on its machines."),
-      figures(found), failures(found, choose), instances(found, choose),
+      ...parameters(found.submission), figures(found), failures(found, choose), instances(found, choose), running(found),
     ]);
     // An ended job is drawn some times more, until its last reports and samples are there.
     if (found.ended_at != null) drawnEnds += 1;
@@ -165,9 +201,9 @@ export async function job(page, id) {
       drawn.replaceChildren(...await draw(found));
       await shown.draw(found);
     }
-    under([found.history.at(-1)?.number, files, found.missing_results.count], () => [
-      results(files, found.missing_results.files, id, page.attempt),
-      h("section", null, h("h2", null, "What happened"), table(["Time", "Event"], found.history.filter(notable).slice(-200).map(happened))),
+    under([found.history.at(-1)?.number, files, found.missing_results], () => [
+      results(files, found.missing_results, id, page.attempt),
+      h("section", null, h("h2", null, "What happened"), table([`Time (${zone})`, "Event"], found.history.filter(notable).slice(-200).map(happened))),
     ]);
   });
 }

@@ -46,6 +46,17 @@ export const ago = (at) => `${span(Date.now() / 1000 - at)} ago`;
 
 export const when = (at) => new Date(at * 1000).toLocaleString();
 
+const TIME_OF_DAY = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
+
+/** The time zone of the browser, such as `Europe/Zurich`. */
+export const zone = TIME_OF_DAY.resolvedOptions().timeZone;
+
+/**
+ * `14:49:41.250`, in that zone.
+ * @param {number} at Seconds since 1970.
+ */
+export const clock = (at) => TIME_OF_DAY.format(at * 1000);
+
 /** Skips rendering if nothing has changed, so that the scroll position stays. */
 export function shower(main) {
   let shown;

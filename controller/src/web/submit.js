@@ -1,7 +1,19 @@
 // A form that submits a program. What it does not ask for stands in the program's own header.
 
-import { post } from "./api.js";
+import { Refused, post } from "./api.js";
 import { h } from "./page.js";
+
+/**
+ * Adds the initial nodes to a churn script, as `splay submit -n` does. The controller takes the nodes from the churn alone.
+ * @param {string} churn
+ * @param {number | undefined} instances
+ */
+function withInitialNodes(churn, instances) {
+  if (!instances) return churn;
+  const isTrace = /^\s*"?[\d.]/m.test(churn);
+  if (isTrace) throw new Refused(400, "A trace has its own nodes: leave Instances empty.");
+  return `at 0s join ${instances}\n${churn}`;
+}
 
 export async function submit({ main, me, attempt }) {
   if (me.role === "read-only") {
@@ -24,7 +36,7 @@ export async function submit({ main, me, attempt }) {
       const submission = {};
       if (instances.value) submission.instances = Number(instances.value);
       if (args.value.trim()) submission.arguments = args.value.trim().split(/\s+/);
-      if (churn.value.trim()) submission.churn = churn.value;
+      if (churn.value.trim()) submission.churn = withInitialNodes(churn.value, submission.instances);
       const form = new FormData();
       form.append("job", JSON.stringify({ app: app.value, submission }));
       for (const file of files.files) form.append("file", file, file.name);
@@ -35,6 +47,6 @@ export async function submit({ main, me, attempt }) {
   const field = (title, input, hint) => h("label", null, title, input, hint && h("small", null, hint));
   main.replaceChildren(h("h1", null, "Submit a job"), h("form", { class: "fields", onsubmit: send },
     field("Files", files, "The program and the modules it requires."), field("Program", app),
-    field("Instances", instances), field("Arguments", args), field("Churn", churn, "A script of when nodes join and leave, or a trace."),
+    field("Instances", instances, "With a churn script: the nodes at its start."), field("Arguments", args), field("Churn", churn, "A script of when nodes join and leave, or a trace."),
     h("div", null, h("button", null, "Submit"))));
 }

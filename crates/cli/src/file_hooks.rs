@@ -1,13 +1,15 @@
 //! Stands in for the functions of the C library that use a file by its name, and passes the name to
-//! [`splay_runtime::opened_files`]. LuaJIT, the runtime, C modules and `ffi` all call these functions. `build.rs` gives each
-//! hook the names of the functions that it replaces.
+//! [`splay_runtime::opened_files`] and [`splay_runtime::mirror`]. LuaJIT, the runtime, C modules and `ffi` all call these
+//! functions. `build.rs` gives each hook the names of the functions that it replaces.
 
-use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
+use std::borrow::Cow;
+use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::LazyLock;
 
 use libc::{AT_FDCWD, FILE, mode_t};
+use splay_runtime::mirror;
 use splay_runtime::opened_files::{self, Use};
 
 /// Calls the C library's own function of a name.
@@ -28,9 +30,37 @@ unsafe fn bytes<'a>(text: *const c_char) -> &'a [u8] {
     if text.is_null() { b"" } else { unsafe { CStr::from_ptr(text) }.to_bytes() }
 }
 
-fn note(name: &[u8], file_use: Use) {
-    if !name.is_empty() {
-        opened_files::note(Path::new(OsStr::from_bytes(name)), file_use);
+/// The name with which a hook calls the C library.
+enum Name {
+    Given(*const c_char),
+    Mirrored(CString),
+}
+
+impl Name {
+    fn as_ptr(&self) -> *const c_char {
+        match self {
+            Name::Given(name) => *name,
+            Name::Mirrored(name) => name.as_ptr(),
+        }
+    }
+}
+
+/// Notes the use of a file, and returns its name on this machine.
+///
+/// # Safety
+/// `name` is null or a C string that outlives the result.
+unsafe fn note(name: *const c_char, file_use: Use) -> Name {
+    // SAFETY: as promised by the caller.
+    let path = Path::new(OsStr::from_bytes(unsafe { bytes(name) }));
+    if path.as_os_str().is_empty() {
+        return Name::Given(name);
+    }
+    opened_files::note(path, file_use);
+    match mirror::locate(path) {
+        Cow::Borrowed(_) => Name::Given(name),
+        Cow::Owned(path) => {
+            Name::Mirrored(CString::new(path.as_os_str().as_bytes()).expect("its parts are C strings"))
+        }
     }
 }
 
@@ -55,8 +85,8 @@ fn use_of_flags(flags: c_int) -> Use {
 unsafe extern "C" fn splay_open(name: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     // SAFETY: the arguments are those of `open`.
     unsafe {
-        note(bytes(name), use_of_flags(flags));
-        libc::openat64(AT_FDCWD, name, flags, mode)
+        let name = note(name, use_of_flags(flags));
+        libc::openat64(AT_FDCWD, name.as_ptr(), flags, mode)
     }
 }
 
@@ -64,11 +94,11 @@ unsafe extern "C" fn splay_open(name: *const c_char, flags: c_int, mode: mode_t)
 unsafe extern "C" fn splay_fopen(name: *const c_char, mode: *const c_char) -> *mut FILE {
     // SAFETY: the arguments are those of `fopen`.
     unsafe {
-        note(bytes(name), use_of_mode(bytes(mode)));
+        let name = note(name, use_of_mode(bytes(mode)));
         call_original!(
             c"fopen64",
             unsafe extern "C" fn(*const c_char, *const c_char) -> *mut FILE,
-            name,
+            name.as_ptr(),
             mode
         )
     }
@@ -79,9 +109,9 @@ unsafe extern "C" fn splay_rename(old: *const c_char, new: *const c_char) -> c_i
     // SAFETY: the arguments are those of `rename`.
     unsafe {
         // `os.rename(name, name)` is Lua's usual test for a file.
-        note(bytes(old), Use::Update);
-        note(bytes(new), if bytes(old) == bytes(new) { Use::Update } else { Use::Write });
-        libc::renameat(AT_FDCWD, old, AT_FDCWD, new)
+        let new_use = if bytes(old) == bytes(new) { Use::Update } else { Use::Write };
+        let (old, new) = (note(old, Use::Update), note(new, new_use));
+        libc::renameat(AT_FDCWD, old.as_ptr(), AT_FDCWD, new.as_ptr())
     }
 }
 
@@ -89,8 +119,8 @@ unsafe extern "C" fn splay_rename(old: *const c_char, new: *const c_char) -> c_i
 unsafe extern "C" fn splay_unlink(name: *const c_char) -> c_int {
     // SAFETY: the argument is that of `unlink`.
     unsafe {
-        note(bytes(name), Use::Write);
-        libc::unlinkat(AT_FDCWD, name, 0)
+        let name = note(name, Use::Write);
+        libc::unlinkat(AT_FDCWD, name.as_ptr(), 0)
     }
 }
 
@@ -98,8 +128,8 @@ unsafe extern "C" fn splay_unlink(name: *const c_char) -> c_int {
 unsafe extern "C" fn splay_remove(name: *const c_char) -> c_int {
     // SAFETY: the argument is that of `remove`.
     unsafe {
-        note(bytes(name), Use::Write);
-        call_original!(c"remove", unsafe extern "C" fn(*const c_char) -> c_int, name)
+        let name = note(name, Use::Write);
+        call_original!(c"remove", unsafe extern "C" fn(*const c_char) -> c_int, name.as_ptr())
     }
 }
 
@@ -132,9 +162,12 @@ unsafe extern "C" fn __wrap_dlopen(name: *const c_char, flags: c_int) -> *mut c_
     // SAFETY: the arguments are those of `dlopen`.
     unsafe {
         // Any other name is that of a system library.
-        if bytes(name).contains(&b'/') {
-            note(bytes(name), Use::Read);
-        }
-        call_original!(c"dlopen", unsafe extern "C" fn(*const c_char, c_int) -> *mut c_void, name, flags)
+        let name = if bytes(name).contains(&b'/') { note(name, Use::Read) } else { Name::Given(name) };
+        call_original!(
+            c"dlopen",
+            unsafe extern "C" fn(*const c_char, c_int) -> *mut c_void,
+            name.as_ptr(),
+            flags
+        )
     }
 }

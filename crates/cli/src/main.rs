@@ -19,6 +19,7 @@ static ALLOCATOR: Allocator<mimalloc::MiMalloc> = Allocator(mimalloc::MiMalloc);
 fn main() -> ExitCode {
     // SAFETY: the process has no other thread yet.
     unsafe { opened_files::start_if_requested() };
+    splay_runtime::mirror::start_if_requested();
     splay_services::init();
     diagnostics::start();
     let status = command::parse().and_then(command::execute).unwrap_or_else(|failure| failure.report());

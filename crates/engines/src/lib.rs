@@ -9,7 +9,6 @@ pub mod excerpt;
 pub mod failure;
 pub mod input;
 pub mod interrupt;
-pub mod machine_memory;
 pub mod memory_guard;
 pub mod pool;
 pub mod prompt;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 use splay_model::quantity::size_text;
+use splay_system::memory::{available_addresses, available_memory, own_memory};
 
 use crate::failure::{Failure, print_status};
-use crate::machine_memory::{available_addresses, available_memory, own_memory};
 
 /// A run stops when less than this fraction of its own memory is left, which it needs to write its results. So of several
 /// processes, the largest stops first.

@@ -55,7 +55,10 @@ pub fn similar_names(name: &str) -> Vec<&'static str> {
 /// Returns advice for the error message about a missing program file.
 pub fn advice(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
-    if path.components().count() != 1 || path.with_extension("lua").is_file() {
+    // The documents name applications by their files in the checkout.
+    if path.strip_prefix("apps").unwrap_or(path).components().count() != 1
+        || path.with_extension("lua").is_file()
+    {
         return String::new();
     }
     match (path.extension().is_some(), find(&name)) {

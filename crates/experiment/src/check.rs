@@ -1,6 +1,7 @@
 //! Finds wrong keys and levels of an experiment's file, with their lines, before anything runs.
 
 use splay_engines::failure::Failure;
+use splay_machines::{NetworkArgs, Target};
 
 use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
@@ -17,6 +18,23 @@ pub trait CommandLine {
 
     /// Checks the values of a command line and the files that they name. Accepts words that cannot be parsed.
     fn check_files(&self, words: &[String]) -> Result<(), Failure>;
+
+    /// Starts a testbed, as `splay up --on` does.
+    fn start_testbed(
+        &self,
+        target: &Target,
+        network: &NetworkArgs,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<Box<dyn TemporaryTestbed>, Failure>;
+}
+
+/// A testbed that ends when it is dropped.
+pub trait TemporaryTestbed {
+    /// The environment with which commands reach it.
+    fn variables(&self) -> Vec<(&'static str, String)>;
+
+    /// Fails if it has lost a machine: later runs would measure another testbed.
+    fn check(&mut self) -> Result<(), Failure>;
 }
 
 /// Options that the experiment itself gives its runs.

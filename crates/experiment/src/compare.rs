@@ -12,6 +12,7 @@ use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED
 use crate::check::CommandLine;
 use crate::interval::Estimate;
 use crate::loaded::Loaded;
+use crate::location::Location;
 use crate::plan::PlannedRun;
 use crate::runner::Signals;
 use crate::selection::Selection;
@@ -40,7 +41,7 @@ type Runs = BTreeMap<(Vec<String>, u64), RunRecord>;
 
 pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     let signals = Signals::listen()?;
-    let mut versions = Vec::new();
+    let (mut versions, mut location) = (Vec::new(), Location::Here);
     for version in [Some(&args.old), args.new.as_ref()] {
         let mut loaded = Loaded::select(&args.file, &args.selection, cli)?;
         if let Some(version) = version {
@@ -49,7 +50,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         }
         loaded.check_levels()?;
         let planned: Vec<&PlannedRun> = loaded.planned.iter().collect();
-        if execute_missing(&loaded, &planned, &args.options, true, &signals)?.was_interrupted {
+        if execute_missing(&loaded, &planned, &args.options, true, &signals, &mut location)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
         let report = loaded.report()?;

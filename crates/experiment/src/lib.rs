@@ -16,6 +16,7 @@ mod file;
 mod interval;
 mod level;
 mod loaded;
+mod location;
 mod metrics;
 mod origin;
 mod parts;
@@ -52,17 +53,19 @@ use std::str::FromStr;
 use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
+use splay_machines::{MachineArgs, NetworkArgs};
 use splay_model::seed::Seeding;
 
 use estimate::RunTimes;
 use loaded::Loaded;
+use location::Location;
 use plan::{PlannedRun, part_of};
 use report::Report;
 use runner::{Executed, Runner, Signals};
 use selection::Selection;
 use table::Format;
 
-pub use check::CommandLine;
+pub use check::{CommandLine, TemporaryTestbed};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -84,7 +87,8 @@ report.html, runs.csv with a row for each run, and the plots as SVG, PDF and CSV
 lose only the runs in progress. More seeds or levels in the file add runs to the finished ones.
 
 Exit status: 0 done, 1 a run failed or a value is too far from its reference, 2 wrong command line,
-3 a file is missing, 4 the experiment file is wrong, 6 results cannot be written, 130 interrupted.";
+3 a file is missing, 4 the experiment file is wrong, 6 results cannot be written, 14 the machines
+of --on failed, 130 interrupted.";
 
 /// Run an experiment with many seeds, and plot its results.
 #[derive(Debug, Args)]
@@ -171,7 +175,7 @@ struct RunMissingArgs {
 /// How missing runs are carried out.
 #[derive(Debug, Args)]
 struct RunOptions {
-    /// Execute at most N runs in parallel [default: the number of cores; 1 on real sockets and on a testbed].
+    /// Execute at most N runs in parallel on each machine [default: the number of cores; 1 on real sockets and on a testbed].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Repeat failed runs.
@@ -183,6 +187,10 @@ struct RunOptions {
     /// Hide the progress: a line on a terminal, or a line every minute in a log.
     #[arg(long)]
     no_progress: bool,
+    #[command(flatten)]
+    machines: MachineArgs,
+    #[command(flatten)]
+    network: NetworkArgs,
 }
 
 /// The share of the runs that a process carries out.
@@ -236,14 +244,16 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         return list(&loaded, &loaded.missing(&own, &args.options), &args.options);
     }
     let signals = Signals::listen()?;
-    let executed = execute_missing(&loaded, &own, &args.options, args.part != Some(Part::Any), &signals)?;
+    let (mut location, awaits_others) = (Location::Here, args.part != Some(Part::Any));
+    let executed = execute_missing(&loaded, &own, &args.options, awaits_others, &signals, &mut location)?;
     if let Some(protocol) = loaded.protocol(&args.file)?.filter(|_| !executed.was_interrupted) {
         print_status("a control is compared with the protocol itself");
         let runs: Vec<&PlannedRun> = protocol.planned.iter().collect();
-        if execute_missing(&protocol, &runs, &args.options, true, &signals)?.was_interrupted {
+        if execute_missing(&protocol, &runs, &args.options, true, &signals, &mut location)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
     }
+    drop(location);
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
         None => return show(&loaded, &args.file, &args.output),
@@ -297,6 +307,7 @@ fn execute_missing(
     options: &RunOptions,
     awaits_others: bool,
     signals: &Signals,
+    location: &mut Location,
 ) -> Result<Executed, Failure> {
     let missing = loaded.missing(own, options);
     print_status(&format!("{} runs, {} of them missing", own.len(), missing.len()));
@@ -309,17 +320,19 @@ fn execute_missing(
         return Ok(Executed::default());
     }
     clean::note_file(loaded)?;
-    let jobs = options.jobs(loaded);
+    location.open(loaded, options, &|| signals.is_interrupted())?;
+    let jobs = location.pool().map_or_else(|| options.jobs(loaded), |pool| pool.slots());
     let runner = Runner {
         loaded,
         jobs,
         awaits_others,
-        from_start: options.from_start,
+        from_start: options.from_start || location.pool().is_some(),
         show_progress: !options.no_progress,
         signals,
         check_first: mistakes,
     };
-    let executed = runner.execute(&missing)?;
+    let executed = runner.execute(&missing, location)?;
+    location.fetch_written_files(loaded)?;
     if executed.was_interrupted {
         print_status("interrupted; the same command continues");
     }
@@ -372,7 +385,12 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();
     }
-    let (page, comparisons) = report.write(output.matplotlib)?;
+    let (page, comparisons) = match report.write(output.matplotlib) {
+        Ok((page, comparisons)) => (Ok(page), comparisons),
+        // The results can belong to another user, such as that of pods. Their table needs no file.
+        Err(failure @ Failure::Write { .. }) => (Err(failure), report.comparisons()?),
+        Err(failure) => return Err(failure),
+    };
     let text = report.printed(&comparisons, output.table.as_deref(), output.format)?;
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
@@ -385,7 +403,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     {
         print_status(&sentence);
     }
-    print_status(&format!("report in {}", page.display()));
+    print_status(&format!("report in {}", page?.display()));
     let unmeasured = report.unmeasured("no run measures");
     if let Some((line, message)) = unmeasured.first().cloned() {
         // The runs are there, so the mistake in the file costs no time.

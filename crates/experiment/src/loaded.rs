@@ -401,7 +401,10 @@ fn keep_input(
     };
     let hash = &hex::encode(Sha256::digest(&content))[..16];
     let name = format!("{INPUTS}{hash}.{}", ending.unwrap_or_default());
-    store.write(&store.folder().join(&name), &content)?;
+    let copy = store.folder().join(&name);
+    if !std::fs::read(&copy).is_ok_and(|kept| kept == content) {
+        store.write(&copy, &content)?;
+    }
     level.value.clone_from(&name);
     inputs.push(Input { name, file });
     Ok(())

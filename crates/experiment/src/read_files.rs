@@ -14,9 +14,7 @@ use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
 use splay_engines::input::opened_files::{self, OpenedFile, Stamp};
 use splay_engines::pool::own_command;
-
-/// The list that a child process writes, in its folder.
-pub const OPENED_FILES: &str = "opened-files.json";
+pub use splay_machines::OPENED_FILES;
 
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

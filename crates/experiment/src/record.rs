@@ -10,6 +10,7 @@ use libc::SIGKILL;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
 use splay_engines::report::results::read_json;
 use splay_engines::report::summary::first_error;
+pub use splay_machines::ERRORS;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
@@ -18,19 +19,23 @@ use crate::read_files::{OPENED_FILES, ReadFiles};
 use crate::store::{DEFINITIONS, RunRecord};
 use crate::{metrics, parts, testbed};
 
-/// The standard error of a run, in its folder while it is in flight.
-pub const ERRORS: &str = "errors";
+/// Thousands of files that nobody reads after a success: the command of the run brings them back.
+pub const ONLY_OF_FAILED_RUNS: [&str; 3] = ["instances", "program", "events.jsonl"];
 
-/// Folder for the results of an engine, in the same folder: programs can have any name.
+/// Folder for the results of an engine, in the folder of a run in flight: programs can have any name.
 pub const RESULTS: &str = "results";
 
 /// Shells give a process that a signal has killed this status plus the number of the signal.
 const SIGNAL_STATUS: i32 = 128;
 
+/// The path under which an engine leaves the results of `app` in the folder of a run.
+pub fn latest_results(app: &Path) -> PathBuf {
+    Path::new(RESULTS).join(app.file_stem().unwrap_or_default()).join("latest")
+}
+
 /// The results of a run of `app` within its folder; that folder itself if the engine has written none.
 pub fn results_in(folder: &Path, app: &Path) -> PathBuf {
-    let latest = folder.join(RESULTS).join(app.file_stem().unwrap_or_default()).join("latest");
-    fs::canonicalize(latest).unwrap_or_else(|_| folder.to_owned())
+    fs::canonicalize(folder.join(latest_results(app))).unwrap_or_else(|_| folder.to_owned())
 }
 
 /// Stores a run that took `time` in `folder`.
@@ -40,6 +45,7 @@ pub fn store_run(
     folder: &Path,
     exit: ExitStatus,
     time: Duration,
+    testbed_variables: &[(&str, String)],
 ) -> Result<RunRecord, Failure> {
     let message = || first_error(&results_in(folder, &run.app)).unwrap_or_else(|| first_message(folder));
     let signal = exit.signal().unwrap_or_default();
@@ -51,7 +57,7 @@ pub fn store_run(
         None => Some(format!("killed by signal {signal}: {}", message())),
     };
     if loaded.experiment.engine == Engine::Testbed {
-        let collected = testbed::collect(folder)?;
+        let collected = testbed::collect(folder, testbed_variables)?;
         if collected.reached_its_time {
             (status, why) = (0, None);
         } else if status != 0 && !collected.why.is_empty() {
@@ -68,11 +74,8 @@ pub fn store_run(
     let read_files = ReadFiles::collect(folder, &run.app, &loaded.store.working_folder);
     let record = RunRecord { read_files, ..new_record(loaded, run, status, why, time, &results) };
     if status == 0 {
-        // Thousands of files that nobody reads: the command brings them back.
-        let _ = fs::remove_dir_all(results.join("instances"));
-        let _ = fs::remove_dir_all(results.join("program"));
-        for file in ["events.jsonl", ERRORS, OPENED_FILES, testbed::OUTPUT] {
-            let _ = fs::remove_file(results.join(file));
+        for name in ONLY_OF_FAILED_RUNS.into_iter().chain([ERRORS, OPENED_FILES, testbed::OUTPUT]) {
+            let _ = fs::remove_file(results.join(name)).or_else(|_| fs::remove_dir_all(results.join(name)));
         }
     }
     loaded.store.keep(run, &record, &results)?;

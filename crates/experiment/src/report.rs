@@ -113,6 +113,11 @@ impl Report<'_> {
         format!("plot {}{}", at + 1, title.unwrap_or_default())
     }
 
+    /// The comparisons of [`Report::write`], without its files.
+    pub fn comparisons(&self) -> Result<Vec<Comparison>, Failure> {
+        self.experiment.plots.iter().map(|plot| Ok(self.picture(plot)?.1)).collect()
+    }
+
     /// Writes plots with their data, tables and the page. Returns the page's file, and the comparisons of each plot with
     /// its references.
     pub fn write(&self, has_scripts: bool) -> Result<(PathBuf, Vec<Comparison>), Failure> {

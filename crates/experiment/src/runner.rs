@@ -14,16 +14,18 @@ use std::time::{Duration, Instant};
 use rustix::process::Pid;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
-use splay_engines::machine_memory::available_memory;
 use splay_engines::pool::{ChildEvent, Pool, cores};
 use splay_engines::report::options::shell_line;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
+use splay_machines::RemoteEvent;
+use splay_system::memory::available_memory;
 
 use crate::engine::Engine;
 use crate::estimate::{RunTimes, short};
 use crate::families::{Family, families};
 use crate::loaded::Loaded;
+use crate::location::{Location, stored_files};
 use crate::plan::PlannedRun;
 use crate::progress::Progress;
 use crate::read_files::OPENED_FILES;
@@ -71,6 +73,10 @@ impl Signals {
         })?;
         Ok(Signals { interrupt, has_runs })
     }
+
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
 }
 
 /// The result of [`Runner::execute`].
@@ -96,6 +102,7 @@ struct Execution<'a> {
     families: Vec<Family>,
     scheduler: Scheduler,
     pool: Pool<Process>,
+    location: &'a mut Location,
     in_flight: BTreeMap<usize, InFlight>,
     progress: Progress,
     times: RunTimes,
@@ -103,7 +110,7 @@ struct Execution<'a> {
 }
 
 impl Runner<'_> {
-    pub fn execute(&self, runs: &[&PlannedRun]) -> Result<Executed, Failure> {
+    pub fn execute(&self, runs: &[&PlannedRun], location: &mut Location) -> Result<Executed, Failure> {
         self.signals.has_runs.store(true, Ordering::SeqCst);
         let can_fork = self.loaded.experiment.engine == Engine::Sim && !self.from_start;
         let mut families = if can_fork { families(self.loaded, runs) } else { Vec::new() };
@@ -119,6 +126,7 @@ impl Runner<'_> {
             families,
             scheduler: Scheduler::new(runs.len(), &forks, limits),
             pool: Pool::default(),
+            location,
             in_flight: BTreeMap::new(),
             progress: Progress::new(self.show_progress),
             times: RunTimes::default(),
@@ -178,7 +186,18 @@ impl Execution<'_> {
     }
 
     fn next_event(&mut self) -> Result<Option<Event>, Failure> {
-        Ok(match self.pool.next_event()? {
+        let event = match self.location {
+            Location::Here => self.pool.next_event()?,
+            Location::Testbed(testbed) => testbed.check().and_then(|()| self.pool.next_event())?,
+            Location::Machines(pool) => match pool.next_event()? {
+                Some(RemoteEvent::Child(run, event)) => Some((Process::Run(run), event)),
+                Some(RemoteEvent::Lost(runs)) => {
+                    return Ok(Some(Event::MachineLost { runs, jobs: pool.slots() }));
+                }
+                None => None,
+            },
+        };
+        Ok(match event {
             Some((Process::Parent(family), ChildEvent::Line(line))) => {
                 let answer = serde_json::from_str::<ForkAnswer>(&line).ok();
                 let process = answer.as_ref().and_then(|answer| Pid::from_raw(answer.process));
@@ -217,15 +236,25 @@ impl Execution<'_> {
             Action::Start(Process::Parent(family)) => self.start_parent(family)?,
             Action::Fork { family, run, at } => {
                 let folder = self.begin(run)?;
-                let words = self.arguments(run, &folder).split_off(1);
+                let words = arguments(loaded, self.runs[run], &folder).split_off(1);
                 let [errors, opened_files] = [ERRORS, OPENED_FILES].map(|name| folder.join(name).into());
                 self.pool.send(Process::Parent(family), &ForkRequest { at, words, errors, opened_files });
             }
-            Action::Stop(process) => self.pool.stop(process),
+            Action::Stop(process) => match (self.location.pool(), process) {
+                (Some(pool), Process::Run(run)) => pool.stop(run),
+                _ => self.pool.stop(process),
+            },
             Action::Store(run) => {
                 let InFlight { folder, begun, exit } = &self.in_flight[&run];
                 let exit = exit.expect("its process has exited");
-                let record = store_run(loaded, self.runs[run], folder, exit, begun.elapsed())?;
+                let record = store_run(
+                    loaded,
+                    self.runs[run],
+                    folder,
+                    exit,
+                    begun.elapsed(),
+                    &self.location.variables(),
+                )?;
                 self.count(&record);
                 self.release(run)?;
             }
@@ -279,23 +308,19 @@ impl Execution<'_> {
         Ok(self.in_flight[&run].folder.clone())
     }
 
-    fn arguments(&self, run: usize, folder: &Path) -> Vec<OsString> {
-        let (loaded, run) = (self.runner.loaded, self.runs[run]);
-        if loaded.experiment.engine == Engine::Testbed {
-            return loaded.arguments(run, ["--wait", "--json", "--kill-on-exit"].map(OsString::from));
-        }
-        let options = ["--quiet", "--no-progress", "--runs"].map(OsString::from);
-        loaded.arguments(run, options.into_iter().chain([folder.join(RESULTS).into()]))
-    }
-
     fn start_run(&mut self, run: usize) -> Result<(), Failure> {
         let folder = self.begin(run)?;
+        let (loaded, planned) = (self.runner.loaded, self.runs[run]);
+        if let Some(pool) = self.location.pool() {
+            let returned = (stored_files(&planned.app), folder);
+            return pool.start(run, |folder| arguments(loaded, planned, folder), Some(returned));
+        }
         let create = |name| {
             let path = folder.join(name);
             File::create(&path).map_err(|source| Failure::Write { path, source })
         };
         let mut command = self.runner.loaded.store.working_folder.command(&folder)?;
-        command.args(self.arguments(run, &folder));
+        command.args(arguments(loaded, planned, &folder)).envs(self.location.variables());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(ERRORS)?);
         if self.runner.loaded.experiment.engine == Engine::Testbed {
             command.stdout(create(testbed::OUTPUT)?);
@@ -336,6 +361,14 @@ impl Execution<'_> {
             line
         });
     }
+}
+
+fn arguments(loaded: &Loaded, run: &PlannedRun, folder: &Path) -> Vec<OsString> {
+    if loaded.experiment.engine == Engine::Testbed {
+        return loaded.arguments(run, ["--wait", "--json", "--kill-on-exit"].map(OsString::from));
+    }
+    let options = ["--quiet", "--no-progress", "--runs"].map(OsString::from);
+    loaded.arguments(run, options.into_iter().chain([folder.join(RESULTS).into()]))
 }
 
 fn parent_folder(family: usize) -> String {

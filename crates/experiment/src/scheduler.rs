@@ -45,6 +45,11 @@ pub enum Event {
         memory: u64,
     },
     Exited(Process),
+    /// A machine is lost with these runs. The others execute `jobs` runs at a time.
+    MachineLost {
+        runs: Vec<usize>,
+        jobs: usize,
+    },
     Interrupted,
 }
 
@@ -147,6 +152,15 @@ impl Scheduler {
                 None => {}
             },
             Event::Exited(Process::Run(run)) => self.exited(run, &mut actions),
+            Event::MachineLost { runs, jobs } => {
+                self.limits.jobs = jobs;
+                for run in runs {
+                    self.running.remove(&run);
+                    self.exclusive.take_if(|exclusive| *exclusive == run);
+                    self.waiting.push_front(run);
+                    actions.push(Action::Discard(run));
+                }
+            }
             Event::Interrupted => {
                 self.is_interrupted = true;
                 actions.extend(self.parents.live().map(Process::Parent).map(Action::Stop));

@@ -12,15 +12,12 @@ use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
 use splay_plot::Overlay;
-use splay_protocol::api::{Instance, Job, JobCounters, JobState, JobSummary, LogLine};
+use splay_protocol::api::{Instance, Job, JobCounters, JobState, JobSummary, LogLine, TIME_LIMIT};
 use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::UsageTotals;
 
 /// File with the output of the command.
 pub const OUTPUT: &str = "output.jsonl";
-
-/// How the controller begins the reason of a job that it has stopped after `max_time`.
-const TIME_LIMIT: &str = "it reached its time limit";
 
 /// Facts about a job that the files do not have.
 #[derive(Debug, Default, PartialEq)]
@@ -33,8 +30,9 @@ pub struct Collected {
     pub reached_its_time: bool,
 }
 
-/// Writes samples.csv, counters.csv, view.json and summary.json of the job whose output is in `folder`.
-pub fn collect(folder: &Path) -> Result<Collected, Failure> {
+/// Writes samples.csv, counters.csv, view.json and summary.json of the job whose output is in `folder`. `variables` lead
+/// commands to its controller.
+pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected, Failure> {
     let failed = |source: std::io::Error| Failure::Read { path: folder.join(OUTPUT), source };
     let mut samples: Vec<(u64, u32, SampleLine)> = Vec::new();
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
@@ -72,13 +70,18 @@ pub fn collect(folder: &Path) -> Result<Collected, Failure> {
     let Some(job) = job else { return Ok(Collected { lost, ..Collected::default() }) };
     let started = job.started_at.unwrap_or(job.submitted_at);
     write_samples(folder, started, &samples)?;
-    write_counters(folder, &ask::<Vec<JobCounters>>(&job.id, "--counters").unwrap_or_default())?;
-    if let Some(overlay) = ask::<Overlay>(&job.id, "--plot").filter(|overlay| !overlay.nodes.is_empty()) {
+    counters::write_of_job(
+        folder,
+        &ask::<Vec<JobCounters>>(variables, &job.id, "--counters").unwrap_or_default(),
+    )?;
+    if let Some(overlay) =
+        ask::<Overlay>(variables, &job.id, "--plot").filter(|overlay| !overlay.nodes.is_empty())
+    {
         let path = folder.join(VIEW_FILE);
         let text = serde_json::to_vec(&overlay).expect("plain data always has a JSON form");
         fs::write(&path, text).map_err(|source| Failure::Write { path, source })?;
     }
-    let details: Option<Job> = ask(&job.id, "--instances");
+    let details: Option<Job> = ask(variables, &job.id, "--instances");
     let messages = details.as_ref().map(|job| job.messages.clone());
     let members = details.map(|job| job.members).unwrap_or_default();
     let sum =
@@ -138,36 +141,11 @@ fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, SampleLine)]
     write().map_err(|error| Failure::Write { path: path.clone(), source: error.into() })
 }
 
-/// Writes the work of each second. The controller cannot count lost datagrams.
-fn write_counters(folder: &Path, rows: &[JobCounters]) -> Result<(), Failure> {
-    if rows.is_empty() {
-        return Ok(());
-    }
-    let path = folder.join(counters::NAME);
-    let write = || -> Result<(), csv::Error> {
-        let mut table = csv::Writer::from_path(&path)?;
-        table.write_record(counters::COLUMNS.split(','))?;
-        for row in rows {
-            let drops: Option<u64> = None;
-            table.serialize((
-                row.seconds,
-                row.live,
-                row.messages,
-                row.bytes,
-                row.calls,
-                drops,
-                row.cpu_seconds,
-            ))?;
-        }
-        Ok(table.flush()?)
-    };
-    write().map_err(|error| Failure::Write { path: path.clone(), source: error.into() })
-}
-
 /// Returns what `splay job` prints about a job. Nothing if the controller does not answer any more, or is of a
 /// release that has no such data.
-fn ask<T: DeserializeOwned>(job: &str, option: &str) -> Option<T> {
-    let output = own_command().ok()?.args(["job", job, option, "--json"]).output().ok()?;
+fn ask<T: DeserializeOwned>(variables: &[(&str, String)], job: &str, option: &str) -> Option<T> {
+    let output =
+        own_command().ok()?.envs(variables.to_vec()).args(["job", job, option, "--json"]).output().ok()?;
     serde_json::from_slice(&output.stdout).ok()
 }
 
@@ -190,7 +168,7 @@ mod tests {
         ];
         fs::write(folder.path().join(OUTPUT), lines.map(|line| line.to_string()).join("\n")).unwrap();
         assert_eq!(
-            collect(folder.path()).unwrap(),
+            collect(folder.path(), &[]).unwrap(),
             Collected { lost: 1, why: "done".into(), reached_its_time: false }
         );
         let table = fs::read_to_string(folder.path().join("samples.csv")).unwrap();
@@ -208,7 +186,7 @@ mod tests {
         let collected = |missing: u64, silent: &[&str]| {
             let end = json!({ "job": job, "missing_results": missing, "interrupted_splayds": silent });
             fs::write(folder.path().join(OUTPUT), end.to_string()).unwrap();
-            collect(folder.path()).unwrap()
+            collect(folder.path(), &[]).unwrap()
         };
         assert!(collected(0, &[]).reached_its_time);
         assert!(!collected(0, &["lab-1"]).reached_its_time);

@@ -20,6 +20,7 @@ use crate::check::CommandLine;
 use crate::engine::Engine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
+use crate::location::Location;
 use crate::metrics::OF_ENGINE;
 use crate::parts;
 use crate::plan::PlannedRun;
@@ -102,7 +103,7 @@ pub fn verify(verify: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<Exit
         signals: &signals,
         check_first: |_| Ok(Vec::new()),
     };
-    if runner.execute(&chosen)?.was_interrupted {
+    if runner.execute(&chosen, &mut Location::Here)?.was_interrupted {
         return Ok(ExitCode::from(STATUS_INTERRUPTED));
     }
     let now = loaded.report()?;

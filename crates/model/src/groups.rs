@@ -191,6 +191,12 @@ impl Groups {
     }
 }
 
+/// The groups in a job's [environment](Groups::environment) with their sizes, such as `replicas=4,clients=600`.
+pub fn sizes_in_environment(environment: &BTreeMap<String, String>) -> String {
+    let words = environment.get(VARIABLE).into_iter().flat_map(|text| text.split(','));
+    words.filter_map(|word| word.split('/').next()).collect::<Vec<_>>().join(",")
+}
+
 /// The value of `--groups`.
 impl fmt::Display for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

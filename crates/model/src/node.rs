@@ -17,3 +17,9 @@ pub fn is_host_pattern(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b".:*_-".contains(&byte);
     (1..=255).contains(&text.len()) && text.bytes().all(plain)
 }
+
+/// Whether a name or an address leads each machine to itself.
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host.parse().is_ok_and(|address: std::net::IpAddr| address.to_canonical().is_loopback())
+}

@@ -18,7 +18,7 @@ pub use accounts::{
 };
 pub use jobs::{
     ChurnReport, FileInfo, Instance, InstanceState, Job, JobCounters, JobKey, JobState, JobSummary,
-    QueuePlace, SeatHolder, Spread, thread_deaths,
+    QueuePlace, SeatHolder, Spread, TIME_LIMIT, thread_deaths,
 };
 pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, MissingResult, MissingResults, ResultFile};
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};

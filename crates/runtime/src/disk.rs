@@ -2,6 +2,8 @@
 //! bytes in the buffers of its open files. A power failure also loses a random part of the writes and of the changes
 //! of names that it did not sync.
 
+use crate::mirror;
+
 mod buffer;
 mod names;
 mod own_folder;
@@ -101,7 +103,7 @@ impl SimulatedDisk {
     pub fn open(&self, path: &Path, access: Access, reads: bool) -> Option<u64> {
         let mut state = self.state.borrow_mut();
         let before = state.opening.take();
-        let metadata = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
+        let metadata = std::fs::metadata(mirror::locate(path)).ok().filter(std::fs::Metadata::is_file)?;
         let path = absolute(path);
         if let Some(before) = before {
             state.log_name(path.clone(), None, before);
@@ -178,7 +180,7 @@ impl SimulatedDisk {
     /// Makes the file or folder with a name durable, and the folder that contains it.
     pub fn sync_name(&self, name: &Path) -> io::Result<()> {
         self.check_alive()?;
-        std::fs::metadata(self.visible_path(name))?;
+        std::fs::metadata(mirror::locate(&self.visible_path(name)))?;
         let own = self.own_folder.as_ref().and_then(|folder| folder.own_path(name));
         let path = absolute(own.as_deref().unwrap_or(name));
         let mut state = self.state.borrow_mut();

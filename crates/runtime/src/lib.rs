@@ -11,6 +11,7 @@ pub mod emulation;
 pub mod fork;
 pub mod host;
 pub mod memory;
+pub mod mirror;
 pub mod opened_files;
 pub mod perimeter;
 pub mod program;

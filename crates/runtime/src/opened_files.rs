@@ -12,10 +12,11 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use crate::mirror;
 use crate::vm::Ctx;
 
 /// Files of the kernel are no inputs. The own folders of simulated instances are below /proc too.
-const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
+pub(crate) const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 /// Characters that end a word of a shell command.
 const SHELL_SEPARATORS: &[u8] = b" \t\n;&|<>()=`'\"";
@@ -53,7 +54,7 @@ pub enum Stamp {
 
 impl Stamp {
     pub fn of(path: &Path) -> Stamp {
-        match std::fs::metadata(path) {
+        match std::fs::metadata(mirror::locate(path)) {
             Ok(file) if file.is_file() => Stamp::File {
                 inode: file.ino(),
                 bytes: file.len(),
@@ -156,6 +157,7 @@ pub(crate) fn unlisted<T>(read: impl FnOnce() -> T) -> T {
 
 /// Adds the words of a shell command that the running instance is about to start, because each can name a file.
 pub fn note_command(command: &[u8]) {
+    mirror::note_command(command);
     if LIST.get().is_none() || Ctx::running().is_none() {
         return;
     }

@@ -362,6 +362,9 @@ impl JobHost {
             FromJobd::Work(work) => {
                 self.report_counters(id, job.counters.add(Instant::now(), work, job.live.len()));
             }
+            FromJobd::Usage(usage) => {
+                job.usage.extend(usage.into_iter().filter(|(at, _)| job.live.contains(at)))
+            }
             FromJobd::Views(views) => self.report_views(id, views),
             FromJobd::Links(loads) => job.link_loads = Some(LinkLoads { job: id.to_owned(), ..loads }),
         }

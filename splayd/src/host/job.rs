@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use splay_model::view::MAX_VIEW_BYTES;
 use splay_protocol::session::{
-    Action, AgendaStep, JobNodes, JobOrder, LinkLoads, LiveNodes, Phase, StartOrder,
+    Action, AgendaStep, JobNodes, JobOrder, LinkLoads, LiveNodes, Phase, StartOrder, UsageTotals,
 };
 use tokio::task::JoinHandle;
 
@@ -63,6 +63,8 @@ pub struct LocalJob {
     pub counters: JobCounters,
     /// Newest link loads of its jobd that were not sent yet.
     pub link_loads: Option<LinkLoads>,
+    /// By position: usage that the controller does not have yet.
+    pub usage: BTreeMap<u32, UsageTotals>,
     start: Option<pipe::StartInstances>,
     churn: bool,
     deadline: Option<Instant>,
@@ -101,6 +103,7 @@ impl LocalJob {
             limit_reports: 0,
             counters: JobCounters::default(),
             link_loads: None,
+            usage: BTreeMap::new(),
             start: None,
             churn,
             deadline: None,
@@ -320,7 +323,7 @@ impl LocalJob {
                 limit.limit.len() < 64 && self.limit_reports <= most
             }
             FromJobd::Failed(_) => !self.expected.is_empty(),
-            FromJobd::Lines(_) | FromJobd::Work(_) => true,
+            FromJobd::Lines(_) | FromJobd::Work(_) | FromJobd::Usage(_) => true,
             FromJobd::Views(views) => views.iter().all(|shown| shown.view.len() <= MAX_VIEW_BYTES),
             FromJobd::Links(_) => self.order.topology.is_some(),
         }

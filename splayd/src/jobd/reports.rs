@@ -21,7 +21,7 @@ use splay_runtime::host::{
 use super::WriterMessage;
 use super::log_buffer::{LineResult, LogBuffer};
 use super::views::ViewBuffer;
-use crate::pipe::{EndReport, FromJobd, LimitReport, StartReport};
+use crate::pipe::{EndReport, FromJobd, LimitReport, StartReport, USAGES_PER_MESSAGE};
 
 /// Start reports wait up to this time and go out together. Many instances start at the same
 /// instant, and sending at once would delay their start.
@@ -156,6 +156,15 @@ impl ReportWriter {
     pub fn add_view(&mut self, position: u32, at_us: u64, view: View) {
         for trouble in self.views.add(position, at_us, view) {
             self.output.add_system_line(at_us, position, &format!("[splayd] {trouble}"));
+        }
+    }
+
+    /// Sends the usage of running instances, unless splayd is behind: the next report replaces this one.
+    pub fn send_usage(&self, mut usage_of: impl FnMut(u32) -> Option<ResourceUsage>) {
+        let running = self.instances.iter().filter(|(_, instance)| instance.started);
+        let all: Vec<_> = running.filter_map(|(&at, _)| Some((at, usage_totals(&usage_of(at)?)))).collect();
+        for part in all.chunks(USAGES_PER_MESSAGE) {
+            let _ = self.outgoing.try_send(WriterMessage::Message(FromJobd::Usage(part.to_vec())));
         }
     }
 

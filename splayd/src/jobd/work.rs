@@ -8,13 +8,17 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::worker::{WorkerHandle, WorkerState};
+use super::worker::{WorkerHandle, WorkerOrder, WorkerState};
 use super::{JobContext, WriterMessage};
 use crate::clock::local_us;
 use crate::pipe::{FromJobd, JobWork};
 
 /// Longest wait for a job that has no start yet.
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A large job reports the usage of its instances less often, so that this takes at most 30 kB/s of the network.
+const USAGES_PER_SECOND: u32 = 200;
+const MIN_USAGE_SECONDS: u32 = 2;
 
 /// Work of all workers since the job's start.
 pub struct WorkCounter {
@@ -49,17 +53,22 @@ pub fn start(
     workers: &[WorkerHandle],
     outgoing: Sender<WriterMessage>,
 ) -> io::Result<Arc<WorkCounter>> {
+    let handles = workers.to_vec();
     let workers = workers.iter().map(|worker| worker.state.clone()).collect();
     let counter = Arc::new(WorkCounter { workers, cpu_before_us: AtomicU64::new(0) });
     let (context, counting) = (context.clone(), counter.clone());
     let body = move || {
         let start_us = wait_for_start(&context);
         counting.cpu_before_us.store(process_cpu_us(), Ordering::Relaxed);
-        loop {
+        let usage_interval = (context.lists().total() / USAGES_PER_SECOND).max(MIN_USAGE_SECONDS);
+        for second in 0.. {
             let since = local_us().saturating_sub(start_us) % 1_000_000;
             std::thread::sleep(Duration::from_micros(1_000_000 - since));
             // If the queue is full, the next message has the totals.
             let _ = outgoing.try_send(WriterMessage::Message(FromJobd::Work(counting.read())));
+            if second % usage_interval == 0 {
+                handles.iter().for_each(|worker| worker.send(WorkerOrder::ReportUsage));
+            }
         }
     };
     std::thread::Builder::new().name("work".to_owned()).spawn(body)?;

@@ -1,153 +1,28 @@
 //! A worker of jobd: one event loop, its instances, and the planned starts and stops.
 
+mod handle;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use crossbeam_channel::Receiver;
 use splay_model::Job;
 use splay_model::list::NodeLists;
-use splay_protocol::session::{Ending, LiveNodes};
-use splay_runtime::host::{InstanceConfig, InstanceMode, SandboxConfig, WorkerConfig};
-use splay_runtime::real::Waker;
-use splay_runtime::worker::{self, NewWorker, SpawnedWorker, StepResult, Worker, WorkerActivity};
+use splay_protocol::session::Ending;
+use splay_runtime::host::{InstanceConfig, InstanceMode, SandboxConfig};
+use splay_runtime::worker::{StepResult, Worker};
 
+use super::JobContext;
 use super::reports::{Instance, ReportWriter, StopReason, micros};
 use super::views::Look;
-use super::{JobContext, WriterMessage};
 use crate::clock::local_us;
-use crate::pipe::{FromJobd, JobdReady, StartInstance, StartInstances, StopInstance, StopInstances};
-
-/// Order for a worker.
-#[derive(Debug, Clone)]
-pub enum WorkerOrder {
-    Start(Arc<StartInstances>),
-    StartInstance(Arc<StartInstance>),
-    /// Live nodes from a step on; another worker starts the instance.
-    LiveFromStep(Arc<StartInstance>),
-    StopInstance(StopInstance),
-    Stop(Arc<StopInstances>),
-    /// Current live nodes.
-    LiveNodes(Arc<LiveNodes>),
-    /// The list of hosts that instances may not contact has changed.
-    Blacklist,
-    /// Read what the instances show of themselves.
-    Look,
-    /// The correction of the clock that programs see has changed.
-    CorrectClock,
-    Quit,
-}
-
-/// Handle of a running worker.
-#[derive(Debug)]
-pub struct WorkerHandle {
-    orders: Sender<WorkerOrder>,
-    waker: Waker,
-    ended: Receiver<()>,
-    /// True while the worker only delivers the last data of its instances.
-    is_delivering: Arc<AtomicBool>,
-    pub state: WorkerState,
-}
-
-/// State of a worker that the watchdog reads.
-#[derive(Debug, Clone)]
-pub struct WorkerState {
-    /// Progress of the runtime's event loop.
-    pub activity: Arc<WorkerActivity>,
-    /// True while the worker waits for splayd to read.
-    pub blocked: Arc<AtomicBool>,
-    /// Number of the instance at each position; empty once the worker is abandoned.
-    pub instances: Arc<Mutex<BTreeMap<u32, u64>>>,
-    /// Number of instances whose first thread has died of an error, and that only messages can wake.
-    pub idle_broken: Arc<AtomicU32>,
-    /// Thread identifier in the kernel.
-    pub kernel_id: i32,
-}
-
-impl WorkerHandle {
-    pub fn send(&self, order: WorkerOrder) {
-        // If the worker has ended, it has no instances.
-        let _ = self.orders.send(order);
-        self.waker.wake();
-    }
-
-    /// Waits for the worker's end: while it delivers data, and otherwise for at most `longest`. A blocked worker never ends.
-    pub fn wait_for_end(&self, longest: Duration) {
-        while self.ended.recv_timeout(longest).is_err_and(|error| error.is_timeout())
-            && self.is_delivering.load(Ordering::Relaxed)
-        {}
-    }
-}
-
-/// Starts a worker that loads the instances at `positions`.
-pub fn start(
-    index: usize,
-    context: Arc<JobContext>,
-    positions: Vec<u32>,
-    outgoing: Sender<WriterMessage>,
-) -> io::Result<WorkerHandle> {
-    let (orders, received) = unbounded();
-    let (end, ended) = bounded::<()>(1);
-    let blocked = Arc::new(AtomicBool::new(false));
-    let instances = Arc::<Mutex<BTreeMap<u32, u64>>>::default();
-    let idle_broken = Arc::<AtomicU32>::default();
-    let (numbers, blocked_flag, idle_count) = (instances.clone(), blocked.clone(), idle_broken.clone());
-    let is_delivering = Arc::new(AtomicBool::new(false));
-    let delivering_flag = is_delivering.clone();
-    let slice = Duration::from_millis(context.setup.limits.slice_milliseconds.into());
-    let (config, traffic) = (WorkerConfig { slice: Some(slice) }, context.traffic.clone());
-    let perimeter = Some(context.perimeter.clone());
-    let body = move |worker: NewWorker| {
-        let _end = end;
-        let reports = ReportWriter::new(&context.setup.limits, outgoing, blocked_flag, numbers);
-        let reports = Rc::new(RefCell::new(reports));
-        let writer = reports.clone();
-        let worker = worker.report_to(Box::new(move |report| writer.borrow_mut().handle_report(report)));
-        let mut job_worker = JobWorker {
-            worker,
-            reports,
-            idle_broken: idle_count,
-            context,
-            planned: BTreeMap::new(),
-            plan_count: 0,
-            starts: BTreeMap::new(),
-            last_steps: BTreeMap::new(),
-            orders: received,
-            look: Look::default(),
-            is_stopped: false,
-        };
-        job_worker.correct_clock();
-        job_worker.load_all(&positions);
-        let ran = job_worker.run().and_then(|()| {
-            // The emulated network has the bytes that a kernel would still send. A stop of the job ends this process.
-            delivering_flag.store(true, Ordering::Relaxed);
-            if job_worker.is_stopped { Ok(()) } else { job_worker.worker.run().map(drop) }
-        });
-        if let Err(error) = ran {
-            tracing::error!(%error, "a worker ends");
-            std::process::exit(1);
-        }
-    };
-    // If the runtime panics, the process must exit, so that splayd reports the instances as lost.
-    let body = move |worker: NewWorker| {
-        if std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| body(worker))).is_err() {
-            std::process::exit(101);
-        }
-    };
-    let SpawnedWorker { waker, activity, kernel_id } =
-        worker::spawn(format!("worker-{}", index + 1), config, traffic, perimeter, body)?;
-    Ok(WorkerHandle {
-        orders,
-        waker,
-        ended,
-        is_delivering,
-        state: WorkerState { activity, blocked, instances, idle_broken, kernel_id },
-    })
-}
+use crate::pipe::{FromJobd, JobdReady, StartInstance, StopInstance};
+pub use handle::{WorkerHandle, WorkerOrder, WorkerState, start};
 
 #[derive(Debug)]
 enum PlannedAction {
@@ -416,6 +291,9 @@ impl JobWorker {
                 self.reports.borrow().instances.keys().for_each(|&at| self.worker.set_blacklist(at, &hosts));
             }
             WorkerOrder::Look => self.look.begin(&self.reports.borrow()),
+            WorkerOrder::ReportUsage => {
+                self.reports.borrow().send_usage(|position| self.worker.usage(position))
+            }
             WorkerOrder::CorrectClock => self.correct_clock(),
             WorkerOrder::Quit => {}
         }

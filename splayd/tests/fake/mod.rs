@@ -150,6 +150,7 @@ impl FakeController {
             settings: Settings::default(),
             counters: 1,
             views: 1,
+            usage: 0,
         };
         session.send(ToSplayd::Welcome(welcome)).await;
         session

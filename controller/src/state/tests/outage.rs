@@ -138,3 +138,22 @@ fn under_churn_only_instances_without_a_replacement_are_taken_back() {
         assert_eq!((sim.counts(), sim.used()), ((JobState::Running, 2, 0), 2));
     }
 }
+
+#[test]
+fn an_ephemeral_splayd_is_forgotten_when_it_leaves_or_is_lost() {
+    let mut sim = Simulation::new(7, 10);
+    for id in ["s1", "s2"] {
+        sim.state.splayds.get_mut(id).unwrap().record.borrowed_token = Some("t".to_owned());
+    }
+    let forgotten = |sim: &Simulation| ["s1", "s2", "s3"].map(|id| sim.state.splayds()[id].is_forgotten());
+    for id in ["s1", "s1", "s3"] {
+        sim.state.apply(sim.now, Input::Left(id.to_owned())).unwrap();
+    }
+    let actions = sim.state.take_actions();
+    assert_eq!(actions.iter().filter(|action| **action == Action::ReturnUse("t".to_owned())).count(), 1);
+    sim.cut(&["s2", "s3"]);
+    sim.sleep(59.0);
+    assert_eq!(forgotten(&sim), [true, false, false]);
+    sim.sleep(2.0);
+    assert_eq!(forgotten(&sim), [true, true, false]);
+}

@@ -96,7 +96,8 @@ mod tests {
     #[test]
     fn each_command_is_in_one_group() {
         let definition = Command::augment_subcommands(clap::Command::new("splay"));
-        let mut commands: Vec<&str> = definition.get_subcommands().map(clap::Command::get_name).collect();
+        let shown = definition.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut commands: Vec<&str> = shown.map(clap::Command::get_name).collect();
         let mut grouped: Vec<&str> =
             GROUPS.iter().flat_map(|(title, names)| commands_of(title, names)).collect();
         commands.push("help");

@@ -8,6 +8,8 @@ use std::time::Duration;
 use clap::Args;
 use splay_engines::failure::Failure;
 use splay_engines::input::instance_set::InstanceSet;
+use splay_engines::report::options::shell_line;
+use splay_model::groups::sizes_in_environment;
 use splay_model::quantity::size_text;
 use splay_plot::{Overlay, PictureKind};
 use splay_protocol::api::{
@@ -232,6 +234,8 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     let why = if summary.why.is_empty() { String::new() } else { format!(" ({})", summary.why) };
     field("job", format!("{} {}", summary.id, summary.name));
     field("description", job.submission.description.clone());
+    field("arguments", shell_line(&job.submission.arguments));
+    field("groups", sizes_in_environment(&job.submission.environment));
     field("owner", summary.owner.clone());
     field("state", format!("{}{why}", state_text(summary.state)));
     field(
@@ -362,7 +366,7 @@ fn instances(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     let shown = if all || only.is_some() { chosen.len() } else { chosen.len().min(MAX_ROWS) };
     for member in &chosen[..shown] {
         let usage = |figure: fn(&splay_protocol::session::UsageTotals) -> String| {
-            member.usage.as_ref().map_or_else(String::new, figure)
+            member.current_usage.or(member.usage).as_ref().map_or_else(String::new, figure)
         };
         let lived = member.started_at.map(|start| match member.state {
             InstanceState::Ended => member.ended_at.unwrap_or(start) - start,

@@ -39,7 +39,8 @@ pub fn execute(args: ManArgs) -> Result<ExitCode, Failure> {
 
 /// Writes the pages of a command and its subcommands. `help` has none: it would repeat the others.
 fn write(command: Command, directory: &Path) -> io::Result<()> {
-    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help" && !inner.is_hide_set())
+    {
         write(inner.clone(), directory)?;
     }
     let (name, page) = page(command)?;

@@ -23,6 +23,7 @@ mod nodes;
 mod plot;
 mod repl;
 mod results;
+mod run;
 mod search;
 mod services;
 mod submit;
@@ -41,9 +42,12 @@ use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use splay_engines::failure::Failure;
-use splay_engines::{replay, run, sim};
-use splay_experiment::{CommandLine, ExperimentArgs};
+use splay_engines::{replay, sim};
+use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
+use splay_machines::{NetworkArgs, Target, agent};
 use splay_search::{explore, hunt};
+
+use crate::testbed::up::{Seats, Testbed, TestbedPlan};
 
 const STYLES: Styles = Styles::styled()
     .header(AnsiColor::Yellow.on_default().bold())
@@ -75,7 +79,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    Run(run::args::RunArgs),
+    Run(Box<run::RunCommand>),
     Sim(Box<sim::args::SimArgs>),
     Hunt(Box<hunt::args::HuntArgs>),
     Explore(Box<explore::args::ExploreArgs>),
@@ -114,6 +118,8 @@ enum Command {
     Libs(libs::LibsArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
+    #[command(hide = true)]
+    Agent(agent::AgentArgs),
     #[command(flatten)]
     Service(services::ServiceArgs),
 }
@@ -132,6 +138,9 @@ pub fn parse() -> Result<Cli, Failure> {
     })
 }
 
+/// Seats of each machine in the testbed of an experiment. They take less than half of its ports.
+const SEATS_FOR_EXPERIMENTS: u32 = 2000;
+
 /// Checks the command lines of an experiment's runs.
 struct Commands;
 
@@ -139,7 +148,9 @@ impl CommandLine for Commands {
     fn options_of(&self, command: &str) -> Vec<String> {
         let definition = definition();
         let command = definition.find_subcommand(command).expect("one of the commands");
-        command.get_arguments().filter_map(|argument| argument.get_long()).map(str::to_owned).collect()
+        // The experiment's own command line chooses the machines.
+        let options = command.get_arguments().filter(|option| option.get_help_heading() != Some("Machines"));
+        options.filter_map(|option| option.get_long()).map(str::to_owned).collect()
     }
 
     fn check_words(&self, words: &[String]) -> Result<(), String> {
@@ -149,17 +160,27 @@ impl CommandLine for Commands {
 
     fn check_files(&self, words: &[String]) -> Result<(), Failure> {
         match Cli::try_parse_from(words).map(|cli| cli.command) {
-            Ok(Command::Run(args)) => run::check(&args),
+            Ok(Command::Run(args)) => splay_engines::run::check(&args.run),
             Ok(Command::Sim(args)) => sim::check(&args),
             Ok(Command::Submit(args)) => submit::check(&args),
             _ => Ok(()),
         }
     }
+
+    fn start_testbed(
+        &self,
+        target: &Target,
+        network: &NetworkArgs,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<Box<dyn TemporaryTestbed>, Failure> {
+        let plan = TestbedPlan::temporary(target, network, Seats::Each(SEATS_FOR_EXPERIMENTS))?;
+        Ok(Box::new(Testbed::start(plan, is_interrupted, |_| {})?))
+    }
 }
 
 pub fn execute(cli: Cli) -> Result<ExitCode, Failure> {
     match cli.command {
-        Command::Run(args) => run::execute(args),
+        Command::Run(args) => run::execute(*args),
         Command::Sim(args) => sim::execute(*args),
         Command::Hunt(args) => hunt::execute(&args),
         Command::Explore(args) => explore::execute(&args),
@@ -198,6 +219,7 @@ pub fn execute(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Libs(args) => libs::execute(args),
         Command::Completions(args) => completions::execute(args),
         Command::Man(args) => man::execute(args),
+        Command::Agent(args) => agent::execute(&args),
         Command::Service(args) => services::execute(&args),
     }
 }

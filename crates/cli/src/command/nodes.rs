@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Args;
 use splay_engines::failure::{Failure, print_status};
+use splay_model::node::is_loopback;
 use splay_model::quantity::size_text;
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
 
@@ -83,6 +84,19 @@ fn clock_text(ahead: f64) -> String {
     format!("{size} {} the controller's", if ahead < 0.0 { "behind" } else { "ahead of" })
 }
 
+/// Names the splayds that cannot share a job with the others.
+fn loopback_addresses(splayds: &[Splayd]) -> String {
+    let online = splayds.iter().filter(|splayd| splayd.state == SplaydState::Online);
+    let (local, others): (Vec<_>, Vec<_>) = online.partition(|splayd| is_loopback(&splayd.address));
+    let line = |splayd: &&Splayd| {
+        format!(
+            "loopback address: {} shares no job with other machines; start it with --address\n",
+            splayd.name
+        )
+    };
+    local.iter().filter(|_| !others.is_empty()).map(line).collect()
+}
+
 /// Names the splayds that are online and have a wrong clock; empty if there are none.
 fn wrong_clocks(splayds: &[Splayd]) -> String {
     let mut text = String::new();
@@ -137,7 +151,12 @@ pub fn list(args: NodesArgs) -> Result<ExitCode, Failure> {
                 labels(splayd),
             ]);
         }
-        format!("{table}{}{}", other_versions(splayds, &controller), wrong_clocks(splayds))
+        format!(
+            "{table}{}{}{}",
+            other_versions(splayds, &controller),
+            wrong_clocks(splayds),
+            loopback_addresses(splayds)
+        )
     })?;
     Ok(ExitCode::SUCCESS)
 }

@@ -60,7 +60,7 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     if let Some(folder) = &args.output {
         let (mut count, mut bytes) = (0, 0);
         for file in &files {
-            match fetch(&client, &args.id, file, folder)? {
+            match download(&client, &args.id, file, &folder.join(file.position.to_string()))? {
                 Ok(()) => (count, bytes) = (count + 1, bytes + file.bytes),
                 Err(why) => missing.add(file.position, &file.path, &why),
             }
@@ -112,13 +112,18 @@ fn list(files: &[ResultFile], removed_at: Option<f64>) -> String {
 }
 
 /// Downloads a file, which gets its name when it is whole. The inner error says why this file alone is left out.
-fn fetch(client: &Client, id: &str, file: &ResultFile, folder: &Path) -> Result<Result<(), String>, Failure> {
+pub fn download(
+    client: &Client,
+    id: &str,
+    file: &ResultFile,
+    folder: &Path,
+) -> Result<Result<(), String>, Failure> {
     let relative = Path::new(&file.path);
     // Programs choose the names: none may lead out of the folder.
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
         return Ok(Err("this is no name for a file here".to_owned()));
     }
-    let path = folder.join(file.position.to_string()).join(relative);
+    let path = folder.join(relative);
     let failed = |source: io::Error| Failure::Write { path: path.clone(), source };
     let parent = path.parent().expect("it is in the folder");
     // The file system of an instance can have both.

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use splay_engines::failure::{Failure, print_status};
+use splay_model::node::is_loopback;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{CreatedJoinToken, CreatedToken, JoinTokenInfo, NewJoinToken, NewToken, Token};
+use splay_protocol::join::{JoinToken, controller_address};
 
 use crate::testbed::client::path_segment;
 use crate::testbed::table::Table;
@@ -141,6 +143,11 @@ pub fn execute_join(args: JoinTokensArgs) -> Result<ExitCode, Failure> {
             let created: CreatedJoinToken = client.send("POST", "/join-tokens", &new)?;
             if !args.target.json {
                 print_status("keep it secret: anyone with it can enrol a splayd");
+                if let Ok(JoinToken { url, .. }) = created.join.parse()
+                    && controller_address(&url).is_some_and(|(host, _)| is_loopback(host))
+                {
+                    print_status(&format!("it leads to {url}; other machines need a token with --url"));
+                }
             }
             args.target.show(&created, |created| format!("{}\n", created.join))?;
         }

@@ -1,4 +1,4 @@
-//! `splay up`: a testbed on this machine.
+//! `splay up`: a testbed for as long as the command runs.
 
 use std::io::{self, IsTerminal as _};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,10 +14,12 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::run::preflight;
 use splay_engines::run::reservation::{Reservation, Reservations};
+use splay_experiment::TemporaryTestbed;
+use splay_machines::{MachineArgs, NetworkArgs};
 
 use crate::testbed::print;
 use crate::testbed::sessions::{self, Session, Sessions};
-use crate::testbed::up::{Testbed, TestbedPlan, ports_of_all};
+use crate::testbed::up::{Folder, LocalSplayds, Seats, Splayds, Testbed, TestbedPlan, ports_of_all};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +45,7 @@ Exit status:
   5    ports from --first-port on are those of another testbed or run
   6    a file cannot be written
   7    the controller cannot be reached
-  14   a process of the testbed does not start, or ends right after its start
+  14   a process of the testbed does not start, or ends right after its start; a machine of --on fails
   130  interrupted before all was up
   with --exec: the status of the command";
 
@@ -52,12 +54,13 @@ const FIRST_PORT: u16 = 22_000;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Start a testbed on this machine: a controller and splayds.
+/// Start a testbed on this machine, or on others.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct UpArgs {
-    /// Start N splayds.
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    /// Start N splayds on this machine.
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(0..=1000))]
+    #[arg(conflicts_with = "on")]
     splayds: u32,
     /// Host at most N instances on each splayd.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -71,37 +74,15 @@ pub struct UpArgs {
     keep: Option<PathBuf>,
     /// Assign ports to instances from this one on [default: 22000, or the next that no other testbed or run has].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1024..))]
+    #[arg(conflicts_with = "on")]
     first_port: Option<u16>,
+    #[command(flatten)]
+    machines: MachineArgs,
+    #[command(flatten)]
+    network: NetworkArgs,
     /// Run this command in the testbed, then stop it: a program with arguments, or a quoted shell line.
     #[arg(long, value_name = "COMMAND", num_args = 1.., allow_hyphen_values = true, trailing_var_arg = true)]
     exec: Vec<String>,
-}
-
-/// The folder of the testbed; removed when dropped unless the user keeps it.
-struct Folder {
-    path: PathBuf,
-    keep: bool,
-}
-
-impl Folder {
-    fn make(keep: Option<&PathBuf>) -> Result<Folder, Failure> {
-        use std::os::unix::fs::DirBuilderExt as _;
-        let temporary = || std::env::temp_dir().join(format!("splay-up-{:08x}", rand::random::<u32>()));
-        let path = keep.cloned().unwrap_or_else(temporary);
-        // The folder contains keys and tokens.
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
-        let path =
-            made.and_then(|()| path.canonicalize()).map_err(|source| Failure::Write { path, source })?;
-        Ok(Folder { path, keep: keep.is_some() })
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        if !self.keep {
-            let _ = std::fs::remove_dir_all(&self.path);
-        }
-    }
 }
 
 /// The session in the user's file while the testbed runs.
@@ -116,16 +97,16 @@ impl SavedSession {
         let mut sessions = Sessions::load(&path)?;
         let before = sessions.current.clone();
         let name = if sessions.controllers.contains_key("up") {
-            format!("up-{}", testbed.url.rsplit(':').next().unwrap_or_default())
+            format!("up-{}", testbed.controller.url.rsplit(':').next().unwrap_or_default())
         } else {
             "up".to_owned()
         };
         let session = Session {
-            url: testbed.url.clone(),
-            fingerprint: testbed.fingerprint.clone(),
-            token: testbed.session.token.clone(),
-            user: testbed.session.user.name.clone(),
-            expires_at: testbed.session.expires_at,
+            url: testbed.controller.url.clone(),
+            fingerprint: testbed.controller.fingerprint.clone(),
+            token: testbed.controller.session.token.clone(),
+            user: testbed.controller.session.user.name.clone(),
+            expires_at: testbed.controller.session.expires_at,
         };
         sessions.add(&name, session);
         sessions.save(&path)?;
@@ -156,18 +137,16 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     }
     let stopped = || stop.load(Ordering::SeqCst);
     let folder = Folder::make(args.keep.as_ref())?;
-    let (first_port, _ports) = ports(&args)?;
+    let (splayds, _ports) = splayds(&args)?;
     let plan = TestbedPlan {
-        splayds: args.splayds,
-        seats: args.seats,
-        first_port,
+        splayds,
         listen: args
             .listen
             .or_else(|| earlier_address(&folder.path))
             .unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
-        folder: folder.path.clone(),
+        folder,
     };
-    let bar = if io::stderr().is_terminal() {
+    let bar = if io::stderr().is_terminal() && args.machines.on.is_none() {
         ProgressBar::new(args.splayds.into())
     } else {
         ProgressBar::hidden()
@@ -177,9 +156,9 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     bar.finish_and_clear();
     let mut testbed = testbed?;
     let code = if args.exec.is_empty() {
-        wait_for_end(&mut testbed, &args, &folder, stopped)
+        wait_for_end(&mut testbed, &args, stopped)
     } else {
-        run(&mut testbed, &args.exec, &folder, &stop)
+        run(&mut testbed, &args.exec, &stop)
     };
     testbed.end();
     code
@@ -189,7 +168,25 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
 fn earlier_address(folder: &Path) -> Option<SocketAddr> {
     let url = std::fs::read_to_string(folder.join("controller/url")).ok()?;
     let address: SocketAddr = url.trim().strip_prefix("https://")?.parse().ok()?;
-    std::net::TcpListener::bind(address).ok().map(|_| address)
+    // Only --listen opens the controller to other machines.
+    (address.ip().is_loopback() && std::net::TcpListener::bind(address).is_ok()).then_some(address)
+}
+
+/// Returns the splayds to start, with the ports that they take on this machine.
+fn splayds(args: &UpArgs) -> Result<(Splayds, Option<Reservation>), Failure> {
+    if let Some(target) = args.machines.on.clone() {
+        return Ok((
+            Splayds::Remote { target, network: args.network.clone(), seats: Seats::Each(args.seats) },
+            None,
+        ));
+    }
+    let (first_port, reservation) = (args.splayds > 0).then(|| ports(args)).transpose()?.unzip();
+    let local = LocalSplayds {
+        splayds: args.splayds,
+        seats: args.seats,
+        first_port: first_port.unwrap_or(FIRST_PORT),
+    };
+    Ok((Splayds::Local(local), reservation))
 }
 
 /// Reserves ports for the splayds and returns the first one. Other programs may use some of them: splayds
@@ -217,14 +214,13 @@ fn ports(args: &UpArgs) -> Result<(u16, Reservation), Failure> {
 fn wait_for_end(
     testbed: &mut Testbed,
     args: &UpArgs,
-    folder: &Folder,
     stopped: impl Fn() -> bool,
 ) -> Result<ExitCode, Failure> {
     let session = SavedSession::save(testbed)?;
-    let (splayds, seats) = (args.splayds, args.splayds * args.seats);
+    let (splayds, seats) = (testbed.splayd_count(), testbed.splayd_count() * args.seats as usize);
     print_status(&format!(
         "a testbed of {splayds} splayds with {seats} seats; its files are in {}",
-        folder.path.display()
+        testbed.folder.path.display()
     ));
     print_status(&format!(
         "you are its administrator: this is the controller `{}` of `splay login`",
@@ -234,12 +230,22 @@ fn wait_for_end(
     // The command for this login makes its user an administrator, so it goes to a terminal only, never to a
     // log.
     if io::stderr().is_terminal() {
-        print_status(&format!("in a browser: {}/#token={}", testbed.url, testbed.session.token));
+        print_status(&format!(
+            "in a browser: {}/#token={}",
+            testbed.controller.url, testbed.controller.session.token
+        ));
     }
     print_status("Ctrl-C ends it");
-    print(&format!("{}\n", testbed.url))?;
+    print(&format!("{}\n", testbed.controller.url))?;
+    let mut is_empty = false;
     while !stopped() {
         testbed.restart_ended()?;
+        if args.machines.on.is_some()
+            && testbed.splayd_count() == 0
+            && !std::mem::replace(&mut is_empty, true)
+        {
+            print_status("no machine is left; the controller keeps logs and results until Ctrl-C");
+        }
         std::thread::sleep(POLL_INTERVAL);
     }
     print_status("ending the testbed");
@@ -247,12 +253,7 @@ fn wait_for_end(
 }
 
 /// Runs the command of the user, which gets the terminal and Ctrl-C.
-fn run(
-    testbed: &mut Testbed,
-    words: &[String],
-    folder: &Folder,
-    stop: &AtomicBool,
-) -> Result<ExitCode, Failure> {
+fn run(testbed: &mut Testbed, words: &[String], stop: &AtomicBool) -> Result<ExitCode, Failure> {
     let own = std::env::current_exe().ok().and_then(|path| path.parent().map(PathBuf::from));
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(own.into_iter().chain(std::env::split_paths(&path))).unwrap_or(path);
@@ -261,10 +262,8 @@ fn run(
     let mut child = Command::new(&words[0])
         .args(&words[1..])
         .env("PATH", path)
-        .env("SPLAY_CONTROLLER", &testbed.url)
-        .env("SPLAY_TOKEN", &testbed.session.token)
-        .env("SPLAY_FINGERPRINT", &testbed.fingerprint)
-        .env("SPLAY_UP", &folder.path)
+        .envs(testbed.variables())
+        .env("SPLAY_UP", &testbed.folder.path)
         .spawn()
         .map_err(|error| Failure::NotFound(format!("run `{}`: {error}", words[0])))?;
     let mut stop_requested = false;

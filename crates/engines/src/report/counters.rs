@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io::BufWriter;
+use std::path::Path;
 use std::time::Duration;
 
 use csv::Writer;
+use splay_protocol::api::JobCounters;
 use splay_runtime::worker::WorkerLoad;
 
 use super::reporter::{Reporter, ReporterError};
@@ -112,4 +114,30 @@ impl Reporter for RunCounters {
         self.add(run_state.latest(), run_state)?;
         Ok(self.counters.finish()?)
     }
+}
+
+/// Writes the counters of a job. The controller cannot count lost datagrams.
+pub fn write_of_job(folder: &Path, rows: &[JobCounters]) -> Result<(), Failure> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let path = folder.join(NAME);
+    let write = || -> Result<(), csv::Error> {
+        let mut table = Writer::from_path(&path)?;
+        table.write_record(COLUMNS.split(','))?;
+        for row in rows {
+            let drops: Option<u64> = None;
+            table.serialize((
+                row.seconds,
+                row.live,
+                row.messages,
+                row.bytes,
+                row.calls,
+                drops,
+                row.cpu_seconds,
+            ))?;
+        }
+        Ok(table.flush()?)
+    };
+    write().map_err(|error| Failure::Write { path: path.clone(), source: error.into() })
 }

@@ -170,7 +170,7 @@ impl fmt::Display for Ending {
             Ending::Error { message } => write!(f, "failed: {message}"),
             Ending::Memory => f.write_str("failed: asked for more memory than its limit"),
             Ending::Stopped => f.write_str("stopped"),
-            Ending::Lost => f.write_str("lost: it did not stop in time, or its worker crashed"),
+            Ending::Lost => f.write_str("lost: it did not stop in time, or its worker or machine failed"),
         }
     }
 }

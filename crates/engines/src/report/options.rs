@@ -70,6 +70,9 @@ pub struct Options {
     #[serde(rename = "check_seconds", serialize_with = "crate::report::event::seconds")]
     pub check_time: Duration,
     pub sandbox: bool,
+    /// The value of `--on`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub machines: Option<String>,
     /// Emulated network of a run over real sockets.
     #[serde(rename = "emulated_topology", skip_serializing_if = "Option::is_none")]
     pub topology: Option<String>,

@@ -98,13 +98,14 @@ impl Terminal {
     pub fn new(style: OutputStyle, options: &Options, folder: &Path, bar: Option<ProgressBar>) -> Terminal {
         let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
             || std::env::var_os("TERM").is_some_and(|value| value == "dumb");
+        let place = options.machines.clone().unwrap_or_else(|| {
+            let last_port = u32::from(options.first_port) + options.instances - 1;
+            format!("ports {}-{last_port}, {} workers", options.first_port, options.workers)
+        });
         let about = format!(
-            "{} instances of {} on ports {}-{}, {} workers, jit {}, seed {}, results in {}",
+            "{} instances of {} on {place}, jit {}, seed {}, results in {}",
             options.instances,
             describe(&options.app),
-            options.first_port,
-            u32::from(options.first_port) + options.instances - 1,
-            options.workers,
             if options.jit { "on" } else { "off" },
             options.seed,
             folder.display(),

@@ -49,6 +49,7 @@ Results are kept in runs/<app>/<time>-<id>/, and runs/<app>/latest points to the
   instances/<n>.log  lines of each instance, with seconds since the start
   events.jsonl       all events, one JSON object per line
   summary.json, summary.txt  how each instance ended: CPU, memory, bytes, remote calls
+  machines.csv       with --on: the machine and the address of each instance
   view.json          the views that instances exposed (see `splay plot --help`), if any
 
 With ten or more instances, the terminal shows a repeated line once, with a count. The logs, and
@@ -57,10 +58,11 @@ standard output in a pipe, have every line.
 Ctrl-C stops all instances and writes the summary; a second Ctrl-C does not wait for them.
 ";
 
-/// Run instances of an application on this machine.
+/// Run instances of an application over real sockets.
 ///
 /// Each instance gets the global `job` as utils.generate_job makes it: job.me is
-/// 127.0.0.1:(first port + position - 1), job.position is its number from 1, job.nodes its list.
+/// 127.0.0.1:(first port + position - 1), job.position is its number from 1, job.nodes its list. With
+/// --on, the instances run on other machines, in the sandbox.
 #[derive(Debug, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = after_help())]
 pub struct RunArgs {
@@ -125,6 +127,11 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
+    /// Draws a seed if there is none. 32 random bits are enough to differ, and short enough to retype.
+    pub fn choose_seed(&mut self) {
+        self.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    }
+
     pub fn seed(&self) -> Seed {
         self.seeding.version().seed(self.seed.unwrap_or_default())
     }
@@ -136,7 +143,9 @@ impl RunArgs {
 }
 
 fn after_help() -> String {
-    format!("{EXAMPLES}\n{STATUSES}")
+    format!(
+        "{EXAMPLES}\n{STATUSES}\nWith --on also 14, a machine or the testbed failed, and 16, lines or files are missing."
+    )
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -44,9 +44,7 @@ use input::DispatcherInput;
 use prompt_server::PromptServer;
 use reservation::Reservation;
 
-pub fn execute(mut args: RunArgs) -> Result<ExitCode, Failure> {
-    // 32 random bits are enough to differ, and short enough to retype.
-    args.seed.get_or_insert_with(|| rand::random::<u32>().into());
+pub fn execute(args: RunArgs) -> Result<ExitCode, Failure> {
     let (scenario, mut options, plan) = prepare(&args)?;
     scenario.warn();
     let program = Arc::new(Program::load(&options.app)?);
@@ -139,7 +137,7 @@ fn scenario_run(scenario: &Scenario, plan: Option<FaultPlan>, options: &Options)
 }
 
 /// Reads the files of churn and faults, and fills in the options.
-fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
+pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
     let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, .. }, faults } = &args.scenario;
     let scenario = Scenario::load(&ScenarioSource {
         churn: churn.as_deref(),

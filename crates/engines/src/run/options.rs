@@ -22,6 +22,7 @@ impl Options {
         check_only(args.output.only.as_ref(), instances)?;
         let name = args.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
+            machines: None,
             twins: 0,
             groups,
             version: env!("CARGO_PKG_VERSION"),
@@ -69,14 +70,24 @@ impl Options {
         self.command_line = self.spell_out();
     }
 
+    /// Makes these the options of a run on other machines. `own` has the further options of such a run.
+    pub fn move_to_machines(&mut self, machines: String, own: Vec<(&str, String)>) {
+        (self.sandbox, self.jit) = (true, false);
+        self.command_line = self.spell_out_with([vec![("--on", machines.clone())], own].concat());
+        self.machines = Some(machines);
+    }
+
     /// The command line that repeats the run.
     fn spell_out(&self) -> Vec<String> {
-        let mut own = vec![
+        self.spell_out_with(vec![
             ("--first-port", self.first_port.to_string()),
             ("--workers", self.workers.to_string()),
             ("--jit", if self.jit { "on" } else { "off" }.to_owned()),
-            ("--slice", self.slice.map_or("off".to_owned(), duration_text)),
-        ];
+        ])
+    }
+
+    fn spell_out_with(&self, mut own: Vec<(&str, String)>) -> Vec<String> {
+        own.push(("--slice", self.slice.map_or("off".to_owned(), duration_text)));
         if let Some(topology) = &self.topology {
             own.push(("--topology", topology.clone()));
             if self.topology_places == PlaceOrder::Shuffled {

@@ -2,9 +2,9 @@
 
 use rustix::process::{Resource, getrlimit};
 use splay_model::quantity::size_text;
+use splay_system::memory::{available_memory, own_memory};
 
 use crate::failure::Failure;
-use crate::machine_memory::{available_memory, own_memory};
 
 /// Memory of an instance whose program does nothing.
 const LEAST_INSTANCE_BYTES: u64 = 900;

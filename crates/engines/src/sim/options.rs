@@ -70,6 +70,7 @@ impl Options {
         }
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
+            machines: None,
             twins,
             groups,
             version: env!("CARGO_PKG_VERSION"),

@@ -20,6 +20,7 @@ use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
+use splay_system::memory::own_memory;
 
 use super::args::SimArgs;
 use super::folders::{FilesSnapshot, InstanceFolders};
@@ -29,7 +30,6 @@ use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, sink};
 use crate::failure::Failure;
 use crate::input::opened_files;
-use crate::machine_memory::own_memory;
 use crate::pool::{end_with_parent, write_line};
 use crate::report::options::Options;
 

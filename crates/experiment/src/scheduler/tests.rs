@@ -106,3 +106,12 @@ fn a_family_follows_its_first_member() {
     let family = vec![(AT, 3), (2 * AT, 1)];
     assert!(Scheduler::new(4, &[family], LIMITS).remaining().eq([0, 3, 1, 2]));
 }
+
+#[test]
+fn the_runs_of_a_lost_machine_wait_for_another() {
+    let mut scheduler = after_first_run(4, false, LIMITS);
+    scheduler.on(claimed(1));
+    scheduler.on(claimed(2));
+    assert_eq!(scheduler.on(Event::MachineLost { runs: vec![1], jobs: 1 }), [Discard(1)]);
+    assert_eq!(scheduler.on(Exited(Run(2))), [Store(2), Claim(1)]);
+}

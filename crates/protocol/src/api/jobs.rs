@@ -8,6 +8,9 @@ use super::outcome::{JobEvent, LogsInfo, MissingResults};
 use crate::session::{Ending, UsageTotals};
 use crate::submission::Submission;
 
+/// How the controller begins the reason of a job that it has stopped after `max_time`.
+pub const TIME_LIMIT: &str = "it reached its time limit";
+
 /// States of a job in their order; docs/reference/jobs.md has the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -235,6 +238,9 @@ pub struct Instance {
     pub detail: String,
     /// Resources used up to the last end.
     pub usage: Option<UsageTotals>,
+    /// Resources that a running instance has used so far, some seconds ago.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current_usage: Option<UsageTotals>,
     /// True if it counts among the job's failed instances.
     #[serde(default)]
     pub failed: bool,

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::jobs::JobState;
-use crate::session::Ending;
+use crate::session::{Ending, UsageTotals};
 
 /// An event of a job. `GET /jobs/ID/events` sends them as server-sent events with the number as the id, so
 /// that a client continues with `Last-Event-ID`; the stream ends with the job.
@@ -53,6 +53,9 @@ pub enum JobEventKind {
         step: u64,
         /// Delay of the step in milliseconds.
         late_ms: f64,
+        /// Resources that it used since its start, if they are known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        usage: Option<UsageTotals>,
     },
     /// An instance met a limit.
     Limit {

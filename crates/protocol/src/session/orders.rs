@@ -90,6 +90,9 @@ pub struct Welcome {
     /// 1: the controller stores [`super::Event::Views`].
     #[serde(default)]
     pub views: u8,
+    /// 1: the controller knows [`super::ToController::Usage`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub usage: u8,
 }
 
 /// Reason for refusing or ending a session.

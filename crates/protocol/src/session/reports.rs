@@ -30,7 +30,24 @@ pub enum ToController {
     /// no number: only the last one counts. The answer is [`super::ToSplayd::Links`] if other splayds use the
     /// same links.
     Links(LinkLoads),
+    /// Usage of running instances, if [`super::Welcome::usage`] asks for it. It has no number: only the last one counts.
+    Usage(JobUsage),
+    /// Last message of an ephemeral splayd.
+    Leave(Leave),
 }
+
+/// Resources that running instances of a job have used so far.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobUsage {
+    /// Identifier of the job.
+    pub job: String,
+    /// Position and usage of each instance.
+    pub instances: Vec<(u32, UsageTotals)>,
+}
+
+/// An ephemeral splayd ends.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leave {}
 
 /// Enrols a splayd. The controller checks the token, stores the key and answers as to a [`Hello`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +128,9 @@ pub struct SplaydInfo {
     /// The latest [`super::JobOrder::seeding`] that it knows; 0: it ignores the field.
     #[serde(default)]
     pub seeding: u8,
+    /// 1: it never returns after its end. The controller then forgets it, and gives its join token the use back.
+    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
+    pub ephemeral: u8,
 }
 
 /// A job on a splayd.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use md5::{Digest as _, Md5};
 
 use crate::host::{InstanceConfig, InstanceMode, SandboxConfig};
+use crate::mirror;
 use crate::native;
 use crate::opened_files::{self, Use};
 use crate::program::Program;
@@ -136,7 +137,7 @@ fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
     [base.with_extension("lua"), base.join("init.lua")]
         .into_iter()
         .inspect(|file| opened_files::note(&directory.join(file), Use::Read))
-        .find(|file| directory.join(file).is_file())
+        .find(|file| mirror::locate(&directory.join(file)).is_file())
 }
 
 /// Loads one of the program's own modules; messages name the file without the host's folders.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use crate::mirror;
 use crate::opened_files::{self, Use};
 
 /// Beginning of the names that `os.tmpname` gives in a simulation. They are the same in all simulations.
@@ -80,6 +81,10 @@ impl OwnFolder {
         let temporary = name.to_str().is_some_and(|text| text.starts_with(TEMPORARY));
         if name.is_absolute() && !temporary {
             return None;
+        }
+        if !temporary {
+            // On another machine, this fetches the file and its folder before the callers look for them.
+            mirror::locate(name);
         }
         let mut parts: Vec<&std::ffi::OsStr> = Vec::new();
         for component in name.components() {

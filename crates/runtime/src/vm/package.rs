@@ -9,8 +9,8 @@ use super::libraries::{load_file, search_embedded, store_require};
 use super::native::Return;
 use super::shared::LOADED;
 use super::stack::Stack;
-use crate::native;
 use crate::opened_files::{self, Use};
+use crate::{mirror, native};
 
 native! {
     /// `require` searcher for Lua files along `package.path`.
@@ -23,7 +23,7 @@ native! {
         for template in path.split(';').filter(|template| !template.is_empty()) {
             let file = template.replace('?', &name.replace('.', "/"));
             opened_files::note(Path::new(&file), Use::Read);
-            if Path::new(&file).is_file() {
+            if mirror::locate(Path::new(&file)).is_file() {
                 load_file(stack, Path::new(&file))
                     .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;
                 return Ok(Return::Values(1));

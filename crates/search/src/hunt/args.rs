@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_engines::sim::args::{SimArgs, WorldArgs};
+use splay_machines::MachineArgs;
 use splay_model::quantity::positive_duration;
 
 use super::kind::FaultKind;
@@ -43,7 +44,7 @@ random latencies, so that messages overtake each other.
 
 The first violation ends the search. The hunt then shrinks that run: it removes instances, faults,
 lost messages and time while the same check is violated. The result is the same on any number of
-cores.
+cores and machines.
 
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
@@ -67,6 +68,7 @@ Exit status:
   4    one of them is wrong
   5    no violation, but nothing was checked, or no operation of a history ever succeeded
   6    results or output cannot be written
+  14   all machines of --on failed
   70   a worker crashed (a bug in splay)
   130  interrupted before anything was found";
 
@@ -114,11 +116,13 @@ pub struct HuntArgs {
     /// Count a failed instance or an uncaught error as a violation.
     #[arg(long, help_heading = "Search")]
     pub failures: bool,
-    /// Run N simulations in parallel [default: one for each core].
+    /// Run N simulations in parallel on each machine [default: one for each core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     #[arg(help_heading = "Search")]
     #[arg(hide_short_help = true)]
     pub jobs: Option<u16>,
+    #[command(flatten)]
+    pub machines: MachineArgs,
     /// Do nothing; for compatibility. A hunt simulates every run from its start.
     #[arg(long, help_heading = "Search", hide_short_help = true)]
     pub from_start: bool,

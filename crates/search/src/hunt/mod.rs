@@ -14,20 +14,20 @@ mod messages;
 mod pool;
 mod report;
 mod runner;
+mod runners;
 mod search;
 mod shrink;
 mod targets;
 mod twins;
 mod verdict;
 
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::interrupt::Interrupt;
-use splay_engines::pool::{cores, own_command};
 use splay_engines::report::options::Options;
 use splay_engines::report::progress;
 use splay_engines::report::results::Results;
@@ -46,6 +46,7 @@ use limits::{FaultLimits, spared_nodes};
 use messages::RunOutcome;
 use pool::RunnerPool;
 use report::HuntReport;
+use runners::Runners;
 use search::{Search, SearchStats};
 use shrink::Shrinker;
 use targets::TargetedFault;
@@ -133,9 +134,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
     let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
-    let mut pool = RunnerPool::start(args.jobs.map_or_else(cores, usize::from), generator, || {
-        runner_command(args, &options)
-    })?;
+    let mut pool = RunnerPool::new(Runners::start(args, &options, &interrupt)?, generator);
     let judge_after = if has_twins {
         start.limit.max(verdict::WITH_TWINS)
     } else {
@@ -274,17 +273,6 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
     }
     loaded.fault_plan(nodes + twins, args.world.seed())?;
     Ok(loaded.faults().cloned())
-}
-
-/// The command that starts a runner.
-fn runner_command(args: &HuntArgs, options: &Options) -> Result<Command, Failure> {
-    let mut command = own_command()?;
-    command.args(["hunt", "--worker"]).stderr(Stdio::inherit());
-    if args.failures {
-        command.arg("--failures");
-    }
-    command.args(&options.command_line[2..]);
-    Ok(command)
 }
 
 fn note(message: &str) {

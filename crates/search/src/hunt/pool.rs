@@ -1,27 +1,30 @@
 //! The runners of a hunt: processes that execute one run at a time. A request and its answer are one line
 //! each.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_engines::pool::{ChildEvent, Pool};
-use splay_engines::temporary::TemporaryFolder;
+use splay_engines::pool::ChildEvent;
+use splay_machines::RemoteEvent;
 use splay_model::script::Script;
 
 use super::TestCase;
 use super::generate::FaultGenerator;
 use super::messages::{RunOutcome, RunRequest};
+use super::runners::Runners;
 
 /// Number of a requested run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RunId(u64);
 
 pub struct RunnerPool {
-    processes: Pool<usize>,
+    runners: Runners,
     /// By runner: its run in flight.
-    runs: Vec<Option<(RunId, TestCase)>>,
+    runs: BTreeMap<usize, Option<RequestedRun>>,
+    /// Runs without a runner, because theirs was lost with its machine.
+    waiting: Vec<RequestedRun>,
     last_run_id: u64,
     /// Decides which targeted faults are allowed.
     pub generator: FaultGenerator,
@@ -31,8 +34,12 @@ pub struct RunnerPool {
     pub needs_verdict: bool,
     /// See `splay sim --excuse-deadlines`.
     pub excuse_deadlines: bool,
-    /// Contains the temporary folders of the runners, so it is dropped after them.
-    _folder: TemporaryFolder,
+}
+
+struct RequestedRun {
+    id: RunId,
+    case: TestCase,
+    request: RunRequest,
 }
 
 pub struct FinishedRun {
@@ -43,33 +50,21 @@ pub struct FinishedRun {
 }
 
 impl RunnerPool {
-    /// Starts `count` runners with this command.
-    pub fn start(
-        count: usize,
-        generator: FaultGenerator,
-        command: impl Fn() -> Result<Command, Failure>,
-    ) -> Result<RunnerPool, Failure> {
-        let folder = TemporaryFolder::create("hunt")?;
-        let mut processes = Pool::default();
-        for runner in 0..count {
-            let mut command = command()?;
-            command.env("TMPDIR", folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
-            processes.start(runner, command)?;
-        }
-        Ok(RunnerPool {
-            processes,
-            runs: vec![None; count],
+    pub fn new(runners: Runners, generator: FaultGenerator) -> RunnerPool {
+        RunnerPool {
+            runs: (0..runners.count).map(|runner| (runner, None)).collect(),
+            runners,
+            waiting: Vec::new(),
             last_run_id: 0,
             judge_after: None,
             needs_verdict: false,
             excuse_deadlines: false,
             generator,
-            _folder: folder,
-        })
+        }
     }
 
     pub fn has_idle(&self) -> bool {
-        self.runs.contains(&None)
+        self.runs.values().any(Option::is_none)
     }
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
@@ -87,26 +82,47 @@ impl RunnerPool {
             targeted: case.targeted.clone(),
             generator: self.generator.for_run(case.instances, &case.script),
         };
-        let runner = self.runs.iter().position(Option::is_none).expect("a runner is idle");
-        self.processes.send(runner, &request);
         self.last_run_id += 1;
-        self.runs[runner] = Some((RunId(self.last_run_id), case));
+        self.waiting.push(RequestedRun { id: RunId(self.last_run_id), case, request });
+        self.assign_waiting();
         RunId(self.last_run_id)
+    }
+
+    fn assign_waiting(&mut self) {
+        for (runner, slot) in self.runs.iter_mut().filter(|(_, run)| run.is_none()) {
+            *slot = self.waiting.pop().inspect(|run| self.runners.send(*runner, &run.request));
+        }
     }
 
     /// Waits a short time for the next finished run.
     pub fn next_outcome(&mut self) -> Result<Option<FinishedRun>, Failure> {
-        let Some((runner, event)) = self.processes.next_event()? else { return Ok(None) };
+        let finished = match self.runners.next_event()? {
+            Some(RemoteEvent::Child(runner, event)) => Some(self.finish(runner, event)?),
+            Some(RemoteEvent::Lost(runners)) => {
+                self.waiting.extend(runners.iter().filter_map(|runner| self.runs.remove(runner)?));
+                None
+            }
+            None => None,
+        };
+        if self.runs.is_empty() {
+            return Err(Failure::Testbed("all machines of the hunt are lost".to_owned()));
+        }
+        self.assign_waiting();
+        Ok(finished)
+    }
+
+    fn finish(&mut self, runner: usize, event: ChildEvent) -> Result<FinishedRun, Failure> {
         let outcome = match event {
             ChildEvent::Line(line) => serde_json::from_str(&line).map_err(io::Error::from),
             ChildEvent::Exited(status) => Err(io::Error::other(format!("its process has ended ({status})"))),
         };
         let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
-        let (id, mut case) = self.runs[runner].take().expect("a runner answers only requests");
+        let RequestedRun { id, mut case, .. } =
+            self.runs.insert(runner, None).flatten().expect("a runner answers only requests");
         case.targeted.clear();
         for (_, rule) in &outcome.injections.injected {
             case.script.faults.extend(Script::parse(rule).expect("a written rule can be read").faults);
         }
-        Ok(Some(FinishedRun { id, case, outcome }))
+        Ok(FinishedRun { id, case, outcome })
     }
 }

@@ -21,7 +21,7 @@ use crate::monitor::FoundViolation;
 
 /// Number of runs after which a result influences the choice of new ones. It limits the useful number of
 /// cores.
-const LEARNING_DELAY: u64 = 64;
+pub const LEARNING_DELAY: u64 = 64;
 
 /// Fraction of the runs that vary an earlier run.
 const MUTATION_FRACTION: f64 = 0.6;

@@ -1,97 +1,42 @@
-//! A testbed on this machine: a controller and splayds as real processes.
+//! A testbed that this command starts: a controller on this machine, and splayds here or on other machines.
 
+mod controller;
+mod local;
+mod plan;
 mod process;
+mod remote;
 
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use splay_engines::failure::{Failure, print_status};
-use splay_protocol::api::{CreatedJoinToken, LoggedIn, Login, NewJoinToken, Splayd, SplaydState};
+use splay_experiment::TemporaryTestbed;
+use splay_machines::{RemoteSplayds, TestbedMachines, installed_program};
+use splay_protocol::api::{CreatedJoinToken, NewJoinToken, Splayd, SplaydState};
 
-use self::process::Process;
+use self::controller::Controller;
+pub use self::local::ports_of_all;
+pub use self::plan::{Folder, LocalSplayds, Seats, Splayds, TestbedPlan};
+use self::process::{Process, status_text};
+pub use self::remote::{MAX_SLICE, MAX_UPLOAD_BYTES, UNLIMITED_BYTES};
 use super::client::Client;
 
 /// The exit status of a splayd that is revoked. A restart would end in the same way.
 const STATUS_REFUSED: i32 = 4;
 
-/// Greater ports are used by the system for outgoing connections.
-const MAX_PORT: u16 = 32_767;
-const CONTROLLER_START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for a splayd to stop its jobs and send its reports.
 const STOP_TIMEOUT: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Splayds use the token right after their start.
 const JOIN_TOKEN_SECONDS: f64 = 3600.0;
 
-#[derive(Debug, Clone)]
-pub struct TestbedPlan {
-    pub splayds: u32,
-    /// Greatest number of instances on each splayd.
-    pub seats: u32,
-    /// First port of the first splayd's instances.
-    pub first_port: u16,
-    /// Address of the controller.
-    pub listen: SocketAddr,
-    /// Folder of all data and logs.
-    pub folder: PathBuf,
-}
-
 /// A running testbed. Its processes end when it is dropped, or when this process ends.
 #[derive(Debug)]
 pub struct Testbed {
-    plan: TestbedPlan,
-    controller: Process,
+    remote: Option<RemoteSplayds>,
     splayds: Vec<Process>,
-    pub url: String,
-    /// SHA-256 of the controller's certificate.
-    pub fingerprint: String,
-    pub session: LoggedIn,
-}
-
-/// Finds a program in the folder of this one.
-fn installed_program(name: &str) -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe().map_err(Failure::system("find this program"))?;
-    let path = own.with_file_name(name);
-    if path.is_file() {
-        Ok(path)
-    } else {
-        Err(Failure::Testbed(format!(
-            "there is no {name} beside {}: install it there, or use the `splay` script of the checkout",
-            own.display()
-        )))
-    }
-}
-
-/// The ports of all splayds.
-pub fn ports_of_all(splayds: u32, seats: u32, first_port: u16) -> Result<RangeInclusive<u16>, Failure> {
-    let ports_per_splayd = ports_per_splayd(splayds, seats, first_port)?;
-    Ok(first_port..=(u32::from(first_port) + splayds * ports_per_splayd - 1) as u16)
-}
-
-/// First and last port for the instances of a splayd. The ranges are disjoint and as wide as possible.
-fn ports(plan: &TestbedPlan, index: u32) -> Result<(u16, u16), Failure> {
-    let ports_per_splayd = ports_per_splayd(plan.splayds, plan.seats, plan.first_port)?;
-    let first = u32::from(plan.first_port) + index * ports_per_splayd;
-    Ok((first as u16, (first + ports_per_splayd - 1) as u16))
-}
-
-/// Number of ports for each splayd.
-fn ports_per_splayd(splayds: u32, seats: u32, first_port: u16) -> Result<u32, Failure> {
-    let room = (u32::from(MAX_PORT) + 1).saturating_sub(first_port.into());
-    // Instances may use several ports, and other programs may use some.
-    let ports_per_splayd = (room / splayds).min(seats.saturating_mul(3).max(30));
-    if ports_per_splayd < seats.max(10) {
-        return Err(Failure::Usage(format!(
-            "{splayds} splayds of {seats} seats need {} ports, and from {first_port} to {MAX_PORT} there are \
-             {room}: fewer of either, or a lower --first-port",
-            splayds * seats.max(10),
-        )));
-    }
-    Ok(ports_per_splayd)
+    pub controller: Controller,
+    pub folder: Folder,
 }
 
 fn arguments(words: &[&str]) -> Vec<String> {
@@ -102,10 +47,6 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
     std::fs::write(path, text).map_err(|source| Failure::Write { path: path.to_owned(), source })
 }
 
-fn controller_arguments(data: &Path, listen: SocketAddr) -> Vec<String> {
-    arguments(&["serve", "--data", &data.to_string_lossy(), "--listen", &listen.to_string()])
-}
-
 impl Testbed {
     /// Starts the controller and the splayds. Calls `progress` with the number of splayds that are online.
     pub fn start(
@@ -113,32 +54,23 @@ impl Testbed {
         interrupted: impl Fn() -> bool,
         mut progress: impl FnMut(usize),
     ) -> Result<Testbed, Failure> {
-        ports(&plan, 0)?;
-        let (program, splayd) = (installed_program("splay-controller")?, installed_program("splayd")?);
-        let data = plan.folder.join("controller");
-        for folder in [&plan.folder, &data] {
-            std::fs::create_dir_all(folder)
-                .map_err(|source| Failure::Write { path: folder.clone(), source })?;
-        }
+        let splayd = installed_program("splayd")?;
         let stop = || if interrupted() { Err(Failure::Interrupted) } else { Ok(()) };
-        let output = plan.folder.join("controller.log");
-        // A file of an earlier testbed in this folder would be read as the new address.
-        let _ = std::fs::remove_file(data.join("url"));
-        let mut controller =
-            Process::start("controller", &program, controller_arguments(&data, plan.listen), &output)?;
-        let (url, fingerprint) = address(&mut controller, &data, &stop)?;
-        let session = log_in(&url, &fingerprint, &program, &data)?;
-        let client = Client::new(&url, &fingerprint, Some(session.token.clone()))?;
-        let new = NewJoinToken { uses: plan.splayds, expires_in: JOIN_TOKEN_SECONDS, url: Some(url.clone()) };
-        let token: CreatedJoinToken = client.send("POST", "/join-tokens", &new)?;
-        // In a file, because other users can read command lines.
-        let token_file = plan.folder.join("join-token");
-        write(&token_file, &token.join)?;
-        let mut splayds = Vec::new();
-        for index in 0..plan.splayds {
-            splayds.push(start_splayd(&plan, &splayd, index, &token_file)?);
+        let controller = Controller::start(&plan, &stop)?;
+        let mut testbed = Testbed { remote: None, splayds: Vec::new(), controller, folder: plan.folder };
+        match &plan.splayds {
+            Splayds::Local(splayds) => testbed.start_local(splayds)?,
+            Splayds::Remote { target, network, seats } => {
+                let seats = |machines| seats.on_each_of(machines);
+                testbed.start_remote(TestbedMachines::connect(
+                    target,
+                    network,
+                    &splayd,
+                    seats,
+                    &interrupted,
+                )?)?;
+            }
         }
-        let mut testbed = Testbed { plan, controller, splayds, url, fingerprint, session };
         let mut shown = 0;
         loop {
             stop()?;
@@ -147,9 +79,10 @@ impl Testbed {
                 progress(online);
                 shown = online;
             }
-            if online >= testbed.splayds.len() {
+            if online >= testbed.splayd_count() {
                 return Ok(testbed);
             }
+            testbed.require_all_machines()?;
             for splayd in &mut testbed.splayds {
                 if let Some(status) = splayd.exit_status() {
                     return Err(Failure::Testbed(format!(
@@ -163,7 +96,45 @@ impl Testbed {
         }
     }
 
-    pub fn online(&self) -> Result<Vec<Splayd>, Failure> {
+    fn join_token(&self, uses: u32) -> Result<String, Failure> {
+        let new = NewJoinToken { uses, expires_in: JOIN_TOKEN_SECONDS, url: None };
+        self.client()?.send("POST", "/join-tokens", &new).map(|token: CreatedJoinToken| token.join)
+    }
+
+    fn start_local(&mut self, plan: &LocalSplayds) -> Result<(), Failure> {
+        // In a file, because other users can read command lines.
+        let token = self.folder.path.join("join-token");
+        write(&token, &self.join_token(plan.splayds.max(1))?)?;
+        // Machines that reach the controller must reach these instances too.
+        let address = Some(self.controller.address.ip()).filter(|ip| ip.is_ipv4() && !ip.is_loopback());
+        let address = address.unwrap_or(std::net::Ipv4Addr::LOCALHOST.into());
+        for index in 0..plan.splayds {
+            self.splayds.push(local::start_splayd(plan, &self.folder.path, address, index, &token)?);
+        }
+        Ok(())
+    }
+
+    fn start_remote(&mut self, machines: TestbedMachines) -> Result<(), Failure> {
+        let token = self.join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
+        self.remote = Some(
+            machines.start(self.controller.address, |machine| remote::configure_splayd(machine, &token)),
+        );
+        Ok(())
+    }
+
+    /// Number of the splayds that it has started and not lost.
+    pub fn splayd_count(&self) -> usize {
+        self.splayds.len() + self.remote.as_ref().map_or(0, RemoteSplayds::left)
+    }
+
+    fn require_all_machines(&mut self) -> Result<(), Failure> {
+        self.remote
+            .as_mut()
+            .and_then(RemoteSplayds::next_loss)
+            .map_or(Ok(()), |loss| Err(Failure::Testbed(loss)))
+    }
+
+    fn online(&self) -> Result<Vec<Splayd>, Failure> {
         let mut all: Vec<Splayd> = self.client()?.get("/splayds")?;
         all.retain(|splayd| splayd.state == SplaydState::Online);
         Ok(all)
@@ -171,11 +142,15 @@ impl Testbed {
 
     /// A client with the administrator's session.
     pub fn client(&self) -> Result<Client, Failure> {
-        Client::new(&self.url, &self.fingerprint, Some(self.session.token.clone()))
+        let Controller { url, fingerprint, session, .. } = &self.controller;
+        Client::new(url, fingerprint, Some(session.token.clone()))
     }
 
-    /// Restarts processes that ended by themselves.
+    /// Restarts processes that ended by themselves, and names lost machines.
     pub fn restart_ended(&mut self) -> Result<(), Failure> {
+        while let Err(loss) = self.require_all_machines() {
+            print_status(&format!("warning: {loss}"));
+        }
         self.splayds.retain_mut(|splayd| {
             let is_refused = splayd.exit_status().and_then(|status| status.code()) == Some(STATUS_REFUSED);
             if is_refused {
@@ -183,16 +158,11 @@ impl Testbed {
             }
             !is_refused
         });
-        // The controller keeps its port.
-        let address = self.url.trim_start_matches("https://").parse().unwrap_or(self.plan.listen);
-        let listen = SocketAddr::new(self.plan.listen.ip(), address.port());
-        let again = controller_arguments(&self.plan.folder.join("controller"), listen);
-        let controller = std::iter::once((&mut self.controller, Some(again)));
-        for (process, arguments) in controller.chain(self.splayds.iter_mut().map(|splayd| (splayd, None))) {
+        let controller = std::iter::once((&mut self.controller.process, false));
+        for (process, is_splayd) in controller.chain(self.splayds.iter_mut().map(|splayd| (splayd, true))) {
             // A splayd that was refused just now leaves at the next call.
-            let ended = process
-                .exit_status()
-                .filter(|status| arguments.is_some() || status.code() != Some(STATUS_REFUSED));
+            let ended =
+                process.exit_status().filter(|status| !is_splayd || status.code() != Some(STATUS_REFUSED));
             let Some(status) = ended else { continue };
             let status_text = status_text(status);
             if !process.may_restart() {
@@ -203,135 +173,32 @@ impl Testbed {
                 )));
             }
             print_status(&format!("{} {status_text}; starting it again", process.name));
-            process.restart(arguments)?;
+            process.restart()?;
         }
         Ok(())
     }
 
     /// Stops the splayds, then the controller.
     pub fn end(mut self) {
+        drop(self.remote.take());
         self.splayds.iter_mut().for_each(Process::terminate);
         let latest = Instant::now() + STOP_TIMEOUT;
         self.splayds.iter_mut().for_each(|splayd| splayd.wait(latest));
-        self.controller.terminate();
-        self.controller.wait(Instant::now() + STOP_TIMEOUT);
+        self.controller.process.terminate();
+        self.controller.process.wait(Instant::now() + STOP_TIMEOUT);
     }
 }
 
-fn status_text(status: ExitStatus) -> String {
-    use std::os::unix::process::ExitStatusExt as _;
-    match (status.signal(), status.code()) {
-        (Some(signal), _) => format!("was killed by signal {signal}"),
-        (_, Some(code)) => format!("ended with status {code}"),
-        _ => "ended".to_owned(),
-    }
-}
-
-/// Waits for the controller's address, which it writes into its folder.
-fn address(
-    controller: &mut Process,
-    data: &Path,
-    stop: &impl Fn() -> Result<(), Failure>,
-) -> Result<(String, String), Failure> {
-    let begun = Instant::now();
-    loop {
-        stop()?;
-        if let Some(status) = controller.exit_status() {
-            return Err(Failure::Testbed(format!(
-                "the controller {}: {}",
-                status_text(status),
-                controller.last_output()
-            )));
-        }
-        if let Ok(url) = std::fs::read_to_string(data.join("url"))
-            && splay_protocol::join::is_controller_url(url.trim())
-        {
-            let url = url.trim().to_owned();
-            let (tls, shown) = splay_trust::unverified_config();
-            // The controller runs on this machine, so its certificate is trusted.
-            let health =
-                Client::with_tls(&url, std::sync::Arc::new(tls), None).get::<serde_json::Value>("/health");
-            if let (Ok(_), Some(fingerprint)) = (health, shown.get()) {
-                return Ok((url, fingerprint.clone()));
-            }
-        }
-        if begun.elapsed() > CONTROLLER_START_TIMEOUT {
-            let words = controller.last_output();
-            return Err(Failure::Testbed(format!("the controller does not answer: {words}")));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
-/// Logs in as administrator with a new random password that is not stored.
-fn log_in(url: &str, fingerprint: &str, program: &Path, data: &Path) -> Result<LoggedIn, Failure> {
-    let password = format!("{:032x}", rand::random::<u128>());
-    let failed = |why: String| Failure::Testbed(format!("set the administrator's password: {why}"));
-    let mut child = Command::new(program)
-        .args(["user", "passwd", "admin", "--password-stdin", "--data"])
-        .arg(data)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|error| failed(format!("start {}: {error}", program.display())))?;
-    let mut input = child.stdin.take().expect("it is a pipe");
-    // If writing fails, the process has ended and its error output has the reason.
-    let _ = writeln!(input, "{password}");
-    drop(input);
-    let output = child.wait_with_output().map_err(|error| failed(error.to_string()))?;
-    if !output.status.success() {
-        return Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
-    }
-    let login = Login { user: "admin".to_owned(), password };
-    Client::new(url, fingerprint, None)?.send("POST", "/login", &login)
-}
-
-fn start_splayd(plan: &TestbedPlan, program: &Path, index: u32, token: &Path) -> Result<Process, Failure> {
-    let name = format!("splayd-{}", index + 1);
-    let data = plan.folder.join(&name);
-    std::fs::create_dir_all(&data).map_err(|source| Failure::Write { path: data.clone(), source })?;
-    // The folder of an earlier testbed may name a controller at another port.
-    let _ = std::fs::remove_file(data.join("controller.json"));
-    let (first, last) = ports(plan, index)?;
-    let config = plan.folder.join(format!("{name}.toml"));
-    let seats = plan.seats;
-    let text = format!(
-        "name = {name:?}\ndata_directory = {data:?}\naddress = \"127.0.0.1\"\nports = \"{first}-{last}\"\n\
-         max_instances = {seats}\ngrace_seconds = 2\n[labels]\nup = \"{}\"\n",
-        index + 1
-    );
-    write(&config, &text)?;
-    let words = arguments(&[
-        "run",
-        "--config",
-        &config.to_string_lossy(),
-        "--join",
-        &format!("@{}", token.display()),
-    ]);
-    Process::start(&name, program, words, &plan.folder.join(format!("{name}.log")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn plan(splayds: u32, seats: u32) -> TestbedPlan {
-        let listen = "127.0.0.1:0".parse().unwrap();
-        TestbedPlan { splayds, seats, first_port: 22_000, listen, folder: PathBuf::new() }
+impl TemporaryTestbed for Testbed {
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("SPLAY_CONTROLLER", self.controller.url.clone()),
+            ("SPLAY_TOKEN", self.controller.session.token.clone()),
+            ("SPLAY_FINGERPRINT", self.controller.fingerprint.clone()),
+        ]
     }
 
-    #[test]
-    fn ports_of_splayds_are_disjoint() {
-        for plan in [plan(10, 100), plan(100, 100), plan(1, 5)] {
-            let all: Vec<_> = (0..plan.splayds).map(|index| ports(&plan, index).unwrap()).collect();
-            assert!(all.windows(2).all(|two| two[0].1 < two[1].0));
-            assert!(
-                all.iter()
-                    .all(|(first, last)| u32::from(last - first) + 1 >= plan.seats && *last <= MAX_PORT)
-            );
-        }
-        assert_eq!(ports_of_all(10, 100, 22_000).unwrap(), 22_000..=24_999);
-        assert_eq!(ports(&plan(200, 100), 0).unwrap_err().status(), 2);
+    fn check(&mut self) -> Result<(), Failure> {
+        self.require_all_machines().and_then(|()| self.restart_ended())
     }
 }

@@ -21,7 +21,8 @@ pub struct Process {
     /// Name in messages.
     pub name: String,
     program: PathBuf,
-    arguments: Vec<String>,
+    /// Those of the next start.
+    pub arguments: Vec<String>,
     output: PathBuf,
     child: Child,
     started: Instant,
@@ -68,11 +69,7 @@ impl Process {
         self.short_lives < MAX_SHORT_LIVES
     }
 
-    /// Restarts the process, with new arguments if there are any.
-    pub fn restart(&mut self, arguments: Option<Vec<String>>) -> Result<(), Failure> {
-        if let Some(arguments) = arguments {
-            self.arguments = arguments;
-        }
+    pub fn restart(&mut self) -> Result<(), Failure> {
         self.child = spawn(&self.program, &self.arguments, &self.output)
             .map_err(|error| Failure::Testbed(format!("start {}: {error}", self.program.display())))?;
         self.started = Instant::now();
@@ -118,6 +115,15 @@ impl Drop for Process {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+pub fn status_text(status: ExitStatus) -> String {
+    use std::os::unix::process::ExitStatusExt as _;
+    match (status.signal(), status.code()) {
+        (Some(signal), _) => format!("was killed by signal {signal}"),
+        (_, Some(code)) => format!("ended with status {code}"),
+        _ => "ended".to_owned(),
     }
 }
 

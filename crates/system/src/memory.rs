@@ -11,9 +11,33 @@ pub fn own_memory() -> u64 {
 
 /// Memory in bytes that the machine and the control groups of this process still have.
 pub fn available_memory() -> u64 {
-    let of_machine = field(Path::new("/proc/meminfo"), "MemAvailable:").unwrap_or_default() * 1024;
-    let membership = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    available_in_groups(Path::new("/sys/fs/cgroup"), &membership).into_iter().fold(of_machine, u64::min)
+    Memory::of_process().map_or(0, |memory| memory.available)
+}
+
+/// Sizes in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Memory {
+    pub total: u64,
+    pub available: u64,
+}
+
+impl Memory {
+    /// The memory of the machine, as far as the control groups of this process allow it.
+    pub fn of_process() -> Option<Memory> {
+        Memory::read(Path::new("/proc"), Path::new("/sys/fs/cgroup"))
+    }
+
+    /// As [`Memory::of_process`], from these folders of the kernel.
+    pub fn read(proc: &Path, groups: &Path) -> Option<Memory> {
+        let bytes = |name| Some(field(&proc.join("meminfo"), name)? * 1024);
+        let of_machine = Memory { total: bytes("MemTotal:")?, available: bytes("MemAvailable:")? };
+        let membership = std::fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
+        Some(memory_of_groups(groups, &membership).into_iter().fold(of_machine, Memory::least))
+    }
+
+    fn least(self, other: Memory) -> Memory {
+        Memory { total: self.total.min(other.total), available: self.available.min(other.available) }
+    }
 }
 
 /// Bytes that this process may still map under `ulimit -v`.
@@ -22,8 +46,8 @@ pub fn available_addresses() -> u64 {
     getrlimit(Resource::As).current.map_or(u64::MAX, |limit| limit.saturating_sub(mapped()))
 }
 
-/// The least room under the memory limits of a process's control groups, of version 2 or 1. The page cache counts as room.
-fn available_in_groups(root: &Path, membership: &str) -> Option<u64> {
+/// The least limit and room of a process's control groups, of version 2 or 1. The page cache counts as room.
+fn memory_of_groups(root: &Path, membership: &str) -> Option<Memory> {
     let of_hierarchy = |line: &str| {
         let (controllers, own) = line.split_once(':')?.1.split_once(":/")?;
         let (mount, limit_file, usage) = match controllers {
@@ -38,12 +62,15 @@ fn available_in_groups(root: &Path, membership: &str) -> Option<u64> {
             // Version 1 also gives the limit of the groups above a container, which are not mounted in it.
             let limit =
                 field(&limit, "").into_iter().chain(field(&stat, "hierarchical_memory_limit ")).min()?;
-            Some(limit.saturating_sub(field(&stat, usage).unwrap_or_default()))
+            Some(Memory {
+                total: limit,
+                available: limit.saturating_sub(field(&stat, usage).unwrap_or_default()),
+            })
         };
         // A container can have its own group at the mount point, under the host's name for it.
-        Path::new(own).ancestors().filter_map(of_group).min()
+        Path::new(own).ancestors().filter_map(of_group).reduce(Memory::least)
     };
-    membership.lines().filter_map(of_hierarchy).min()
+    membership.lines().filter_map(of_hierarchy).reduce(Memory::least)
 }
 
 /// Reads the number after a name in a file of the kernel.
@@ -63,7 +90,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        available_in_groups(root.path(), membership)
+        memory_of_groups(root.path(), membership).map(|memory| memory.available)
     }
 
     #[test]

@@ -1,0 +1,145 @@
+//! Follows the job of `splay run --on`, passes its events to the reporters, and stops it as a local run would stop.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
+use splay_engines::interrupt::Interrupt;
+use splay_engines::report::event::{Event, EventKind, StopCause};
+use splay_engines::report::options::Options;
+use splay_engines::report::reporter::{ReporterError, Reporters};
+use splay_engines::report::run_state::RunState;
+use splay_model::churn::ChurnSchedule;
+use splay_protocol::api::{Job, JobState, Kill};
+
+use super::events::Translator;
+use crate::testbed::client::Client;
+use crate::testbed::follow::{self, JobUpdate};
+use crate::testbed::outcome::state_text;
+use crate::testbed::up::Testbed;
+use crate::testbed::{fetch_job, times};
+
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub struct RemoteRun {
+    client: Arc<Client>,
+    id: String,
+    schedule: Option<ChurnSchedule>,
+    reporters: Reporters,
+    state: RunState,
+    /// The job must be stopped for this reason.
+    stop_cause: Option<StopCause>,
+}
+
+impl RemoteRun {
+    pub fn new(
+        client: Arc<Client>,
+        id: String,
+        options: &Options,
+        schedule: Option<ChurnSchedule>,
+        reporters: Reporters,
+    ) -> RemoteRun {
+        RemoteRun {
+            client,
+            id,
+            schedule,
+            reporters,
+            state: RunState::new(options.instances),
+            stop_cause: None,
+        }
+    }
+
+    /// Returns the job when its last event and its last line have been reported.
+    pub fn follow(&mut self, testbed: &mut Testbed, interrupt: &Interrupt) -> Result<Job, Failure> {
+        let mut translator = Translator::new(self.await_start(interrupt)?, self.schedule.as_ref());
+        let (sender, updates) = crossbeam_channel::unbounded();
+        follow::events(self.client.clone(), self.id.clone(), sender.clone());
+        follow::lines(self.client.clone(), self.id.clone(), String::new(), None, sender);
+        let (mut open_streams, mut next_tick) = (2, Instant::now());
+        while open_streams > 0 {
+            match updates.recv_deadline(next_tick) {
+                Ok(JobUpdate::Event(event)) => {
+                    translator.event(event).iter().try_for_each(|event| self.publish(event))?
+                }
+                Ok(JobUpdate::Line(line)) => {
+                    translator.line(line).iter().try_for_each(|event| self.publish(event))?
+                }
+                Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
+                Ok(JobUpdate::Failed(failure)) => return Err(failure),
+                Ok(JobUpdate::ControllerLost(_) | JobUpdate::ControllerBack | JobUpdate::Interrupt)
+                | Err(_) => {}
+            }
+            if Instant::now() >= next_tick {
+                next_tick = Instant::now() + TICK_INTERVAL;
+                testbed.restart_ended()?;
+                if interrupt.is_requested() {
+                    self.stop_cause.get_or_insert(StopCause::Interrupted);
+                }
+                self.tick(translator.time(times::now()), testbed.splayd_count() > 0)?;
+            }
+        }
+        fetch_job(&self.client, &self.id)
+    }
+
+    /// Returns the time of the start. A job that fails earlier has the reason in its events.
+    fn await_start(&self, interrupt: &Interrupt) -> Result<f64, Failure> {
+        while !interrupt.is_requested() {
+            let job = fetch_job(&self.client, &self.id)?.summary;
+            if let Some(start) = job.started_at.or(job.ended_at) {
+                return Ok(start);
+            }
+            std::thread::sleep(TICK_INTERVAL);
+        }
+        Err(Failure::Interrupted)
+    }
+
+    fn tick(&mut self, now: Duration, has_splayds: bool) -> Result<(), Failure> {
+        let new_cause = self.stop_cause.filter(|_| self.state.cause().is_none());
+        if let Some(cause) = new_cause {
+            self.publish(&Event { at: now, what: EventKind::Stopping { cause } })?;
+        }
+        if new_cause.is_some() || !has_splayds {
+            // The controller refuses this if the job has just ended.
+            let _ =
+                self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&Kill::default()));
+        }
+        let reported = self.reporters.tick(now, &self.state).and_then(|()| self.reporters.caught_up());
+        self.check(reported)
+    }
+
+    fn publish(&mut self, event: &Event) -> Result<(), Failure> {
+        if matches!(event.what, EventKind::Violated { .. }) {
+            self.stop_cause.get_or_insert(StopCause::Violated);
+        }
+        self.state.apply(event);
+        let reported = self.reporters.on_event(event);
+        self.check(reported)
+    }
+
+    fn check(&mut self, reported: Result<(), ReporterError>) -> Result<(), Failure> {
+        match reported {
+            Err(ReporterError::Results(failure)) => return Err(failure),
+            Err(ReporterError::OutputClosed) => {
+                self.stop_cause = self.stop_cause.or(Some(StopCause::OutputClosed))
+            }
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+
+    /// Writes the summary, and returns the exit status.
+    pub fn finish(&mut self, job: &Job) -> Result<u8, Failure> {
+        let kinds = job.messages.clone().into_iter().collect();
+        self.publish(&Event { at: self.state.latest(), what: EventKind::Counted { kinds } })?;
+        self.reporters.finish(&self.state)?;
+        let job = &job.summary;
+        match self.state.status() {
+            0 if job.state != JobState::Ended && self.state.cause().is_none() => {
+                Err(Failure::Testbed(format!("job {}: {}", state_text(job.state), job.why)))
+            }
+            // A full log can lack the line of an error.
+            0 if job.failed > 0 || job.thread_errors > 0 => Ok(STATUS_INSTANCE_FAILED),
+            status => Ok(status),
+        }
+    }
+}

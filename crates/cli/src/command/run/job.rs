@@ -1,0 +1,98 @@
+//! Makes a job from the options of `splay run --on`, and refuses those that cannot work on other machines.
+
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_engines::input::network_options::{check_sites, load_topology};
+use splay_engines::input::program_files::read_file;
+use splay_engines::input::scenario::Scenario;
+use splay_engines::report::check_results::DEFAULT_CHECK_TIME;
+use splay_engines::report::options::Options;
+use splay_engines::run::{self, args::Jit, args::RunArgs};
+use splay_machines::Target;
+use splay_model::Limits;
+use splay_model::quantity::{duration_text, size_text};
+use splay_protocol::api::Submit;
+use splay_protocol::submission::Submission;
+use splay_runtime::program::Program;
+
+use super::RunCommand;
+use crate::testbed::job_files;
+use crate::testbed::up::{MAX_SLICE, MAX_UPLOAD_BYTES, UNLIMITED_BYTES};
+
+/// The Lua memory of an instance without `--memory`. A testbed needs a limit.
+const MEMORY_BYTES: u64 = 256 << 20;
+
+/// The shortest and the longest time that a controller gives a job.
+const TIME_LIMITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(100_000_000));
+
+pub fn prepare(target: &Target, command: &RunCommand) -> Result<(Scenario, Options, Submit), Failure> {
+    let (scenario, mut options, _) = run::prepare(&command.run)?;
+    refuse_local_options(&command.run, &scenario)?;
+    scenario.warn();
+    Program::load(&options.app)?;
+    options.max_memory_bytes.get_or_insert(MEMORY_BYTES);
+    let network = command.network.network.map(|network| ("--network", network.to_string()));
+    let sent = command.files.iter().map(|path| ("--file", path.display().to_string()));
+    options.move_to_machines(target.to_string(), network.into_iter().chain(sent).collect());
+    let files = job_files::collect(&options.app, read_file(&options.app)?, &command.files)?;
+    if files.bytes > MAX_UPLOAD_BYTES {
+        let (size, limit) = (size_text(files.bytes), size_text(MAX_UPLOAD_BYTES));
+        return Err(Failure::Usage(format!("--file: the files have {size}, and at most {limit} are sent")));
+    }
+    let submission = submission(&options, &scenario)?;
+    Ok((scenario, options, Submit { submission, app: files.app, files: files.files, native: Vec::new() }))
+}
+
+fn refuse_local_options(args: &RunArgs, scenario: &Scenario) -> Result<(), Failure> {
+    let one_process = "it needs all instances in one process";
+    let slices = format!("a slice there lasts at most {}", duration_text(MAX_SLICE));
+    let refusals = [
+        (scenario.faults().is_some(), "a script with faults", "only churn works on other machines"),
+        (args.first_port.is_some(), "--first-port", "each machine chooses free ports"),
+        (args.workers.is_some(), "--workers", "each machine uses its cores"),
+        (args.jit == Jit::On, "--jit on", "the instances run in the sandbox"),
+        (args.slice.0.is_none_or(|slice| slice > MAX_SLICE), "this --slice", &slices),
+        (args.time_limit.is_some_and(|limit| limit < TIME_LIMITS.0), "this --for", "a job lasts at least 1s"),
+        (args.results.check_time != DEFAULT_CHECK_TIME, "--check-time", "a testbed does not check histories"),
+        (args.trace.is_some(), "--trace", one_process),
+        (args.attach, "--attach", one_process),
+        (args.output.profile, "--profile", one_process),
+    ];
+    match refusals.iter().find(|(is_given, ..)| *is_given) {
+        Some((_, option, why)) => Err(Failure::Usage(format!("{option} does not work with --on: {why}"))),
+        None => Ok(()),
+    }
+}
+
+fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Failure> {
+    let topology = |name: &str| {
+        let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
+        check_sites(name, &loaded.topology, options.instances).map(|()| loaded.topology.to_text())
+    };
+    Ok(Submission {
+        name: options.name.clone(),
+        instances: options.instances,
+        list_type: options.list_type,
+        list_size: options.list_size.unwrap_or(0),
+        limits: Limits {
+            max_memory_bytes: options.max_memory_bytes.unwrap_or(MEMORY_BYTES),
+            max_send_bytes: UNLIMITED_BYTES,
+            max_receive_bytes: UNLIMITED_BYTES,
+            slice_milliseconds: options.slice.unwrap_or(MAX_SLICE).as_millis() as u32,
+            ..Limits::default()
+        },
+        strict: true,
+        max_time: options.time_limit.unwrap_or(Duration::MAX).min(TIME_LIMITS.1).as_secs_f64(),
+        grace_time: options.grace.as_secs_f64(),
+        arguments: options.arguments.clone(),
+        environment: options.groups.environment(),
+        churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
+        topology: options.topology.as_deref().map(topology).transpose()?,
+        topology_places: options.topology_places,
+        seed: Some(options.seed.number),
+        seeding: Some(options.seed.seeding),
+        etcd: true,
+        ..Submission::default()
+    })
+}

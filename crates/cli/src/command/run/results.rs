@@ -1,0 +1,55 @@
+//! Saves what only the controller has of the job of `splay run --on`: counters, views, machines and the files of instances.
+
+use std::io::Write;
+
+use splay_engines::failure::{Failure, print_status};
+use splay_engines::report::counters;
+use splay_engines::report::options::Options;
+use splay_engines::report::results::Results;
+use splay_engines::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
+use splay_plot::Overlay;
+use splay_protocol::api::{Instance, Job, JobCounters};
+
+use crate::command::results::download;
+use crate::testbed::client::Client;
+use crate::testbed::fetch_results;
+use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};
+
+/// Returns an exit status: 0 if nothing is missing.
+pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -> Result<u8, Failure> {
+    let id = &job.summary.id;
+    counters::write_of_job(
+        results.folder(),
+        &client.get::<Vec<JobCounters>>(&format!("/jobs/{id}/counters"))?,
+    )?;
+    if !options.plot.is_empty() || options.instances <= MAX_VIEWS_WITHOUT_PLOT {
+        let overlay: Overlay = client.get(&format!("/jobs/{id}/overlay"))?;
+        if !overlay.nodes.is_empty() {
+            results.write_json(VIEW_FILE, &overlay)?;
+        }
+    }
+    results.write_with("machines.csv", |file| {
+        writeln!(file, "instance,machine,address,port")?;
+        let row = |Instance { position, splayd_name, ip, port, .. }: &Instance| {
+            writeln!(file, "{position},{splayd_name},{ip},{port}")
+        };
+        job.members.iter().try_for_each(row)
+    })?;
+    let files = fetch_results(client, id)?;
+    let mut missing = Missing::find(&files, job.missing_results.as_ref(), &job.history);
+    for file in files.iter().filter(|file| is_whole(file)) {
+        if let Err(why) = download(client, id, file, &results.sandbox(file.position)?.join("results"))? {
+            missing.add(file.position, &file.path, &why);
+        }
+    }
+    let mut messages: Vec<String> = missing.lines.iter().map(|(_, line)| line.clone()).collect();
+    messages.extend((missing.count() > 0).then(|| missing.summary()));
+    messages.extend(missing.interruption());
+    let lost = job.logs.cut_lines + job.logs.dropped_lines;
+    messages.extend(
+        (lost > 0)
+            .then(|| format!("{lost} lines of the log were lost, and samples may have been among them")),
+    );
+    messages.iter().for_each(|message| print_status(message));
+    Ok(if messages.is_empty() { 0 } else { STATUS_MISSING_RESULTS })
+}

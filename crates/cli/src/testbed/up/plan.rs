@@ -1,0 +1,89 @@
+//! The settings and the folder of a testbed that this command starts.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use splay_engines::failure::Failure;
+use splay_machines::{NetworkArgs, Target};
+
+#[derive(Debug)]
+pub struct TestbedPlan {
+    pub splayds: Splayds,
+    /// Address of the controller.
+    pub listen: SocketAddr,
+    /// Folder of all data and logs.
+    pub folder: Folder,
+}
+
+#[derive(Debug)]
+pub enum Splayds {
+    Local(LocalSplayds),
+    /// One on each machine.
+    Remote {
+        target: Target,
+        network: NetworkArgs,
+        seats: Seats,
+    },
+}
+
+#[derive(Debug)]
+pub struct LocalSplayds {
+    pub splayds: u32,
+    /// Greatest number of instances on each splayd.
+    pub seats: u32,
+    /// First port of the first splayd's instances.
+    pub first_port: u16,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Seats {
+    Each(u32),
+    /// Enough for a job of this many instances.
+    ForJob(u32),
+}
+
+impl Seats {
+    pub fn on_each_of(self, machines: u32) -> u32 {
+        match self {
+            Seats::Each(seats) => seats,
+            // Under churn, the instances of a lost machine move to the others.
+            Seats::ForJob(instances) => instances.min(2 * instances.div_ceil(machines)),
+        }
+    }
+}
+
+impl TestbedPlan {
+    /// A testbed on other machines that only this command uses.
+    pub fn temporary(target: &Target, network: &NetworkArgs, seats: Seats) -> Result<TestbedPlan, Failure> {
+        let splayds = Splayds::Remote { target: target.clone(), network: network.clone(), seats };
+        Ok(TestbedPlan { splayds, listen: (Ipv4Addr::LOCALHOST, 0).into(), folder: Folder::make(None)? })
+    }
+}
+
+/// The folder of the testbed; removed when dropped unless the user keeps it.
+#[derive(Debug)]
+pub struct Folder {
+    pub path: PathBuf,
+    keep: bool,
+}
+
+impl Folder {
+    pub fn make(keep: Option<&PathBuf>) -> Result<Folder, Failure> {
+        use std::os::unix::fs::DirBuilderExt as _;
+        let temporary = || std::env::temp_dir().join(format!("splay-up-{:08x}", rand::random::<u32>()));
+        let path = keep.cloned().unwrap_or_else(temporary);
+        // The folder contains keys and tokens.
+        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
+        let path =
+            made.and_then(|()| path.canonicalize()).map_err(|source| Failure::Write { path, source })?;
+        Ok(Folder { path, keep: keep.is_some() })
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        if !self.keep {
+            let _ = std::fs::remove_dir_all(&self.path);
+        }
+    }
+}

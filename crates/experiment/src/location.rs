@@ -1,0 +1,68 @@
+//! The machines that execute the runs of one command. They are reached when the first run is missing.
+
+use std::path::Path;
+
+use splay_engines::failure::{Failure, print_status};
+use splay_machines::{RemotePool, ReturnedFiles};
+
+use crate::RunOptions;
+use crate::check::TemporaryTestbed;
+use crate::engine::Engine;
+use crate::loaded::Loaded;
+use crate::record::{ONLY_OF_FAILED_RUNS, latest_results};
+
+pub enum Location {
+    Here,
+    /// Each run is a process on one of the machines.
+    Machines(Box<RemotePool>),
+    /// Each run is a job on all of the machines.
+    Testbed(Box<dyn TemporaryTestbed>),
+}
+
+impl Location {
+    /// Reaches the machines of `--on`, unless that has happened.
+    pub fn open(&mut self, loaded: &Loaded, options: &RunOptions, is_interrupted: &dyn Fn() -> bool) -> Result<(), Failure> {
+        let (Location::Here, Some(target)) = (&self, &options.machines.on) else { return Ok(()) };
+        let engine = loaded.experiment.engine;
+        *self = if engine == Engine::Testbed {
+            Location::Testbed(loaded.cli.start_testbed(target, &options.network, is_interrupted)?)
+        } else if options.network.network.is_some() {
+            return Err(Failure::Usage("--network needs an experiment with engine = \"testbed\"".to_owned()));
+        } else {
+            let jobs = options.jobs.map(usize::from).or((engine == Engine::Run).then_some(1));
+            Location::Machines(Box::new(RemotePool::connect(target, jobs, is_interrupted)?))
+        };
+        Ok(())
+    }
+
+    pub fn pool(&mut self) -> Option<&mut RemotePool> {
+        if let Location::Machines(pool) = self { Some(pool) } else { None }
+    }
+
+    /// The environment with which commands reach the testbed.
+    pub fn variables(&self) -> Vec<(&'static str, String)> {
+        if let Location::Testbed(testbed) = self { testbed.variables() } else { Vec::new() }
+    }
+
+    /// Saves the files that the program has written into its working folder on other machines.
+    pub fn fetch_written_files(&mut self, loaded: &Loaded) -> Result<(), Failure> {
+        let Some(pool) = self.pool() else { return Ok(()) };
+        let folder = loaded.store.folder().join(format!("written-{:08x}", rand::random::<u32>()));
+        pool.fetch_written_files(&folder)?;
+        if folder.exists() {
+            print_status(&format!(
+                "the files that the program wrote on each machine are in {}",
+                folder.display()
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// The files of a run of `app` that the store keeps.
+pub fn stored_files(app: &Path) -> ReturnedFiles {
+    ReturnedFiles {
+        results: latest_results(app).into(),
+        only_if_failed: ONLY_OF_FAILED_RUNS.map(str::to_owned).into(),
+    }
+}

@@ -1,0 +1,53 @@
+//! The options `--on` and `--network`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::Args;
+use ipnet::Ipv4Net;
+
+use crate::providers::Provider;
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct MachineArgs {
+    /// Use other machines: ssh:HOST,HOST, ssh:@FILE, slurm or kubernetes.
+    ///
+    /// The machines need no installation, no root and no shared folder. `slurm:OPTIONS` passes options to salloc, as in
+    /// 'slurm:-N 4 -t 30'. `kubernetes:OPTIONS` takes --pods, --cpu, --memory, --image and --overrides, and passes others
+    /// to kubectl. See docs/reference/machines.md.
+    #[arg(long, value_name = "MACHINES", help_heading = "Machines")]
+    pub on: Option<Target>,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct NetworkArgs {
+    /// Let the instances on other machines use this network, such as 10.10.1.0/24.
+    #[arg(long, value_name = "SUBNET", requires = "on", value_parser = subnet)]
+    #[arg(help_heading = "Machines", hide_short_help = true)]
+    pub network: Option<Ipv4Net>,
+}
+
+fn subnet(text: &str) -> Result<Ipv4Net, &'static str> {
+    text.parse().map_err(|_| "must be an IPv4 network, such as 10.10.1.0/24")
+}
+
+/// The value of `--on`.
+#[derive(Debug, Clone)]
+pub struct Target {
+    text: String,
+    pub(crate) provider: Provider,
+}
+
+impl FromStr for Target {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Target, String> {
+        Ok(Target { text: text.to_owned(), provider: Provider::parse(text)? })
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}

@@ -1,0 +1,203 @@
+//! Processes of `splay` on other machines: runs of an experiment, runners of a hunt. It is to them what
+//! [`splay_engines::pool::Pool`] is to child processes.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use serde::Serialize;
+use splay_engines::failure::{Failure, print_status};
+use splay_engines::input::opened_files;
+use splay_engines::pool::ChildEvent;
+
+use crate::args::Target;
+use crate::machines::{Agent, MachineEvent, Machines, counted_machines};
+use crate::messages::{OPENED_FILES, Order, Report, ReturnedFiles, TaskId, task_folder};
+use crate::shared_files::SharedFiles;
+
+/// Processes by key. Dropping the pool ends them.
+pub struct RemotePool {
+    machines: Machines,
+    /// Most processes on each machine; `None`: one for each of its cores.
+    jobs: Option<usize>,
+    files: SharedFiles,
+    tasks: BTreeMap<TaskId, Task>,
+    last_task: TaskId,
+}
+
+struct Task {
+    key: usize,
+    machine: usize,
+    /// The folder of this machine that gets its files.
+    destination: Option<PathBuf>,
+}
+
+pub enum RemoteEvent {
+    Child(usize, ChildEvent),
+    /// A machine is lost with these processes. The pool has fewer slots.
+    Lost(Vec<usize>),
+}
+
+impl RemotePool {
+    /// Goes on without the machines that fail, if any other is left.
+    pub fn connect(
+        target: &Target,
+        jobs: Option<usize>,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<RemotePool, Failure> {
+        let files =
+            SharedFiles::new(std::env::current_dir().map_err(Failure::system("find the working folder"))?);
+        let machines = Machines::connect(target, None, is_interrupted)?;
+        let pool = RemotePool { machines, jobs, files, tasks: BTreeMap::new(), last_task: 0 };
+        pool.require_a_machine()?;
+        if let Some(failures) = pool.machines.failures() {
+            print_status(&format!("warning: {failures}"));
+        }
+        let machines = counted_machines(pool.machines.agents().count());
+        print_status(&format!("on {machines}, {} at a time", pool.slots()));
+        Ok(pool)
+    }
+
+    fn require_a_machine(&self) -> Result<(), Failure> {
+        if self.slots() == 0 {
+            Err(Failure::Testbed(self.machines.failures().unwrap_or_default()))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn slots_of(&self, agent: &Agent) -> usize {
+        self.jobs.unwrap_or(agent.hello.cores)
+    }
+
+    /// Most processes at a time.
+    pub fn slots(&self) -> usize {
+        self.machines.agents().map(|(_, agent)| self.slots_of(agent)).sum()
+    }
+
+    /// Starts a process on the machine with the most free slots. `arguments` gets the folder that the process has there.
+    /// With `returned`, files of that folder are in the given one when the process exits. Without it, the process serves requests.
+    pub fn start(
+        &mut self,
+        key: usize,
+        arguments: impl FnOnce(&Path) -> Vec<OsString>,
+        returned: Option<(ReturnedFiles, PathBuf)>,
+    ) -> Result<(), Failure> {
+        let mut used = vec![0; self.machines.count()];
+        self.tasks.values().for_each(|task| used[task.machine] += 1);
+        let free = |(machine, agent): &(usize, &Agent)| self.slots_of(agent).saturating_sub(used[*machine]);
+        let (machine, agent) = self.machines.agents().max_by_key(free).expect("the last loss is an error");
+        self.last_task += 1;
+        let task = self.last_task;
+        let arguments = arguments(&task_folder(&agent.hello.folder, task));
+        self.files.send_named(machine, &arguments, &|order| agent.orders.send(order))?;
+        let (working_folder, (returned, destination)) =
+            (self.files.working_folder.clone().into(), returned.unzip());
+        agent.orders.send(Order::Start { task, working_folder, arguments, returned });
+        self.tasks.insert(task, Task { key, machine, destination });
+        Ok(())
+    }
+
+    fn order(&self, key: usize, order: impl FnOnce(TaskId) -> Order) {
+        if let Some((id, task)) = self.tasks.iter().find(|(_, task)| task.key == key) {
+            self.machines.send(task.machine, order(*id));
+        }
+    }
+
+    /// Writes a request to the standard input of a process.
+    pub fn send(&self, key: usize, request: &impl Serialize) {
+        let line = serde_json::to_string(request).expect("plain data always has a JSON form");
+        self.order(key, |task| Order::Request(task, line));
+    }
+
+    /// Kills a process. Its exit is an event like any other.
+    pub fn stop(&self, key: usize) {
+        self.order(key, Order::Stop);
+    }
+
+    /// Waits a short time for the next event.
+    pub fn next_event(&mut self) -> Result<Option<RemoteEvent>, Failure> {
+        match self.machines.next_event() {
+            None => Ok(None),
+            Some((machine, MachineEvent::Report(report))) => self.handle(machine, report),
+            Some((machine, MachineEvent::Lost(why))) => {
+                self.require_a_machine()?;
+                let name = self.machines.name(machine);
+                print_status(&format!(
+                    "warning: {name} is lost, and other machines repeat its current runs: {why}"
+                ));
+                let lost = self.tasks.extract_if(.., |_, task| task.machine == machine);
+                Ok(Some(RemoteEvent::Lost(lost.map(|(_, task)| task.key).collect())))
+            }
+        }
+    }
+
+    fn handle(&mut self, machine: usize, report: Report) -> Result<Option<RemoteEvent>, Failure> {
+        match report {
+            Report::Line(task, line) => {
+                return Ok(self
+                    .tasks
+                    .get(&task)
+                    .map(|task| RemoteEvent::Child(task.key, ChildEvent::Line(line))));
+            }
+            Report::File(task, part) => {
+                if let Some(folder) = self.tasks.get(&task).and_then(|task| task.destination.as_ref()) {
+                    part.store(folder).map_err(|source| Failure::Write { path: folder.clone(), source })?;
+                }
+            }
+            Report::Exited { task, status, errors } => {
+                let Some(Task { key, destination, .. }) = self.tasks.remove(&task) else { return Ok(None) };
+                match destination {
+                    Some(folder) => self.use_own_stamps(machine, &folder.join(OPENED_FILES))?,
+                    None => print_status(&format!(
+                        "{}: a process has ended: {errors}",
+                        self.machines.name(machine)
+                    )),
+                }
+                return Ok(Some(RemoteEvent::Child(key, ChildEvent::Exited(ExitStatus::from_raw(status)))));
+            }
+            Report::NeedsFile(path) => {
+                let send = |order| self.machines.send(machine, order);
+                let is_mirrored = self.files.send(machine, path.as_ref(), &send)?;
+                send(Order::Located { path, is_mirrored });
+            }
+            Report::NeedsShell(command) => {
+                return Err(Failure::Usage(format!(
+                    "--on: the program starts `{}`, which would not find your files on another machine",
+                    command.escape_debug()
+                )));
+            }
+            Report::Listening(_) | Report::Probed(_) | Report::Tunnel(_) => {}
+        }
+        Ok(None)
+    }
+
+    /// Makes a list of the mirror's files describe the user's files.
+    fn use_own_stamps(&self, machine: usize, list: &Path) -> Result<(), Failure> {
+        let mut files = opened_files::read(list);
+        if files.is_empty() {
+            return Ok(());
+        }
+        for file in &mut files {
+            file.stamp = self.files.stamp(machine, file.path.as_ref()).unwrap_or(file.stamp);
+        }
+        let text = serde_json::to_vec(&files).expect("plain data always has a JSON form");
+        std::fs::write(list, text).map_err(|source| Failure::Write { path: list.to_owned(), source })
+    }
+
+    /// Fetches the files that programs have written beside their results, into a folder for each machine. No process runs.
+    pub fn fetch_written_files(&mut self, folder: &Path) -> Result<(), Failure> {
+        for (machine, agent) in self.machines.agents() {
+            self.last_task += 1;
+            let destination = Some(folder.join(self.machines.name(machine).replace('/', "_")));
+            self.tasks.insert(self.last_task, Task { key: machine, machine, destination });
+            agent.orders.send(Order::ReturnWritten(self.last_task));
+        }
+        while !self.tasks.is_empty() {
+            self.next_event()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,289 @@
+//! Pods in the user's namespace. Each belongs to a Job of its own, which Kubernetes deletes when the pod ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde_json::{Map, Value, json};
+use splay_engines::failure::{Failure, print_status};
+use splay_engines::temporary::TemporaryFolder;
+
+use super::{Allocation, Host, Lease, detached, output_of};
+
+/// Longest wait for pods. A cluster may have to add nodes, and to pull the image.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The command of a pod. It waits up to 15 minutes for the agent's shell, and then for the end of that shell.
+const KEEPER: &str = "trap 'exit 0' TERM; waited=0
+until [ -s /tmp/splay-shell ] || [ $waited -ge 900 ]; do sleep 1; waited=$((waited + 1)); done
+read -r shell </tmp/splay-shell && while kill -0 $shell 2>/dev/null; do sleep 1; done; exit 0";
+
+const PROLOGUE: &str = "echo $$ >/tmp/splay-shell; cores=$SPLAY_CORES";
+
+/// Reasons for which a container waits during a normal start.
+const NORMAL_WAITS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+
+#[derive(Debug, Clone)]
+pub struct Pods {
+    count: u32,
+    cpu: String,
+    memory: String,
+    image: String,
+    /// A merge patch for the pod.
+    overrides: Value,
+    /// Options of each call of kubectl.
+    options: Vec<String>,
+}
+
+enum PodState {
+    /// With the name of the pod.
+    Running(String),
+    /// With the reason, if that is worth a message.
+    Waiting(Option<String>),
+    Failed(String),
+}
+
+impl Pods {
+    pub fn parse(words: Vec<String>) -> Result<Pods, String> {
+        let mut pods = Pods {
+            count: 3,
+            cpu: "1".to_owned(),
+            memory: "2Gi".to_owned(),
+            image: "debian:stable-slim".to_owned(),
+            overrides: json!({}),
+            options: Vec::new(),
+        };
+        let mut words = words.into_iter();
+        while let Some(word) = words.next() {
+            let (name, attached) =
+                word.split_once('=').map_or((&*word, None), |(name, value)| (name, Some(value)));
+            let mut value = || {
+                attached.map(str::to_owned).or_else(|| words.next()).ok_or(format!("{name} needs a value"))
+            };
+            match name {
+                "--pods" => {
+                    let count = value()?.parse().ok().filter(|count| (1..=1000).contains(count));
+                    pods.count = count.ok_or("--pods must be a number from 1 to 1000")?;
+                }
+                "--cpu" => pods.cpu = value()?,
+                "--memory" => pods.memory = value()?,
+                "--image" => pods.image = value()?,
+                "--overrides" => {
+                    let patch = serde_json::from_str::<Map<String, Value>>(&value()?);
+                    pods.overrides =
+                        patch.map_err(|error| format!("--overrides is no JSON object: {error}"))?.into();
+                }
+                _ => pods.options.push(word),
+            }
+        }
+        Ok(pods)
+    }
+
+    pub fn allocate(&self, is_interrupted: &dyn Fn() -> bool) -> Result<Allocation, Failure> {
+        let id = format!("splay-{:08x}", rand::random::<u32>());
+        let jobs: Vec<String> = (1..=self.count).map(|number| format!("{id}-{number}")).collect();
+        let selector = format!("--selector=splay-allocation={id}");
+        let mut allocation = Allocation { lease: Some(self.lease(&selector)?), ..Allocation::default() };
+        self.create(&id, &jobs)?;
+        let mut running = Vec::new();
+        for (job, state) in self.await_pods(&jobs, &selector, is_interrupted)? {
+            match state {
+                PodState::Running(pod) => {
+                    let mut command = self.kubectl(&["exec", "--stdin", "--container=splay", &pod]);
+                    command.args(["--", "sh"]);
+                    allocation.hosts.push(Host { name: pod, command, prologue: PROLOGUE, if_orphaned: ":" });
+                    running.push(job);
+                }
+                PodState::Waiting(why) => {
+                    let why = why.unwrap_or_else(|| "its container has not started".to_owned());
+                    allocation.failed.push((job, format!("after {} s: {why}", START_TIMEOUT.as_secs())));
+                }
+                PodState::Failed(why) => allocation.failed.push((job, why)),
+            }
+        }
+        if !running.is_empty() {
+            // A pod that runs ends by itself.
+            let patch = r#"--patch={"spec":{"activeDeadlineSeconds":null}}"#;
+            output_of(self.kubectl(&["patch", "jobs", "--type=merge", patch]).args(running))?;
+        }
+        Ok(allocation)
+    }
+
+    fn kubectl(&self, words: &[&str]) -> Command {
+        let mut command = detached("kubectl", Some(Signal::TERM));
+        command.args(words).args(&self.options);
+        command
+    }
+
+    fn lease(&self, selector: &str) -> Result<Lease, Failure> {
+        let mut command = detached("sh", None);
+        command.args([
+            "-c",
+            r#"cat; exec kubectl "$@""#,
+            "sh",
+            "delete",
+            "jobs,pods",
+            "--timeout=20s",
+            selector,
+        ]);
+        command.args(&self.options).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        command.spawn().map(Lease).map_err(Failure::system("start a shell"))
+    }
+
+    fn create(&self, id: &str, jobs: &[String]) -> Result<(), Failure> {
+        let job = |name| {
+            json!({
+                "apiVersion": "batch/v1",
+                "kind": "Job",
+                "metadata": { "name": name, "labels": { "splay-allocation": id } },
+                "spec": {
+                    "backoffLimit": 0,
+                    "ttlSecondsAfterFinished": 0,
+                    "activeDeadlineSeconds": 2 * START_TIMEOUT.as_secs(),
+                    "template": self.template(id),
+                },
+            })
+        };
+        let list =
+            json!({ "apiVersion": "v1", "kind": "List", "items": jobs.iter().map(job).collect::<Value>() });
+        let folder = TemporaryFolder::create("pods")?;
+        let path = folder.path().join("jobs.json");
+        std::fs::write(&path, list.to_string())
+            .map_err(|source| Failure::Write { path: path.clone(), source })?;
+        output_of(self.kubectl(&["create"]).arg("--filename").arg(path)).map(drop)
+    }
+
+    /// A pod that Pod Security `restricted` admits.
+    fn template(&self, id: &str) -> Value {
+        let labels = json!({ "splay-allocation": id });
+        let resources = json!({ "cpu": self.cpu, "memory": self.memory });
+        let mut pod = json!({
+            "metadata": { "labels": labels },
+            "spec": {
+                "restartPolicy": "Never",
+                "automountServiceAccountToken": false,
+                "terminationGracePeriodSeconds": 2,
+                "nodeSelector": { "kubernetes.io/arch": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" } },
+                "securityContext": {
+                    "runAsNonRoot": true,
+                    "runAsUser": 10001,
+                    "seccompProfile": { "type": "RuntimeDefault" },
+                },
+                "topologySpreadConstraints": [{
+                    "maxSkew": 1,
+                    "topologyKey": "kubernetes.io/hostname",
+                    "whenUnsatisfiable": "ScheduleAnyway",
+                    "labelSelector": { "matchLabels": labels },
+                }],
+                "containers": [{
+                    "name": "splay",
+                    "image": self.image,
+                    "command": ["sh", "-c", KEEPER],
+                    "env": [{ "name": "SPLAY_CORES", "valueFrom": { "resourceFieldRef": { "resource": "limits.cpu" } } }],
+                    "resources": { "requests": resources, "limits": resources },
+                    "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
+                }],
+            },
+        });
+        merge(&mut pod, &self.overrides);
+        pod
+    }
+
+    fn list(&self, kind: &str, selector: &str) -> Result<Vec<Value>, Failure> {
+        let text = output_of(&mut self.kubectl(&["get", kind, selector, "--output=json"]))?;
+        let items = serde_json::from_str(&text)
+            .and_then(|mut list: Value| serde_json::from_value(list["items"].take()));
+        items.map_err(|error| Failure::Testbed(format!("kubectl get {kind}: {error}")))
+    }
+
+    /// Returns the state of each Job's pod, when none waits or the time is over.
+    fn await_pods(
+        &self,
+        jobs: &[String],
+        selector: &str,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<BTreeMap<String, PodState>, Failure> {
+        let (begun, mut printed) = (Instant::now(), BTreeSet::new());
+        while !is_interrupted() {
+            let pods = self.list("pods", selector)?;
+            // Only an event says that a quota or a policy has refused a pod. The user may not be allowed to read it.
+            let refusals = if pods.len() < jobs.len() {
+                self.list("events", "--field-selector=reason=FailedCreate").unwrap_or_default()
+            } else {
+                Vec::new()
+            };
+            let state = |job: &String| {
+                let pod = pods.iter().find(|pod| pod["metadata"]["labels"]["job-name"] == **job);
+                match (pod, refusals.iter().find(|event| event["involvedObject"]["name"] == **job)) {
+                    (Some(pod), _) => state_of(pod),
+                    (None, Some(refusal)) => PodState::Failed(reason_of(refusal)),
+                    (None, None) => PodState::Waiting(None),
+                }
+            };
+            let states: BTreeMap<_, _> = jobs.iter().map(|job| (job.clone(), state(job))).collect();
+            let is_waiting = states.values().any(|state| matches!(state, PodState::Waiting(_)));
+            if !is_waiting || begun.elapsed() > START_TIMEOUT {
+                return Ok(states);
+            }
+            for state in states.into_values() {
+                if let PodState::Waiting(Some(why)) = state
+                    && printed.insert(why.clone())
+                {
+                    print_status(&format!("waiting up to {} s for pods: {why}", START_TIMEOUT.as_secs()));
+                }
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Err(Failure::Interrupted)
+    }
+}
+
+fn state_of(pod: &Value) -> PodState {
+    let status = &pod["status"];
+    let container = &status["containerStatuses"][0]["state"];
+    let is_stuck =
+        container["waiting"]["reason"].as_str().is_some_and(|reason| !NORMAL_WAITS.contains(&reason));
+    if container["terminated"].is_object() {
+        PodState::Failed(reason_of(&container["terminated"]))
+    } else if is_stuck {
+        PodState::Failed(reason_of(&container["waiting"]))
+    } else if status["phase"] == "Failed" {
+        PodState::Failed(reason_of(status))
+    } else if status["phase"] == "Running" {
+        PodState::Running(pod["metadata"]["name"].as_str().unwrap_or_default().to_owned())
+    } else {
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        PodState::Waiting(conditions.find(|condition| condition["reason"] == "Unschedulable").map(reason_of))
+    }
+}
+
+fn reason_of(object: &Value) -> String {
+    ["reason", "message"].iter().filter_map(|field| object[field].as_str()).collect::<Vec<_>>().join(": ")
+}
+
+/// Applies a merge patch. Kubernetes takes a field that is null as absent.
+fn merge(value: &mut Value, patch: &Value) {
+    match patch.as_object().filter(|_| value.is_object()) {
+        Some(fields) => fields.iter().for_each(|(name, patch)| merge(&mut value[name], patch)),
+        None => value.clone_from(patch),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_shape_the_pod_or_go_to_kubectl() {
+        let words =
+            ["--context", "lab", "--cpu=2", "--overrides", r#"{"spec":{"nodeSelector":{"rack":"3"}}}"#];
+        let pods = Pods::parse(words.map(str::to_owned).to_vec()).unwrap();
+        assert_eq!(pods.options, ["--context", "lab"]);
+        let pod = &pods.template("a")["spec"];
+        assert_eq!(pod["containers"][0]["resources"]["limits"]["cpu"], "2");
+        assert_eq!(pod["nodeSelector"]["rack"], "3");
+        assert!(pod["nodeSelector"]["kubernetes.io/arch"].is_string());
+    }
+}

@@ -1,0 +1,67 @@
+//! The nodes of a Slurm allocation, with one job step on each.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use crossbeam_channel::RecvTimeoutError;
+use rustix::process::{Pid, Signal, kill_process};
+use splay_engines::failure::Failure;
+
+use super::{Allocation, Host, Lease, POLL_INTERVAL, detached, output_of, start_error};
+
+/// The command of salloc. It reports the allocation, and keeps it until its input ends.
+const HOLDER: &str = r#"echo "allocated $SLURM_JOB_ID $SLURM_JOB_NODELIST"; exec cat >/dev/null"#;
+
+/// Without options, it uses the allocation in which this process runs, if there is one.
+pub fn allocate(options: &[String], is_interrupted: &dyn Fn() -> bool) -> Result<Allocation, Failure> {
+    let variable = |name| std::env::var(name).ok().filter(|_| options.is_empty());
+    let (job, nodes, lease) = match (variable("SLURM_JOB_ID"), variable("SLURM_JOB_NODELIST")) {
+        (Some(job), Some(nodes)) => (job, nodes, None),
+        _ => request(options, is_interrupted).map(|(job, nodes, lease)| (job, nodes, Some(lease)))?,
+    };
+    // Slurm keeps an allocation whose salloc has vanished with its machine.
+    let if_orphaned = if lease.is_some() { r#"scancel "$SLURM_JOB_ID""# } else { ":" };
+    let host = |name: &str| {
+        // A signal would make srun kill the agent before it has removed its files.
+        let mut command = detached("srun", None);
+        command.args([format!("--jobid={job}"), format!("--nodelist={name}")]);
+        command.args(["--nodes=1", "--ntasks=1", "--ntasks-per-node=1", "--overlap", "--whole"]);
+        command.args(["--mpi=none", "--cpu-bind=none", "--job-name=splay", "--chdir=/", "/bin/sh"]);
+        Host { name: name.to_owned(), command, prologue: "cores=$SLURM_CPUS_ON_NODE", if_orphaned }
+    };
+    let names = output_of(Command::new("scontrol").args(["show", "hostnames", &nodes]))?;
+    Ok(Allocation { hosts: names.lines().map(host).collect(), failed: Vec::new(), lease })
+}
+
+/// Waits for an allocation, and returns its job and its nodes. The user sees the messages of salloc.
+fn request(
+    options: &[String],
+    is_interrupted: &dyn Fn() -> bool,
+) -> Result<(String, String, Lease), Failure> {
+    // A request that still waits in the queue does not notice the end of its input.
+    let mut command = detached("salloc", Some(Signal::INT));
+    command.args(["--job-name=splay", "--no-kill"]).args(options).args(["sh", "-c", HOLDER]);
+    let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut lease = Lease(started.map_err(|error| Failure::Testbed(start_error(&command, &error)))?);
+    let output = BufReader::new(lease.0.stdout.take().expect("it is a pipe"));
+    let (sender, lines) = crossbeam_channel::unbounded();
+    std::thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    while !is_interrupted() {
+        match lines.recv_timeout(POLL_INTERVAL) {
+            Ok(line) => {
+                if let Some((job, nodes)) =
+                    line.strip_prefix("allocated ").and_then(|rest| rest.split_once(' '))
+                {
+                    return Ok((job.to_owned(), nodes.to_owned(), lease));
+                }
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => {
+                return Err(Failure::Testbed("salloc has ended without an allocation".to_owned()));
+            }
+        }
+    }
+    // It fails only if salloc has ended.
+    let _ = kill_process(Pid::from_child(&lease.0), Signal::INT);
+    Err(Failure::Interrupted)
+}

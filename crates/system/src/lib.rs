@@ -1,0 +1,4 @@
+//! The memory and the addresses that this process has on its machine.
+
+pub mod addresses;
+pub mod memory;
