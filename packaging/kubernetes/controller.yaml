@@ -1,27 +1,20 @@
 # The controller. One replica: its state is in the volume. The nodes need the image `splay:0.3.0`: load it into
 # them, or push it to a registry and write its name there into `image`.
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: splay
----
+# It works in any namespace, under Pod Security `restricted`. docs/guide/testbed.md has the steps that follow.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: splay-controller
-  namespace: splay
 data:
   controller.toml: |
     data = "/var/lib/splay"
     listen = "0.0.0.0:8443"
-    url = "https://splay-controller.splay:8443"
-    names = ["splay-controller.splay", "splay-controller"]
+    url = "https://splay-controller:8443"
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: splay-controller
-  namespace: splay
 spec:
   serviceName: splay-controller-pods
   replicas: 1
@@ -74,7 +67,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: splay-controller
-  namespace: splay
 spec:
   selector: {app: splay-controller}
   ports:
@@ -85,7 +77,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: splay-controller-pods
-  namespace: splay
 spec:
   clusterIP: None
   selector: {app: splay-controller}

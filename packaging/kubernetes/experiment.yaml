@@ -1,6 +1,7 @@
 # A sweep of `splay experiment` as an Indexed Job. Each of 40 pods executes one part of the runs. The claim
 # `experiments` is a volume that all pods can write (ReadWriteMany); it holds gossip.toml and the program, and
 # gets the results. Afterwards, `splay experiment show gossip.toml` in that folder writes the report.
+# The Job outlives your terminal. `splay experiment run --on kubernetes` does not, but needs no image and no volume.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -28,6 +29,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: splay
           image: splay:0.3.0
@@ -39,6 +41,9 @@ spec:
           resources:
             requests: {cpu: "2", memory: 2Gi}
             limits: {memory: 4Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: experiments, mountPath: /experiments}
       volumes:

@@ -1,11 +1,11 @@
 # A splayd on every node, with the node's own address and ports: for measuring the nodes' network.
-# Needs the secret of the join token:
-#   kubectl -n splay create secret generic splay-join --from-file=token=join-token
+# It uses the node's network and a folder of the node, so its namespace needs Pod Security `privileged`.
+# It also needs the secret of the join token:
+#   kubectl create secret generic splay-join --from-file=token=join-token
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: splayd
-  namespace: splay
 spec:
   selector:
     matchLabels: {app: splayd}
@@ -21,6 +21,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
       initContainers:
         # The folder on the node belongs to root when it is made.
         - name: folder

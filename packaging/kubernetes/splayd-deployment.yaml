@@ -1,11 +1,12 @@
 # Many splayds in pods, each with an address of its own and many instances: as many as the cluster has
-# room for (`kubectl -n splay scale deployment splayd-pods --replicas=20`). A pod that is replaced is a
-# new splayd; the secret's token must be good for all of them. See splayd-daemonset.yaml for the secret.
+# room for (`kubectl scale deployment splayd-pods --replicas=20`). It works under Pod Security `restricted`.
+# A pod that ends gives its use of the join token back. The token must stay valid while pods start:
+#   splay join-tokens add --uses 20 --for 365d > token
+#   kubectl create secret generic splay-join --from-file=token
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: splayd-pods
-  namespace: splay
 spec:
   replicas: 5
   selector:
@@ -20,6 +21,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -35,6 +37,7 @@ spec:
             - run
             - --data-directory=/var/lib/splay
             - --join=@/run/splay/token
+            - --ephemeral
             - --name=$(POD)
             - --address=$(ADDRESS)
             - --label=node=$(NODE)
