@@ -2,8 +2,10 @@
 
 import os
 import re
+import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 from pathlib import Path
 
@@ -13,6 +15,8 @@ ADDRESS, TOKEN = os.environ["SPLAY_CONTROLLER"], os.environ["SPLAY_TOKEN"]
 
 # The testbed is a development build, and runs beside compilers.
 TIMEOUT_MS = 90_000
+
+ZONE = "Europe/Zurich"
 
 # The third instance dies of an error; the others show a ring, measure something, and write what looks like markup.
 PROGRAM = """
@@ -159,13 +163,66 @@ def look_at_a_wrong_clock(page: Page) -> None:
     page.unroute_all(behavior="wait")
 
 
+# Each instance sends 1,234 bytes, and leaves a file with a long name.
+WRITER = """
+require "splay.base"
+local socket = require "splay.socket"
+events.run(function()
+  socket.udp():sendto(("x"):rep(1234), job.me.ip, job.me.port)
+  local file = io.open("results/" .. ("long"):rep(30), "w")
+  file:write(("x"):rep(256 * job.position))
+  file:close()
+  print("written")
+  events.sleep(1000)
+end)
+"""
+
+
+def look_at_parameters_usage_and_results(page: Page, program: Path) -> None:
+    options = ["--groups", "replicas=2,clients=1", "--detach", "--", "bits=<b>", "a b"]
+    job = subprocess.check_output(["splay", "submit", str(program), *options], text=True).strip()
+    page.goto(f"{ADDRESS}/#/jobs/{job}")
+    expect(page.get_by_text('Arguments: bits=<b> "a b"')).to_be_visible()
+    expect(page.get_by_text("Groups: replicas=2,clients=1")).to_be_visible()
+    expect(page.locator(".usage tbody tr", has_text="1.2 kB")).to_have_count(3)
+    text = subprocess.check_output(["splay", "job", job], text=True)
+    assert "'bits=<b>' 'a b'" in text and "replicas=2,clients=1" in text and "it began with 3" in text, text
+    assert len(re.findall(r"running .* 1\.2\d* kB", text)) == 3, text
+
+    expect(page.get_by_text(ZONE)).to_have_count(2)
+    times = [page.locator(".log .at").first, page.locator("tr", has_text="running: ").locator("td").first]
+    logged, started = (60 * int(time.inner_text()[:2]) + int(time.inner_text()[3:5]) for time in times)
+    assert abs(logged - started) in (0, 1, 24 * 60 - 1), (logged, started)
+    if folder := os.environ.get("SPLAY_SCREENSHOTS"):
+        page.screenshot(path=Path(folder, "running.png"), full_page=True)
+
+    os.kill(int(Path(os.environ["SPLAY_UP"], "splayd-1.pid").read_text()), signal.SIGKILL)
+    expect(page.get_by_text("splayd-1 failed or fell silent")).to_be_visible()
+    subprocess.run(["splay", "kill", job], check=True, capture_output=True)
+    expect(page.locator(".state.killed")).to_be_visible()
+    with page.expect_download() as download:
+        page.get_by_role("button", name="Download results").click()
+    with tarfile.open(download.value.path()) as archive:
+        files = {entry.name: archive.extractfile(entry).read() for entry in archive}
+    assert files == {f"{job}/{position}/{'long' * 30}": b"x" * 256 * position for position in (1, 2, 3)}, files
+
+
+def submit_with_churn(page: Page, program: Path) -> None:
+    page.goto(f"{ADDRESS}/#/submit")
+    page.get_by_label("Files").set_input_files(program)
+    page.locator("input[type=number]").fill("6")
+    page.locator("textarea").fill("at 1s join 1")
+    page.get_by_role("button", name="Submit").click()
+    expect(page.locator(".grid i.running")).to_have_count(7)
+
+
 def main() -> None:
     expect.set_options(timeout=TIMEOUT_MS)
     job = submit()
     with sync_playwright() as playwright:
         quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic"]
         browser = playwright.chromium.launch(executable_path=os.environ["BROWSER"], args=quiet)
-        page = browser.new_context(ignore_https_errors=True, viewport={"width": 1200, "height": 1400}).new_page()
+        page = browser.new_context(ignore_https_errors=True, timezone_id=ZONE, viewport={"width": 1200, "height": 1400}).new_page()
         troubles: list[str] = []
         page.on("console", lambda message: troubles.append(message.text) if message.type == "error" else None)
         page.on("pageerror", lambda error: troubles.append(str(error)))
@@ -179,6 +236,10 @@ def main() -> None:
             look_at_lists(page)
             look_at_older_jobs(page)
             look_at_a_wrong_clock(page)
+            program = Path(os.environ["SPLAY_UP"], "writer.lua")
+            program.write_text(WRITER)
+            look_at_parameters_usage_and_results(page, program)
+            submit_with_churn(page, program)
         finally:
             if folder := os.environ.get("SPLAY_SCREENSHOTS"):
                 page.screenshot(path=Path(folder, "last.png"), full_page=True)

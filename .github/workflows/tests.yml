@@ -26,3 +26,6 @@ jobs:
       - uses: taiki-e/install-action@nextest
       - run: git config --global --add safe.directory "$PWD"
       - run: bash .ci/run
+        env:
+          # The kubelets of the tests need control groups of version 1, which these machines lack.
+          SPLAY_MACHINES: ssh slurm

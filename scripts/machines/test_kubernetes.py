@@ -1,0 +1,124 @@
+"""Kubernetes with two kubelets. The user has one namespace, under Pod Security `restricted`."""
+
+import json
+import re
+import subprocess
+
+import common
+from cluster import PROGRAMS, ROOT, SCRIPTS, wait_until
+
+MANIFESTS = "/mnt/packaging/kubernetes"
+SECURITY = "kubectl label --overwrite namespace research pod-security.kubernetes.io/enforce="
+
+# The nodes of the test are small.
+SMALL = "sed -E 's/requests: .cpu: [^,]+/requests: {cpu: 10m/; s/replicas: 5/replicas: 2/; s/40/2/; s/gossip/sweep/'"
+
+
+class Kubernetes(common.Machines):
+    on = "--on 'kubernetes:--image plain:1 --cpu 100m --memory 500Mi --context test'"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.start_cluster(2)
+        cls.cluster.script("kubernetes", "api")
+        cls.cluster.script("kubernetes", "nodes")
+        cls.cluster.as_root(SECURITY + "restricted")
+        # It has the libraries of any Debian, and nothing of SPLAY.
+        cls.load_image("plain:1", ["/usr/bin/apt-config", "/usr/bin/getconf"])
+
+    @classmethod
+    def load_image(cls, name, programs):
+        archive = str(cls.cluster.folder / "image.tar")
+        subprocess.run([SCRIPTS / "image", name, archive, *programs], check=True)
+        cls.cluster.script("kubernetes", "load", archive)
+
+    def tearDown(self):
+        self.cluster.run("kubectl delete deployments,daemonsets,statefulsets,jobs,pods --all --now")
+
+    def allocations(self):
+        return self.cluster.run("kubectl get jobs,pods -o name").splitlines()
+
+    def lose_a_machine(self):
+        self.cluster.run("kubectl delete $(kubectl get pods -o name | sed -n 1p)")
+
+    def test_pods_that_cannot_work(self):
+        for options, reason in [
+            ("--image pause:1", "it has no glibc"),
+            ("--image UPPER", "InvalidImageName"),
+            ("--namespace default", "forbidden"),
+            (r"--image plain:1 --overrides {\"spec\":{\"hostNetwork\":true}}", "violates PodSecurity"),
+        ]:
+            self.assertIn(reason, self.cluster.run(f"splay up --on 'kubernetes:--pods 1 {options}'", status=14))
+        self.assert_nothing_remains()
+
+    def add_volume(self, name, mode):
+        """The cluster has no provisioner."""
+        anywhere = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}
+        spec = {
+            "capacity": {"storage": "10Gi"},
+            "accessModes": [mode],
+            "local": {"path": f"/mnt/{name}"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [anywhere]}},
+        }
+        volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}
+        self.cluster.as_root(f"mkdir /mnt/{name}; kubectl create -f - <<<'{json.dumps(volume)}'")
+
+    def apply(self, name):
+        self.assertNotIn("Warning", self.cluster.run(f"{SMALL} {MANIFESTS}/{name}.yaml | kubectl apply -f -"))
+
+    def splayds(self):
+        return {splayd["name"]: splayd["state"] for splayd in json.loads(self.cluster.run("splay nodes --json"))}
+
+    def wait_for_new_splayds(self, old):
+        def are_new():
+            splayds = self.splayds()
+            return list(splayds.values()) == ["online"] * 2 and not splayds.keys() & old
+
+        wait_until(are_new, "two new splayds, and no others")
+
+    def test_manifests(self):
+        image = re.search(r"image: (\S+)", (ROOT / "packaging/kubernetes/controller.yaml").read_text())[1]
+        self.load_image(image, [self.cluster.folder / "bin" / name for name in PROGRAMS])
+        self.add_volume("controller", "ReadWriteOnce")
+        self.apply("controller")
+        self.cluster.run("kubectl rollout status statefulset/splay-controller")
+        log = self.cluster.run("kubectl logs splay-controller-0")
+        password, fingerprint = re.search(r"password (\S+)", log)[1], re.search(r"[0-9a-f]{64}", log)[0]
+        self.assertEqual((self.cluster.folder / "controller/controller.db").stat().st_mode & 0o077, 0)
+        self.cluster.start("kubectl port-forward service/splay-controller 8443")
+        self.cluster.wait_for_output("Forwarding")
+        self.cluster.run(
+            f"splay login localhost:8443 -u admin --fingerprint {fingerprint} --password-stdin <<<{password}"
+        )
+        self.cluster.run(
+            "splay join-tokens add --uses 2 >token; kubectl create secret generic splay-join --from-file=token"
+        )
+
+        self.apply("splayd-deployment")
+        self.wait_for_new_splayds({})
+        old = self.splayds()
+        self.cluster.run("kubectl delete pods -l app=splayd-pods")
+        self.wait_for_new_splayds(old)
+        self.assertIn("ring correct", self.cluster.run("splay submit chord -n 6 --wait"))
+        self.check_experiment()
+
+        old = self.splayds()
+        self.cluster.run("kubectl delete deployment splayd-pods")
+        wait_until(lambda: not self.splayds(), "the end of the pods")
+        self.cluster.as_root(SECURITY + "privileged")
+        self.addCleanup(self.cluster.as_root, SECURITY + "restricted")
+        self.apply("splayd-daemonset")
+        self.wait_for_new_splayds(old)
+        self.assertIn("ring correct", self.cluster.run("splay submit chord -n 6 --wait"))
+
+    def check_experiment(self):
+        self.add_volume("experiments", "ReadWriteMany")
+        spec = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "experiments"}, "spec": spec}
+        self.cluster.run(f"kubectl create -f - <<<'{json.dumps(claim)}'")
+        self.cluster.as_root("cp -r data *.lua sweep.toml /mnt/experiments")
+        self.apply("experiment")
+        self.cluster.run("kubectl wait --for=condition=Complete --timeout=200s job/splay-experiment")
+        # The results belong to the user of the pods.
+        table = self.cluster.run("cd /mnt/experiments; splay experiment show sweep.toml 2>/dev/null", status=6)
+        self.assertEqual(table, self.cluster.run("splay experiment run sweep.toml 2>/dev/null"))

@@ -1,0 +1,53 @@
+"""A cluster with Slurm, whose nodes share the user's home."""
+
+import common
+from cluster import wait_until
+
+
+class Slurm(common.Machines):
+    on = "--on 'slurm:-N 3 --time=10'"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.start_cluster(3)
+        cls.cluster.script("slurm", "start")
+
+    def tearDown(self):
+        self.cluster.run("scancel --me")
+
+    def allocations(self):
+        return self.cluster.run("squeue --noheader").splitlines()
+
+    def test_within_an_allocation(self):
+        hunt = "splay hunt raft -n 3 --for 10s --seeds 4 --on slurm"
+        output = self.cluster.run(f"salloc -N 2 --ntasks-per-node=2 sh -c '{hunt} && squeue -h -o %T'")
+        self.assertRegex(output, "(?s)on 2 machines, 4 at a time.*RUNNING")
+        self.cluster.run("cd; sbatch --wait -N 3 -o batch.log --wrap 'splay up --on slurm --exec splay nodes'")
+        self.assertEqual(self.cluster.run("grep -c ' online ' ~/batch.log"), "3\n")
+
+    def test_a_request_that_waits_or_fails(self):
+        self.assertIn("nvalid partition", self.cluster.run("splay up --on 'slurm:-p none'", status=14))
+        self.cluster.start("splay up --on slurm:--begin=now+1hour")
+        wait_until(self.allocations, "the request")
+        self.cluster.run("kill -KILL $(cat pid)")
+        self.assert_nothing_remains()
+
+    def test_job_array(self):
+        array = "sbatch --wait --array=0-6:2 --cpus-per-task=1 /mnt/packaging/slurm/experiment.sh sweep.toml"
+        self.cluster.run(f"cp -r . ~/array; (cd ~/array; {array}); cp -r ~/array/runs .")
+        self.assertEqual(self.cluster.run("cat ~/array/*.log").count("this part: 4 runs, 0 failed"), 4)
+        self.assert_sweep_is_as_on_one_machine()
+
+    def test_permanent_splayds_without_root(self):
+        """On the second day, a new controller has the address of the first."""
+        for join in ["splayd join @token; ", ""]:
+            self.cluster.start("splay up -n 1 --listen 0.0.0.0:23443")
+            self.cluster.wait_for_output("Ctrl-C ends it")
+            self.cluster.run("splay join-tokens add --uses 2 >~/token")
+            for host, address in [("node1", "eth1"), ("node2", "10.78.0.0/24")]:
+                self.cluster.run(f"{join}setsid -f splayd run --join @token --address {address} >/tmp/log 2>&1", host)
+            wait_until(lambda: self.cluster.run("splay nodes").count(" online ") == 3, "three splayds")
+            addresses = self.cluster.run("splay nodes | grep -o '10[.]7[0-9.]*:' | sort").split()
+            self.assertEqual(addresses, ["10.77.0.10:", "10.78.0.11:", "10.78.0.12:"])
+            self.cluster.run("kill $(cat pid); pkill -x splayd")
+            self.assert_nothing_remains()

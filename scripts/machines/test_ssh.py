@@ -1,0 +1,170 @@
+"""Machines with OpenSSH. Each has its own home, and none can open a connection to the user's."""
+
+import json
+import shutil
+
+import common
+from cluster import ROOT, wait_until
+
+# Each life sends 100 bytes, measures its position, and leaves the text of a sent file.
+LIVES = """
+require "splay.base"
+local measure, socket = require "splay.measure", require "splay.socket"
+events.run(function()
+  socket.udp():sendto(("x"):rep(100), job.me.ip, job.me.port)
+  measure("position", job.position)
+  local file = assert(io.open("results/seen", "w"))
+  file:write(assert(io.open("data/weight 1")):read("*l"), arg[1] or "")
+  file:close()
+  events.sleep(1000)
+end)
+"""
+
+# The machines have no systemd.
+SYSTEMCTL = """#!/bin/sh
+echo "$1" >>/tmp/systemctl.log
+[ "$1" != restart ] || setsid -f runuser -u splayd splayd run >/dev/null 2>&1 </dev/null
+"""
+
+
+class Ssh(common.Machines):
+    on = "--on ssh:@machines.txt"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.start_cluster(3)
+        cls.cluster.script("sshd", "start", OWN_HOMES="1")
+
+    def setUp(self):
+        super().setUp()
+        self.cluster.write("machines.txt", "node1\nnode1\n# a comment\ntester@node2\nnode3")
+        self.cluster.write("lives.lua", LIVES)
+        self.drop("front", "iifname != lo tcp flags syn / syn,ack")
+
+    def drop(self, host, packets):
+        chain = f"chain input {{ type filter hook input priority 0; {packets} drop; }}"
+        self.cluster.as_root(f"echo 'table ip test {{ {chain}; }}' | nft -f -", host)
+        self.addCleanup(self.cluster.as_root, "nft flush ruleset", host)
+
+    def test_programs_are_copied_once(self):
+        def copies():
+            self.cluster.run(f"splay up {self.on} --exec true")
+            return {path: path.stat().st_mtime_ns for path in self.cluster.folder.glob("node*/**/programs/*/splay*")}
+
+        first = copies()
+        self.assertEqual(len(first), 6)
+        self.assertEqual(copies(), first)
+
+    def test_the_configuration_of_ssh_counts(self):
+        config = "Host inner\\n HostName node2\\n ProxyJump node1\\nHost strange\\n HostName node3\\n UserKnownHostsFile none"
+        self.cluster.run(f"printf '{config}\\n' >>~/.ssh/config")
+        self.assertRegex(self.cluster.run("splay up --on ssh:inner --exec splay nodes"), r"inner .* 10\.77\.0\.12:")
+        output = self.cluster.run("splay run stay.lua --on ssh:node1,strange,nowhere,nobody@node2", status=14)
+        self.assertRegex(output, "3 of 4 machines failed:\n  strange: .*Host key verification failed")
+        self.assertRegex(output, "nowhere: .*resolve.*\n  nobody@node2: .*Permission denied")
+        self.assertIn("1 of 2 machines", self.cluster.run("splay hunt raft -n 3 --seeds 2 --on ssh:node1,nowhere"))
+        self.assert_nothing_remains()
+
+    def test_local_options_are_refused_before_a_login(self):
+        self.cluster.write("crash", "at 1s crash node 1")
+        for option in ["--faults crash", "--attach", "--trace t", "--profile", "--jit on", "--first-port 5000"]:
+            output = self.cluster.run(f"splay run stay.lua --on ssh:nowhere {option}", status=2)
+            self.assertIn("does not work with --on", output)
+        output = self.cluster.run("cp /mnt/bin/splay .; ./splay run stay.lua --on ssh:nowhere", status=14)
+        self.assertIn("`cargo install --locked --path splayd` installs it", output)
+
+    def test_the_network_is_tried(self):
+        self.drop("node2", "iifname eth0 udp dport 22000-32000")
+        self.drop("node3", "iifname eth0 tcp dport 22000-32000")
+        output = self.cluster.run(f"splay run stay.lua {self.on}", status=14)
+        self.assertRegex(output, r"node2 \(10.77.0.12, .*: UDP: no answer\n  node3 .*: TCP: ")
+        self.assertIn("ring correct", self.cluster.run(f"splay run chord -n 3 {self.on} --network 10.78.0.0/24"))
+        output = self.cluster.run(f"splay up {self.on} --network 10.99.0.0/24", status=14)
+        self.assertRegex(output, "node1: .*no address in 10.99.0.0/24, only .*10.78.0.11")
+
+    def test_results_under_churn_are_those_of_a_local_run(self):
+        self.cluster.write("day.trace", "0 2 3\n0\n1\n")
+        self.cluster.run(f"splay run lives.lua --churn day.trace --for 6s --file data {self.on} -- '; $(x) \"'")
+        summary = json.loads(self.cluster.read("runs/lives/latest/summary.json"))
+        lives = [(row["starts"], row["usage"]["sent_bytes"]) for row in summary["per_instance"]]
+        self.assertEqual(lives, [(2, 200), (1, 100), (1, 100)])
+        self.assertEqual(summary["cause"], "time_limit")
+        self.assertEqual(
+            sorted(float(row["value"]) for row in self.rows("runs/lives/latest/samples.csv")), [1, 1, 2, 3]
+        )
+        self.assertEqual(sum(int(row["bytes"]) for row in self.rows("runs/lives/latest/counters.csv")), 400)
+        self.assertEqual(self.cluster.read("runs/lives/latest/files/3/results/seen"), '3; $(x) "')
+
+    def test_failures_end_a_run(self):
+        for fault, message in [
+            ('require("splay.check").unreachable("far") events.sleep(1000)', "violated in"),
+            ('error("broken")', "broken"),
+        ]:
+            self.cluster.write("bad.lua", f'require "splay.base" events.run(function() {fault} end)')
+            self.assertIn(message, self.cluster.run(f"splay run bad.lua -n 3 --quiet {self.on}", status=1))
+        self.cluster.start(f"splay run stay.lua -n 3 {self.on}")
+        self.cluster.wait_for_output("staying")
+        self.cluster.run("kill -INT $(cat pid)")
+        self.cluster.wait_for_status(130)
+        self.assertIn('"interrupted"', self.cluster.read("runs/stay/latest/summary.json"))
+        self.assert_nothing_remains()
+
+    def test_an_interrupted_sweep_resumes(self):
+        self.cluster.start("splay experiment run sweep.toml --on ssh:node1 --jobs 1")
+        wait_until(self.stored_runs, "the first run")
+        self.cluster.run("kill -INT $(cat pid)")
+        self.cluster.wait_for_status(130)
+        missing = 16 - len(self.stored_runs())
+        self.assertIn(f"{missing} of them missing", self.cluster.run(f"splay experiment run sweep.toml {self.on}"))
+        self.assert_sweep_is_as_on_one_machine()
+
+    def test_a_sweep_gets_only_its_files(self):
+        self.cluster.write("one.toml", 'app = "one.lua"\nseeds = "1"\n')
+        for program, status, message in [
+            ('io.open("/etc/hosts")', 2, "uses /etc/hosts, which other machines may not read"),
+            ('io.popen("ls")', 2, "starts `ls`"),
+            ('io.open("data/out", "w"):write("mine")', 0, "wrote on each machine"),
+        ]:
+            self.cluster.write("one.lua", program)
+            self.assertIn(message, self.cluster.run("splay experiment run one.toml --on ssh:node1", status=status))
+        self.assertEqual(self.cluster.run("cat runs/experiments/one/written-*/node1/data/out"), "mine")
+
+    def test_a_sweep_of_jobs(self):
+        keys = 'app = "lives.lua"\nengine = "testbed"\nseeds = "1"\ninstances = [3, 5]\nfile = "data"\nfor = "2s"\n'
+        self.cluster.write("jobs.toml", keys)
+        self.cluster.run(f"splay experiment run jobs.toml {self.on}")
+        self.assertEqual([float(row["position"]) for row in self.rows("runs/experiments/jobs/runs.csv")], [2, 3])
+
+    def test_a_hunt_survives_a_cut_cable(self):
+        self.cluster.start(f"splay hunt raft -n 3 --for 10s --seeds 100 --json {self.on}")
+        self.cluster.wait_for_output("on 3 machines")
+        self.drop("node2", "iifname eth0")
+        self.assertIn("no answer for 30 s", self.cluster.wait_for_status(0))
+        self.assertEqual(json.loads(self.cluster.read("runs/raft/latest/hunt.json"))["runs"], 100)
+        wait_until(lambda: all("sshd" in line for line in self.cluster.leftovers()), "the end of the agent")
+
+    def test_install_splayd(self):
+        (self.cluster.folder / "scripts").mkdir()
+        shutil.copy(ROOT / "scripts/install-splayd", self.cluster.folder / "scripts")
+        (self.cluster.folder / "systemctl").write_text(SYSTEMCTL)
+        self.cluster.as_root("nft flush ruleset")
+        self.cluster.start("splay up -n 0 --listen 0.0.0.0:23443")
+        self.cluster.wait_for_output("Ctrl-C ends it")
+        self.cluster.run("splay join-tokens add >token")
+        install = "/mnt/scripts/install-splayd --join token --binary /mnt/bin/splayd"
+        output = self.cluster.run(f"{install} --hosts machines.txt", status=1)
+        self.assertRegex(output, "(?s)node3: .*needs root.*3 of 3 hosts failed")
+
+        own = "for folder in /usr/local/bin /var/lib /var/log; do mount -t tmpfs -o mode=755 own $folder; done"
+        self.cluster.as_root(f"{own}; install /mnt/systemctl /usr/local/bin; mkdir -p /etc/systemd/system", "node1")
+        self.addCleanup(self.cluster.as_root, "pkill -KILL -x splayd || true")
+        self.cluster.run(f"echo 'max_instances = 4' >new.toml; {install} --config new.toml root@node1")
+        wait_until(lambda: " online " in self.cluster.run("splay nodes"), "the splayd")
+        state = "cat /etc/splay/splayd.toml /tmp/systemctl.log"
+        before = self.cluster.as_root(state, "node1")
+        output = self.cluster.run(
+            f"echo 'max_instnaces = 5' >new.toml; {install} --config new.toml root@node1", status=1
+        )
+        self.assertIn("unknown field `max_instnaces`", output)
+        self.assertEqual(self.cluster.as_root(state, "node1"), before)
+        self.assertEqual(list(self.cluster.folder.glob("*/tmp/splayd-install*")), [])
