@@ -108,7 +108,7 @@ class Machines(unittest.TestCase):
 
     def test_ring(self):
         self.assertIn("ring correct", self.cluster.run(f"splay run chord -n 30 {self.on} --plot ring"))
-        self.assertEqual(self.cluster.read("runs/chord/latest/ring.svg").count('class="node'), 30)
+        self.assertEqual(self.cluster.read("runs/chord/latest/ring.svg").count('class="node"'), 30)
         self.assertEqual(len({row["address"] for row in self.rows("runs/chord/latest/machines.csv")}), 3)
         self.assertIn("ring correct", self.cluster.read("runs/chord/latest/instances/1.log"))
         self.assert_nothing_remains()

@@ -14,7 +14,7 @@ events.run(function()
   socket.udp():sendto(("x"):rep(100), job.me.ip, job.me.port)
   measure("position", job.position)
   local file = assert(io.open("results/seen", "w"))
-  file:write(assert(io.open("data/weight 1")):read("*l"), arg[1] or "")
+  file:write(assert(io.open("data/weight 1")):read("*l"), arg and arg[1] or "")
   file:close()
   events.sleep(1000)
 end)
@@ -74,8 +74,8 @@ class Ssh(common.Machines):
         self.assertIn("`cargo install --locked --path splayd` installs it", output)
 
     def test_the_network_is_tried(self):
-        self.drop("node2", "iifname eth0 udp dport 22000-32000")
-        self.drop("node3", "iifname eth0 tcp dport 22000-32000")
+        self.drop("node2", "iifname eth0 udp dport 30000-32000")
+        self.drop("node3", "iifname eth0 tcp dport 30000-32000")
         output = self.cluster.run(f"splay run stay.lua {self.on}", status=14)
         self.assertRegex(output, r"node2 \(10.77.0.12, .*: UDP: no answer\n  node3 .*: TCP: ")
         self.assertIn("ring correct", self.cluster.run(f"splay run chord -n 3 {self.on} --network 10.78.0.0/24"))
@@ -88,7 +88,7 @@ class Ssh(common.Machines):
         summary = json.loads(self.cluster.read("runs/lives/latest/summary.json"))
         lives = [(row["starts"], row["usage"]["sent_bytes"]) for row in summary["per_instance"]]
         self.assertEqual(lives, [(2, 200), (1, 100), (1, 100)])
-        self.assertEqual(summary["cause"], "time_limit")
+        self.assertEqual(summary["stopped_by"], "time_limit")
         self.assertEqual(
             sorted(float(row["value"]) for row in self.rows("runs/lives/latest/samples.csv")), [1, 1, 2, 3]
         )
