@@ -30,6 +30,7 @@ async fn a_job_runs_from_deployment_to_its_end() {
     assert_eq!((info.name.as_str(), info.max_instances, info.ports), ("n1", 20, (31000, 31199)));
     assert_eq!((info.labels["rack"].as_str(), info.os.as_str()), ("3", "linux"));
 
+    controller.settle_clock(&mut session).await;
     let mut order = job("j1", 3, HELLO);
     order.environment.insert("colour".into(), "blue".into());
     order.arguments = vec!["one".into()];
@@ -321,6 +322,7 @@ async fn churn_starts_and_ends_single_instances() {
     let mut controller = FakeController::new().await;
     let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
     let mut session = controller.welcome().await;
+    controller.settle_clock(&mut session).await;
     let order = JobOrder { churn: 1, ..job("j1", 3, CHURNED) };
     controller.load(&mut session, &order, CHURNED).await;
     let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2] };

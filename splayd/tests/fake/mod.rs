@@ -156,16 +156,28 @@ impl FakeController {
         session
     }
 
+    async fn answer_probe(&self, session: &mut Session, sent_us: u64) {
+        let now = self.time_us();
+        session.send(ToSplayd::ProbeReply(ProbeReply { sent_us, received_us: now, replied_us: now })).await;
+    }
+
+    /// Answers the eight first probes of a new session. Each can change the splayd's estimate of our clock.
+    pub async fn settle_clock(&self, session: &mut Session) {
+        let mut answered = 0;
+        while answered < 8 {
+            if let ToController::Probe(probe) = session.receive().await.expect("the session goes on") {
+                self.answer_probe(session, probe.sent_us).await;
+                answered += 1;
+            }
+        }
+    }
+
     /// Returns the next message. Answers probes, stores reports and skips duplicates.
     pub async fn next_message(&mut self, session: &mut Session) -> ToController {
         loop {
             let message = session.receive().await.expect("the session goes on");
             match message {
-                ToController::Probe(probe) => {
-                    let now = self.time_us();
-                    let reply = ProbeReply { sent_us: probe.sent_us, received_us: now, replied_us: now };
-                    session.send(ToSplayd::ProbeReply(reply)).await;
-                }
+                ToController::Probe(probe) => self.answer_probe(session, probe.sent_us).await,
                 ToController::Report(report) => {
                     let stored = self.reports.last().map_or(0, |last| last.sequence);
                     if report.sequence <= stored {
