@@ -121,7 +121,8 @@ job.first = nil
 function job.get_live_nodes() end
 
 --- A function that the application sets to end in order. The runtime calls it in a new thread when
---- the instance must stop. The instance then has a few seconds.
+--- the instance leaves gracefully, or a testbed stops its job. The instance then has a few seconds.
+--- The end of a local run or of a simulation does not call it.
 ---
 --- ```lua
 --- function job.on_stop() print("goodbye") end

@@ -10,6 +10,7 @@ from cluster import ROOT, wait_until
 LIVES = """
 require "splay.base"
 local measure, socket = require "splay.measure", require "splay.socket"
+function job.on_stop() measure("position", 0) end
 events.run(function()
   socket.udp():sendto(("x"):rep(100), job.me.ip, job.me.port)
   measure("position", job.position)
@@ -95,10 +96,27 @@ class Ssh(common.Machines):
         self.assertEqual(sum(int(row["bytes"]) for row in self.rows("runs/lives/latest/counters.csv")), 400)
         self.assertEqual(self.cluster.read("runs/lives/latest/files/3/results/seen"), '3; $(x) "')
 
+    def test_the_instances_of_a_lost_machine_start_again(self):
+        self.cluster.write("eight", "at 0s join 8")
+        self.cluster.start("splay run stay.lua --churn eight --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("staying") == 8, "the starts")
+        self.lose_a_machine()
+        wait_until(lambda: self.cluster.read("log").count("staying") == 12, "four more starts")
+        self.cluster.run("kill -INT $(cat pid)")
+        self.assertNotIn("no seat", self.cluster.wait_for_status(130))
+
+    def test_a_lost_machine_does_not_lengthen_a_run(self):
+        self.cluster.start("splay run stay.lua -n 2 --for 5s --topology star:n=2 --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
+        self.lose_a_machine()
+        self.assertRegex(self.cluster.wait_for_status(1), r"2 instances in [5-9]\.\d+ s.*1 lost")
+        self.assertEqual(len(self.rows("runs/stay/latest/places.csv")), 2)
+
     def test_failures_end_a_run(self):
         for fault, message in [
             ('require("splay.check").unreachable("far") events.sleep(1000)', "violated in"),
             ('error("broken")', "broken"),
+            ('assert(io.open("step.lua"))', "files that --file sends"),
         ]:
             self.cluster.write("bad.lua", f'require "splay.base" events.run(function() {fault} end)')
             self.assertIn(message, self.cluster.run(f"splay run bad.lua -n 3 --quiet {self.on}", status=1))
@@ -131,6 +149,7 @@ class Ssh(common.Machines):
 
     def test_a_sweep_of_jobs(self):
         keys = 'app = "lives.lua"\nengine = "testbed"\nseeds = "1"\ninstances = [3, 5]\nfile = "data"\nfor = "2s"\n'
+        self.cluster.run("sed -i /on_stop/d lives.lua")
         self.cluster.write("jobs.toml", keys)
         self.cluster.run(f"splay experiment run jobs.toml {self.on}")
         self.assertEqual([float(row["position"]) for row in self.rows("runs/experiments/jobs/runs.csv")], [2, 3])

@@ -1,7 +1,7 @@
 //! From the start to the end of a job: the common start, the time limit, and the stop.
 
 use splay_protocol::api::TIME_LIMIT;
-use splay_protocol::api::{InstanceState, JobState, thread_deaths};
+use splay_protocol::api::{InstanceState, JobState, SplaydState, thread_deaths};
 use splay_protocol::session::{Ending, StartOrder, StopOrder, ToSplayd};
 
 use super::wording::counted;
@@ -269,6 +269,9 @@ impl State {
         let Some(host) = job.hosts.get_mut(splayd).filter(|host| host.phase.holds()) else { return };
         let freed = host.seats.len() as u32;
         host.phase = HostPhase::Lost;
+        // The instances of a silent splayd are known to have run only until its last message.
+        let silent = self.splayds.get(splayd).filter(|known| known.state == SplaydState::Lost);
+        let heard = silent.and_then(|known| known.status.as_ref().map(|(at, _)| known.reported_us.max(*at)));
         let mut lost = Vec::new();
         for seat in host.seats.values_mut().filter(|seat| seat.position > 0) {
             // Before the start nothing was running. With churn, the instance may have been down.
@@ -277,21 +280,22 @@ impl State {
             if seat.state != InstanceState::Ended && ran {
                 seat.state = InstanceState::Ended;
                 seat.ending = Some(Ending::Lost);
-                seat.ended_us = Some(now);
+                let at = heard.zip(seat.started_us).map_or(now, |(heard, started)| heard.max(started));
+                seat.ended_us = Some(at);
                 seat.detail = why.to_owned();
-                lost.push(seat.position);
+                lost.push((seat.position, at, seat.current_usage));
             }
         }
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
         self.free_seats(now, splayd, freed);
         self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
-        for position in lost {
+        for (position, at, usage) in lost {
             let ending = Ending::Lost;
             let detail = why.to_owned();
             self.add_event(
-                now,
+                at,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage: None },
+                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage },
             );
         }
         self.vacate_positions(id, splayd);

@@ -21,7 +21,12 @@ pub enum Location {
 
 impl Location {
     /// Reaches the machines of `--on`, unless that has happened.
-    pub fn open(&mut self, loaded: &Loaded, options: &RunOptions, is_interrupted: &dyn Fn() -> bool) -> Result<(), Failure> {
+    pub fn open(
+        &mut self,
+        loaded: &Loaded,
+        options: &RunOptions,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<(), Failure> {
         let (Location::Here, Some(target)) = (&self, &options.machines.on) else { return Ok(()) };
         let engine = loaded.experiment.engine;
         *self = if engine == Engine::Testbed {

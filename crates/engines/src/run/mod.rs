@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
-use splay_model::topology::placement;
+use splay_model::topology::{Topology, placement};
 use splay_model::{Job, Node, NodeLists, loopback_nodes};
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
@@ -161,7 +161,7 @@ pub fn check(args: &RunArgs) -> Result<(), Failure> {
     check_sites(name, &loaded.topology, options.instances)
 }
 
-/// Creates the emulated network and stores its topology in the results.
+/// Creates the emulated network.
 fn traffic(
     options: &Options,
     faults: bool,
@@ -172,20 +172,29 @@ fn traffic(
         let perfect = || EmulatedNetwork::for_faults(nodes, 1, options.seed);
         return Ok(faults.then(|| Arc::new(JobTraffic::new(0, 0, Some(perfect())))));
     };
+    let (topology, sites) = place_instances(name, options, results)?;
+    let net = EmulatedNetwork::new(topology, nodes, 1, sites, options.seed);
+    Ok(Some(Arc::new(JobTraffic::new(0, 0, Some(if faults { net.with_faults() } else { net })))))
+}
+
+/// Returns a topology and the site of each instance, and stores both in the results.
+pub fn place_instances(
+    name: &str,
+    options: &Options,
+    results: &Results,
+) -> Result<(Arc<Topology>, Vec<u32>), Failure> {
     let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
     check_sites(name, &loaded.topology, options.instances)?;
     results.write("topology.txt", loaded.text.as_bytes())?;
     let shuffled = (options.topology_places == PlaceOrder::Shuffled).then_some(options.seed);
-    let sites = placement(nodes.len(), loaded.topology.sites(), shuffled);
-    let net = EmulatedNetwork::new(Arc::new(loaded.topology), nodes, 1, sites, options.seed);
-    let traffic = JobTraffic::new(0, 0, Some(if faults { net.with_faults() } else { net }));
+    let sites = placement(options.instances as usize, loaded.topology.sites(), shuffled);
     let mut table = String::from("position,place\n");
-    for position in 1..=options.instances {
-        let site = traffic.site(position).unwrap_or_default();
+    for (position, site) in (1..).zip(&sites) {
+        let site = loaded.topology.site_name(*site as usize);
         table.push_str(&format!("{position},\"{}\"\n", site.replace('"', "\"\"")));
     }
     results.write("places.csv", table.as_bytes())?;
-    Ok(Some(Arc::new(traffic)))
+    Ok((Arc::new(loaded.topology), sites))
 }
 
 /// Rejects more nodes than there are ports.

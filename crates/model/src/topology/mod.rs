@@ -225,6 +225,14 @@ impl Topology {
         }
     }
 
+    /// The name of a site in its file: that of its vertex, or its number from 1.
+    pub fn site_name(&self, site: usize) -> String {
+        match self {
+            Topology::Graph(graph) => graph.vertices[graph.sites[site] as usize].name.clone(),
+            Topology::Matrix(matrix) => matrix.name(site),
+        }
+    }
+
     /// Number of sites.
     pub fn sites(&self) -> usize {
         match self {

@@ -59,12 +59,9 @@ impl PathTable {
         self.topology.sites()
     }
 
-    /// The name of a site in its file: that of its vertex, or its number from 1.
+    /// The name of a site.
     pub fn name(&self, site: usize) -> String {
-        match &*self.topology {
-            Topology::Graph(graph) => graph.vertices()[graph.sites()[site] as usize].name.clone(),
-            Topology::Matrix(matrix) => matrix.name(site),
-        }
+        self.topology.site_name(site)
     }
 
     /// Returns the path from one site to another. Sites are numbered from 0.

@@ -80,6 +80,8 @@ impl Translator {
         let what = match (kind.as_str(), text.strip_prefix("[splayd] warning: ")) {
             ("system", Some(warning)) => self.warning(instance, warning.to_owned())?,
             _ if instance == 0 => self.warning(instance, text.clone())?,
+            // places.csv has the sites.
+            ("system", None) if text.starts_with("[splayd] at site ") => return None,
             ("system", None) => output(OutputStream::Err),
             ("err", _) => error_in(instance, &text).unwrap_or_else(|| output(OutputStream::Err)),
             _ => match SampleLine::parse(&text) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::report::event::{Event, EventKind, StopCause};
 use splay_engines::report::options::Options;
@@ -29,6 +29,8 @@ pub struct RemoteRun {
     state: RunState,
     /// The job must be stopped for this reason.
     stop_cause: Option<StopCause>,
+    /// An instance has reported a file that it cannot open.
+    lacks_file: bool,
 }
 
 impl RemoteRun {
@@ -46,6 +48,7 @@ impl RemoteRun {
             reporters,
             state: RunState::new(options.instances),
             stop_cause: None,
+            lacks_file: false,
         }
     }
 
@@ -62,6 +65,7 @@ impl RemoteRun {
                     translator.event(event).iter().try_for_each(|event| self.publish(event))?
                 }
                 Ok(JobUpdate::Line(line)) => {
+                    self.lacks_file |= line.text.contains("Error opening file ");
                     translator.line(line).iter().try_for_each(|event| self.publish(event))?
                 }
                 Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
@@ -99,9 +103,9 @@ impl RemoteRun {
             self.publish(&Event { at: now, what: EventKind::Stopping { cause } })?;
         }
         if new_cause.is_some() || !has_splayds {
+            let kill = Kill { grace_time: Some(0.0), ..Kill::default() };
             // The controller refuses this if the job has just ended.
-            let _ =
-                self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&Kill::default()));
+            let _ = self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill));
         }
         let reported = self.reporters.tick(now, &self.state).and_then(|()| self.reporters.caught_up());
         self.check(reported)
@@ -111,7 +115,10 @@ impl RemoteRun {
         if matches!(event.what, EventKind::Violated { .. }) {
             self.stop_cause.get_or_insert(StopCause::Violated);
         }
-        self.state.apply(event);
+        // The warning of a lost machine can come long after the end of the run.
+        if !matches!(event.what, EventKind::Warning { .. }) {
+            self.state.apply(event);
+        }
         let reported = self.reporters.on_event(event);
         self.check(reported)
     }
@@ -132,6 +139,14 @@ impl RemoteRun {
         let kinds = job.messages.clone().into_iter().collect();
         self.publish(&Event { at: self.state.latest(), what: EventKind::Counted { kinds } })?;
         self.reporters.finish(&self.state)?;
+        if job.messages.keys().any(|kind| kind.contains("rpc")) {
+            print_status("the bytes include 24 in each call and ping that a local run does not send");
+        }
+        if self.lacks_file {
+            print_status(
+                "other machines have only the files that --file sends, named from the program's folder",
+            );
+        }
         let job = &job.summary;
         match self.state.status() {
             0 if job.state != JobState::Ended && self.state.cause().is_none() => {

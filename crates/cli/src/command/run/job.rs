@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::network_options::{check_sites, load_topology};
 use splay_engines::input::program_files::read_file;
 use splay_engines::input::scenario::Scenario;
@@ -11,6 +11,7 @@ use splay_engines::report::options::Options;
 use splay_engines::run::{self, args::Jit, args::RunArgs};
 use splay_machines::Target;
 use splay_model::Limits;
+use splay_model::churn::NodeAction;
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
 use splay_protocol::submission::Submission;
@@ -70,6 +71,15 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
         check_sites(name, &loaded.topology, options.instances).map(|()| loaded.topology.to_text())
     };
+    // A job has one grace time, for leaves and for its end. A local run gives none at its end.
+    let has_leaves = scenario
+        .schedule()
+        .is_some_and(|schedule| schedule.events().iter().any(|event| event.action == NodeAction::Leave));
+    if has_leaves && options.time_limit.is_some() {
+        print_status(
+            "warning: job.on_stop also runs at the end of --for, unlike in a local run; `stop` in the churn script avoids that",
+        );
+    }
     Ok(Submission {
         name: options.name.clone(),
         instances: options.instances,
@@ -84,7 +94,9 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         },
         strict: true,
         max_time: options.time_limit.unwrap_or(Duration::MAX).min(TIME_LIMITS.1).as_secs_f64(),
-        grace_time: options.grace.as_secs_f64(),
+        grace_time: if has_leaves { options.grace.as_secs_f64() } else { 0.0 },
+        // A running job gets no more seats, so it reserves those for the instances of a lost machine.
+        factor: if scenario.churn.is_some() { 2.0 } else { 1.0 },
         arguments: options.arguments.clone(),
         environment: options.groups.environment(),
         churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),

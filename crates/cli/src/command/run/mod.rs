@@ -29,7 +29,7 @@ pub struct RunCommand {
     machines: MachineArgs,
     #[command(flatten)]
     network: NetworkArgs,
-    /// Send this file or folder to the other machines, for the program to read; repeatable.
+    /// Send this file or folder to the other machines, under its path from the program's folder; repeatable.
     #[arg(
         long = "file",
         value_name = "PATH",
@@ -56,8 +56,8 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
     let mut testbed = Testbed::start(plan, || interrupt.is_requested(), |_| {})?;
     let client = Arc::new(testbed.client()?);
     let folder = RunFolder::create(&args.results, &options, scenario.churn.as_ref())?;
-    if let Some(topology) = &submit.submission.topology {
-        folder.results.write("topology.txt", topology.as_bytes())?;
+    if let Some(name) = &options.topology {
+        run::place_instances(name, &options, &folder.results)?;
     }
     let Submitted { id, .. } = client.send("POST", "/jobs", &submit)?;
     let reporters = folder.reporters(&args.results, &args.output, &options)?;
