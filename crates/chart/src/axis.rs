@@ -45,8 +45,11 @@ impl Scale {
             first = if has_zero && first == 0.0 { 0.0 } else { first - room };
             last = if has_zero && last == 0.0 { 0.0 } else { last + room };
         }
-        if let Some(range) = range.filter(|(first, _)| !is_log || *first > 0.0) {
-            (first, last) = range;
+        match range {
+            Some(range) if !is_log || range.0 > 0.0 => (first, last) = range,
+            // A logarithmic axis has no 0, so it begins at the data.
+            Some((_, end)) if end > 0.0 => (first, last) = (first.min(end / 2.0), end),
+            _ => {}
         }
         Scale { first, last, is_log }
     }

@@ -16,6 +16,7 @@ mod etcd;
 mod experiment;
 mod experiment_files;
 mod experiment_numbers;
+mod experiment_plots;
 mod experiment_processes;
 mod experiment_references;
 mod experiment_verdicts;

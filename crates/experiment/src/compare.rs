@@ -8,6 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::Args;
 use splay_chart::with_margin;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_engines::shipped;
 
 use crate::check::CommandLine;
 use crate::interval::Estimate;
@@ -166,10 +167,13 @@ fn program_of(version: &str, loaded: &Loaded) -> Result<PathBuf, Failure> {
     let revision = revision.ok().filter(|output| output.status.success());
     let Some(revision) = revision.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     else {
-        return Err(Failure::NotFound(format!(
-            "`{version}` is neither a file nor a Git revision of {}",
-            folder.display()
-        )));
+        let shipped = shipped::resolve(version.into()).ok().filter(|file| file.is_file());
+        return shipped.ok_or_else(|| {
+            Failure::NotFound(format!(
+                "`{version}` is neither a file nor a Git revision of {}",
+                folder.display()
+            ))
+        });
     };
     let target = loaded.store.folder().join("versions").join(&revision);
     let name = app.file_name().unwrap_or_default();

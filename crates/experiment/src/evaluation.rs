@@ -25,6 +25,7 @@ pub fn evaluate(
         return evaluate_again(experiment, store, planned, records, experiment.warm_up);
     }
     complete(experiment, records, Duration::ZERO)?;
+    add_percentiles(experiment, store, records, Duration::ZERO);
     add_user_metrics(experiment, store, planned, records, Duration::ZERO)
 }
 
@@ -40,7 +41,26 @@ pub fn evaluate_again(
         record.figures = metrics::with_measures(&record.figures, &store.run(&record.id), warm_up);
     }
     complete(experiment, records, warm_up)?;
+    add_percentiles(experiment, store, records, warm_up);
     add_user_metrics(experiment, store, planned, records, warm_up)
+}
+
+/// Adds the percentiles that the file names and no record stores. A measure with such a name keeps it.
+fn add_percentiles(experiment: &Experiment, store: &Store, records: &mut [RunRecord], warm_up: Duration) {
+    let is_new = |name: &&str| records.iter().all(|record| !record.figures.contains_key(*name));
+    let named = experiment.named_metrics().filter(is_new).filter_map(Statistic::split);
+    let wanted: Vec<_> = named.filter(|(_, statistic)| !statistic.is_stored()).collect();
+    if wanted.is_empty() {
+        return;
+    }
+    for record in records {
+        let samples = metrics::samples(&store.run(&record.id));
+        for &(measure, percentile) in &wanted {
+            let own = samples.iter().filter(|sample| sample.measure == measure && sample.is_after(warm_up));
+            let value = percentile.of(&mut own.map(|sample| sample.value).collect::<Vec<_>>(), 0.0);
+            record.figures.extend(value.map(|value| (percentile.name(measure), value)));
+        }
+    }
 }
 
 /// Each program can have a file of metrics.

@@ -37,6 +37,17 @@ pub enum Role {
 }
 
 impl Role {
+    /// Its name in messages.
+    pub fn described(self) -> &'static str {
+        match self {
+            Role::Option => "an option",
+            Role::Group => "a group",
+            Role::Argument => "an argument of the program",
+            Role::App => "the program",
+            Role::Together => "a name in `together`",
+        }
+    }
+
     /// Whether its levels are words of the engine's command line.
     pub fn is_option(self) -> bool {
         matches!(self, Role::Option | Role::Group)
@@ -80,7 +91,9 @@ impl Factor {
         let (name, line) = (key.get_ref().to_string(), lines.of(key));
         let level = |level_name: Option<String>, value: &DeValue<'_>| {
             let text = text_of(value).ok_or_else(|| {
-                lines.error(line, format!("`{name}`: a level is a text, a number, true or false"))
+                let is_nested = level_name.is_some() && matches!(value, DeValue::Table(_));
+                let hint = if is_nested { "; a name with a point needs quotes: \"v1.2\" = ..." } else { "" };
+                lines.error(line, format!("`{name}`: a level is a text, a number, true or false{hint}"))
             })?;
             let is_boolean = matches!(value, DeValue::Boolean(_));
             let level_name = level_name.unwrap_or_else(|| text.clone());

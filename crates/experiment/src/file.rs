@@ -226,8 +226,12 @@ impl Experiment {
     /// Each key has one meaning, and every run a program.
     fn check_factors(&self, lines: &Lines<'_>) -> Result<(), Failure> {
         for (at, factor) in self.factors.iter().enumerate() {
-            if self.factors[..at].iter().any(|earlier| earlier.name == factor.name) {
-                let message = format!("`{}` is ambiguous: it has two meanings", factor.name);
+            if let Some(earlier) = self.factors[..at].iter().find(|earlier| earlier.name == factor.name) {
+                let [here, there] = [factor, earlier].map(|one| one.role.described());
+                let message = format!(
+                    "`{}` is ambiguous: it is {here}, and in line {} {there}",
+                    factor.name, earlier.line
+                );
                 return Err(lines.error(factor.line, message));
             }
             for set in factor.levels.iter().flat_map(|level| &level.sets) {

@@ -128,7 +128,7 @@ pub fn add_statistics(metrics: &mut Metrics, measure: &str, values: &mut [f64], 
     if is_rate || metrics.contains_key(&format!("{ENGINE}{measure}")) {
         metrics.remove(measure);
     }
-    for statistic in Statistic::ALL {
+    for statistic in Statistic::STORED {
         let Some(value) = statistic.of(values, seconds) else { continue };
         if statistic == Statistic::Mean {
             metrics.entry(measure.to_owned()).or_insert(value);
@@ -180,7 +180,7 @@ pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
     match Statistic::split(name).filter(|(measure, _)| is_measure(measure, names)) {
         Some((measure, Statistic::Mean)) => !is_in_summary(measure, names),
         Some((_, Statistic::Rate)) => is_measure(name, names),
-        Some(_) => false,
+        Some((_, statistic)) => !statistic.is_stored(),
         None => true,
     }
 }

@@ -1,6 +1,6 @@
 //! The plots of an experiment's file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
@@ -18,8 +18,10 @@ use crate::tolerance::{Difference, Tolerance};
 pub struct Plot {
     pub line: usize,
     pub kind: PlotKind,
-    /// Factor with a line for each of its levels.
-    pub by: Option<String>,
+    /// The further names of a list in `y`. Each has lines of its own.
+    pub further_y: Vec<String>,
+    /// Factors with a line for each combination of their levels.
+    pub by: Vec<String>,
     /// Factor with a panel for each of its levels.
     pub panels: Option<String>,
     /// Level of a factor to which the plot is restricted.
@@ -154,11 +156,33 @@ impl Plot {
     /// The metrics, measures or counters that the plot shows.
     pub fn measured(&self) -> Vec<&str> {
         let [x, y] = self.columns();
-        match self.kind {
+        let mut names = match self.kind {
             PlotKind::Versus { .. } => vec![x, y],
             PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![x],
             PlotKind::Metric { .. } | PlotKind::Time { .. } | PlotKind::Key { .. } => vec![y],
-        }
+        };
+        names.extend(self.further_y.iter().map(String::as_str));
+        names
+    }
+
+    /// A plot for each name in `y`.
+    pub fn parts(&self) -> Vec<Plot> {
+        let first = Plot { further_y: Vec::new(), ..self.clone() };
+        let with_y = |name: &String| {
+            let mut part = first.clone();
+            if let PlotKind::Metric { y, .. } | PlotKind::Versus { y, .. } | PlotKind::Time { y, .. } =
+                &mut part.kind
+            {
+                y.clone_from(name);
+            }
+            part
+        };
+        std::iter::once(first.clone()).chain(self.further_y.iter().map(with_y)).collect()
+    }
+
+    /// The name of the line of the runs with these levels.
+    pub fn line_of(&self, levels: &Combination) -> String {
+        self.by.iter().map(|factor| levels[factor].as_str()).collect::<Vec<_>>().join(", ")
     }
 
     /// The metrics among them, which have one value for each run.
@@ -174,11 +198,16 @@ impl Plot {
         };
         let mut texts: BTreeMap<&str, (usize, String)> = BTreeMap::new();
         let (mut only, mut references, mut ranges) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
-        let mut differs = Vec::new();
+        let (mut differs, mut by, mut further_y) = (Vec::new(), Vec::new(), Vec::new());
         for (key, value) in in_order(table) {
             let at = lines.of(key);
             match (key.get_ref().as_ref(), value.get_ref()) {
                 ("differs", _) => differs = Difference::read_all(lines, value)?,
+                ("by", value) => by = names(lines, at, "by", value)?,
+                ("y", value) => {
+                    further_y = names(lines, at, "y", value)?;
+                    texts.insert("y", (at, further_y.remove(0)));
+                }
                 ("only", value) => {
                     let DeValue::Table(levels) = value else {
                         return Err(lines.error(at, "`only` must be a table: { loss = \"5%\" }"));
@@ -294,11 +323,14 @@ impl Plot {
                 return Err(lines.error(at, message));
             }
         }
-        let by = text("by");
+        if !further_y.is_empty() && (matches!(kind, PlotKind::Key { .. }) || !references.is_empty()) {
+            return Err(lines.error(line, "a plot over keys, or with a `reference`, has one name in `y`"));
+        }
         let (panels, title) = (text("panels"), text("title"));
         Ok(Plot {
             line,
             kind,
+            further_y,
             by,
             panels,
             only,
@@ -323,6 +355,18 @@ impl ReferenceSource {
         let is_file = has_ending || lines.path.with_file_name(&text).is_file();
         if is_file { ReferenceSource::File(text) } else { ReferenceSource::Formula(text) }
     }
+}
+
+/// Reads one name, or a list of different ones.
+fn names(lines: &Lines<'_>, line: usize, key: &str, value: &DeValue<'_>) -> Result<Vec<String>, Failure> {
+    let names: Option<Vec<String>> = match value {
+        DeValue::Array(items) => items.iter().map(|item| text_of(item.get_ref())).collect(),
+        one => text_of(one).map(|name| vec![name]),
+    };
+    let is_valid = |names: &Vec<String>| !names.is_empty() && BTreeSet::from_iter(names).len() == names.len();
+    names
+        .filter(is_valid)
+        .ok_or_else(|| lines.error(line, format!("`{key}` must be a name, or a list of different names")))
 }
 
 fn positive(text: &str) -> Option<f64> {

@@ -23,7 +23,7 @@ impl Heading {
     }
 
     pub fn of_metric(experiment: &Experiment, name: &str, own: Option<&Label>) -> Heading {
-        let mut axes: Vec<(&str, &Axis)> = Vec::new();
+        let mut axes: Vec<(&str, Axis)> = Vec::new();
         // The label of a plot of means fits a mean best.
         for is_of_means in [true, false] {
             let plots = experiment.plots.iter().filter(|plot| plot.metrics().is_empty() != is_of_means);
@@ -31,7 +31,7 @@ impl Heading {
         }
         let same = axes.iter().find(|(metric, _)| *metric == name).map(|(_, axis)| label_of(axis));
         // The mean, median and percentile of a measure have the same unit.
-        let is_related = |(metric, axis): &&(&str, &Axis)| {
+        let is_related = |(metric, axis): &&(&str, Axis)| {
             axis.unit.is_some() && measure_of(name).is_some() && measure_of(metric) == measure_of(name)
         };
         let related = || axes.iter().find(is_related).map(|(_, axis)| Label { text: None, ..label_of(axis) });
@@ -82,12 +82,16 @@ impl Heading {
 }
 
 /// The axes of a plot that show metrics or measures. A plot over time may show another quantity, such as a rate.
-fn measured_axes(plot: &Plot) -> Vec<(&str, &Axis)> {
+fn measured_axes(plot: &Plot) -> Vec<(&str, Axis)> {
     let [x, y] = plot.columns();
+    // A label for several metrics tells no column from another.
+    let y_axis = Axis { label: plot.y.label.clone().filter(|_| plot.further_y.is_empty()), ..plot.y.clone() };
+    let on_y =
+        std::iter::once(y).chain(plot.further_y.iter().map(String::as_str)).map(|y| (y, y_axis.clone()));
     match plot.kind {
-        PlotKind::Versus { .. } => vec![(x, &plot.x), (y, &plot.y)],
-        PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![(x, &plot.x)],
-        PlotKind::Metric { .. } | PlotKind::Key { .. } => vec![(y, &plot.y)],
+        PlotKind::Versus { .. } => std::iter::once((x, plot.x.clone())).chain(on_y).collect(),
+        PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![(x, plot.x.clone())],
+        PlotKind::Metric { .. } | PlotKind::Key { .. } => on_y.collect(),
         PlotKind::Time { .. } => Vec::new(),
     }
 }

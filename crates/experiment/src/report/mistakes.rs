@@ -13,9 +13,9 @@ impl Report<'_> {
         let Some(first) = self.records.iter().find(|record| record.succeeded()) else { return Vec::new() };
         let counters = metrics::counters(&self.store.run(&first.id));
         let counters: Vec<&str> = counters.keys().map(String::as_str).collect();
-        let plots = self.experiment.plots.iter();
+        let plots = self.experiment.plots.iter().flat_map(Plot::parts);
         let of_plots =
-            plots.filter_map(|plot| Some((plot.line, self.check_plot(plot, &counters, who).err()?)));
+            plots.filter_map(|plot| Some((plot.line, self.check_plot(&plot, &counters, who).err()?)));
         let of_tables = self.experiment.tables.iter().filter_map(|table| {
             Some((table.line, table.columns.iter().find_map(|name| self.check_metric(name, who).err())?))
         });

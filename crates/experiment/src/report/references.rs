@@ -133,10 +133,7 @@ impl References<'_> {
         let (plot, panels) = (self.view.plot, &self.chart.panels);
         let index = |levels: &&Combination| {
             let panel = panels.iter().position(|panel| panel.name == level_in(levels, &plot.panels))?;
-            Some((
-                panel,
-                panels[panel].lines.iter().position(|line| line.name == level_in(levels, &plot.by))?,
-            ))
+            Some((panel, panels[panel].lines.iter().position(|line| line.name == plot.line_of(levels))?))
         };
         runs.iter().filter_map(index).collect()
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style};
 use splay_engines::failure::Failure;
 
-use super::view::{View, level_in};
+use super::view::View;
 use super::{Report, references};
 use crate::comparison::Comparison;
 use crate::decimal::product;
@@ -20,14 +20,39 @@ impl Report<'_> {
         if let Some(warm_up) = plot.warm_up.filter(|own| *own != self.experiment.warm_up) {
             evaluate_again(self.experiment, self.store, self.planned, records.to_mut(), warm_up)?;
         }
-        let view = View::new(self, plot, &records);
-        let mut chart = view.chart()?;
-        for warning in view.warnings(&chart) {
-            self.remark(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
+        let mut charts = Vec::new();
+        for part in plot.parts() {
+            let view = View::new(self, &part, &records);
+            let mut chart = view.chart()?;
+            for warning in view.warnings(&chart) {
+                self.remark(&format!("{}:{}: {warning}", self.experiment.path.display(), plot.line));
+            }
+            if plot.further_y.is_empty() {
+                let comparison = references::add(&view, &mut chart)?;
+                return Ok((chart, comparison));
+            }
+            charts.push(chart);
         }
-        let comparison = references::add(&view, &mut chart)?;
-        Ok((chart, comparison))
+        Ok((combined(plot, charts), Comparison::new(None, &[])))
     }
+}
+
+/// One chart with the lines of those for each name in `y`.
+fn combined(plot: &Plot, mut charts: Vec<Chart>) -> Chart {
+    for chart in &mut charts {
+        for line in chart.panels.iter_mut().flat_map(|panel| &mut panel.lines) {
+            let separator = if line.name.is_empty() { "" } else { ", " };
+            line.name = format!("{}{separator}{}", line.name, chart.y.name);
+        }
+    }
+    let mut labels: Vec<&str> = charts.iter().map(|chart| chart.y.label.as_str()).collect();
+    labels.dedup();
+    let y = ChartAxis { label: labels.join(", "), ..chart_axis("value", "", &plot.y, None) };
+    let mut all = Chart { y, ..charts.remove(0) };
+    for chart in charts {
+        all.panels.iter_mut().zip(chart.panels).for_each(|(panel, more)| panel.lines.extend(more.lines));
+    }
+    all
 }
 
 impl View<'_> {
@@ -35,11 +60,11 @@ impl View<'_> {
     fn chart(&self) -> Result<Chart, Failure> {
         let plot = self.plot;
         let mut panels = Vec::new();
-        for panel in self.planned_levels(&plot.panels, |_| true) {
+        for panel in self.planned_panels() {
             let mut lines = Vec::new();
-            for line in self.planned_levels(&plot.by, |levels| level_in(levels, &plot.panels) == panel) {
-                let points = self.points(&self.records_of(panel, line))?;
-                lines.push(Line { name: line.to_owned(), points, source: Source::Measured, follows: None });
+            for line in self.planned_lines(panel) {
+                let points = self.points(&self.records_of(panel, &line))?;
+                lines.push(Line { name: line, points, source: Source::Measured, follows: None });
             }
             panels.push(Panel { name: panel.to_owned(), lines });
         }
@@ -63,7 +88,7 @@ impl View<'_> {
             } else {
                 String::new()
             },
-            legend: plot.by.clone().unwrap_or_default(),
+            legend: plot.by.join(", "),
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
             style: match plot.kind {

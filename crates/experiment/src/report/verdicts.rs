@@ -22,7 +22,7 @@ pub const FILE: &str = "comparison.json";
 /// A row for each value of a reference, with the measured one. Columns without content are left out. Unless the file describes
 /// its references, so are those after `measured`; `n` stays if a mean has fewer runs than there are `seeds`.
 pub fn table(plot: &Plot, comparison: &Comparison, seeds: usize) -> Table {
-    let [panel, line] = [&plot.panels, &plot.by].map(|factor| factor.as_deref().unwrap_or_default());
+    let (panel, line) = (plot.panels.as_deref().unwrap_or_default(), &*plot.by.join(", "));
     let x = if let PlotKind::Versus { .. } = plot.kind { "point" } else { plot.columns()[0] };
     let header =
         [panel, line, x, "reference", "measured", "margin", "n", "source", "verdict"].map(str::to_owned);
@@ -187,7 +187,7 @@ fn plot_json((plot, comparison): (&Plot, &Comparison)) -> Value {
         "x": plot.x.label.as_deref().unwrap_or(x),
         "y": plot.y.label.as_deref().unwrap_or(y),
         "unit": plot.y.unit,
-        "by": plot.by,
+        "by": (!plot.by.is_empty()).then(|| plot.by.join(", ")),
         "tolerance": plot.tolerance.map(|tolerance| tolerance.to_string()),
     "verdict": comparison.verdict(),
         "causes": comparison.causes(),

@@ -80,23 +80,31 @@ impl<'a> View<'a> {
         Levels::parse(&keys.iter().map(String::as_str).collect::<Vec<_>>()).sorted()
     }
 
-    /// The levels of a factor among the planned runs that meet a condition, in the order of the file.
-    pub fn planned_levels(
-        &self,
-        factor: &Option<String>,
-        counts: impl Fn(&Combination) -> bool,
-    ) -> Vec<&'a str> {
-        let Some(name) = factor else { return vec![""] };
-        let is_planned =
-            |level: &&str| self.planned.iter().any(|levels| levels[name] == *level && counts(levels));
+    /// The names of the panels of the planned runs, in the order of the file.
+    pub fn planned_panels(&self) -> Vec<&'a str> {
+        let Some(name) = &self.plot.panels else { return vec![""] };
+        let is_planned = |level: &&str| self.planned.iter().any(|levels| levels[name] == *level);
         self.report.experiment.levels(name).iter().map(Level::text).filter(is_planned).collect()
+    }
+
+    /// The same for the lines of a panel.
+    pub fn planned_lines(&self, panel: &str) -> Vec<String> {
+        if self.plot.by.is_empty() {
+            return vec![String::new()];
+        }
+        let ranks = |levels: &Combination| -> Vec<_> {
+            let rank = |name: &String| self.report.experiment.levels(name).index(&levels[name]);
+            self.plot.by.iter().map(rank).collect()
+        };
+        let own = self.planned.iter().filter(|levels| level_in(levels, &self.plot.panels) == panel);
+        let lines: BTreeSet<_> = own.map(|levels| (ranks(levels), self.plot.line_of(levels))).collect();
+        lines.into_iter().map(|(_, name)| name).collect()
     }
 
     /// The runs of a line.
     pub fn records_of(&self, panel: &str, line: &str) -> Vec<&'a RunRecord> {
         let is_of_line = |record: &&RunRecord| {
-            level_in(&record.levels, &self.plot.panels) == panel
-                && level_in(&record.levels, &self.plot.by) == line
+            level_in(&record.levels, &self.plot.panels) == panel && self.plot.line_of(&record.levels) == line
         };
         self.records.iter().copied().filter(is_of_line).collect()
     }

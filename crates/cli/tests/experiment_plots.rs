@@ -1,0 +1,58 @@
+//! Tests plots with several metrics or factors, against hand computations.
+
+use crate::support::{Outcome, Workspace};
+
+/// The samples after 1 s are 1 to 100, times `a`, plus `b`.
+const RAMP: &str = r#"
+require "splay.base"
+local measure, p = require "splay.measure", {}
+for _, word in ipairs(arg) do p[word:sub(1, 1)] = tonumber(word:sub(3)) end
+events.run(function()
+  for _ = 1, 50 do measure("delay", 9999) end
+  events.sleep(2)
+  for rank = 1, 100 do measure("delay", rank * p.a + p.b) end
+end)"#;
+
+fn run(workspace: &Workspace, plot: &str) -> Outcome {
+    let keys =
+        "app = 'app.lua'\nseeds = '1'\nwarm_up = '1s'\ninstances = [1]\n[arguments]\na = [2, 10]\nb = [0, 1]";
+    workspace.write("e.toml", &format!("{keys}\n[[plot]]\n{plot}"));
+    Outcome::of(workspace.splay(&["experiment", "run", "e.toml", "-j", "1"]))
+}
+
+#[test]
+fn each_metric_and_combination_has_a_line() {
+    let workspace = Workspace::with(RAMP);
+    run(&workspace, "x = 'instances'\ny = ['delay.median', 'delay.p95']\nby = ['a', 'b']").ended(0);
+    let mut expected = "line,instances,value,margin\n".to_owned();
+    for (name, rank) in [("median", 50.5), ("p95", 95.0)] {
+        for (a, b) in [(2.0, 0.0), (2.0, 1.0), (10.0, 0.0), (10.0, 1.0)] {
+            expected += &format!("\"{a}, {b}, delay.{name}\",1,{},\n", rank * a + b);
+        }
+    }
+    assert_eq!(workspace.read("runs/experiments/e/plot-1.csv"), expected);
+    Outcome::of(workspace.splay(&["experiment", "pack", "e.toml", "-o", "e.tar.gz"])).ended(0);
+    Outcome::of(workspace.splay(&["experiment", "verify", "e.tar.gz"])).ended(0);
+}
+
+#[test]
+fn a_logarithmic_range_from_0_keeps_its_end() {
+    let workspace = Workspace::with(RAMP);
+    run(&workspace, "x = 'b'\ny = 'delay.p1'\nby = 'a'\nlog = 'y'\ny_range = [0, 200]").ended(0);
+    assert!(workspace.read("runs/experiments/e/plot-1.svg").contains(">100<"));
+}
+
+#[test]
+fn mistakes_are_named() {
+    let workspace = Workspace::with(RAMP);
+    for (keys, expected) in [
+        ("y = []", "`y` must be a name, or a list"),
+        ("y = ['delay', 'delay.p999']", "no run measures `delay.p999`"),
+        ("y = ['delay', 'delay.p5']\nreference = 'x'", "has one name in `y`"),
+        ("y = 'delay'\n[latency]\nv1.2 = '1ms'", "needs quotes"),
+        ("y = 'delay'\n[groups]\na = 1", "a group"),
+    ] {
+        let err = run(&workspace, &format!("x = 'a'\nby = 'b'\n{keys}")).ended(4).err;
+        assert!(err.contains(expected), "{keys}: {err}");
+    }
+}
