@@ -11,7 +11,7 @@
 --- raises an error, because it may be misspelt. `--groups attackers=0` defines an empty group.
 ---
 --- Since: 0.3
-local nodes = require "splay.nodes"
+local core = require "splay.nodes_core"
 
 local M = {}
 
@@ -45,6 +45,16 @@ local function check_name(name)
 end
 
 local function node_count() return job.total or #job.nodes end
+
+local function members_up_to(name, position)
+  local left = position
+  for _, group in ipairs(groups) do
+    local members = group.members_among(left)
+    if group.name == name then return members end
+    left = left - members
+  end
+  return 0
+end
 
 --- Returns the name of a node's group, and the node's index in it, from 1.
 ---
@@ -90,13 +100,7 @@ end
 ---@return integer
 function M.size(name)
   check_name(name)
-  local left = node_count()
-  for _, group in ipairs(groups) do
-    local members = group.members_among(left)
-    if group.name == name then return members end
-    left = left - members
-  end
-  return 0
+  return members_up_to(name, node_count())
 end
 
 --- Returns the positions of the nodes in a group, in rising order.
@@ -108,28 +112,47 @@ end
 ---@return integer[] positions a new table
 function M.positions(name)
   check_name(name)
-  local positions, size = {}, M.size(name)
-  for position = 1, node_count() do
-    if #positions == size then break end
-    if M.of(position) == name then positions[#positions + 1] = position end
+  local positions = {}
+  for index = 1, M.size(name) do
+    local low, high = (positions[index - 1] or 0) + 1, node_count()
+    while members_up_to(name, low) < index do
+      local middle = math.floor((low + high) / 2)
+      if members_up_to(name, middle) < index then low = middle + 1 else high = middle end
+    end
+    positions[index] = low
   end
   return positions
 end
 
---- Returns the nodes of a group, such as for `messages.broadcast`.
+--- Returns the nodes of a group as tables with `ip` and `port`, also those that are down.
 ---
 --- `groups.nodes("replicas")  --> {}`
 ---
---- Errors: an unknown name; a node list that is random or lacks nodes, as under churn.
+--- Errors: an unknown name.
 ---@param name string
 ---@return splay.Node[] nodes a new table
 function M.nodes(name)
   check_name(name)
-  if job.list_type == "random" or not nodes.at(node_count()) then
-    error("the nodes of a group need a head list of all nodes", 2)
+  local nodes = M.positions(name)
+  for index, position in ipairs(nodes) do
+    nodes[index] = core.at(position, true) or job.nodes[position]
   end
-  local members = M.positions(name)
-  for index, position in ipairs(members) do members[index] = nodes.at(position) end
+  return nodes
+end
+
+--- Returns the same nodes as values of `splay.messages`, which `==` compares with a sender.
+---
+--- `groups.members("replicas")  --> {}`
+---
+--- Errors: an unknown name.
+---
+--- Since: 0.4
+---@param name string
+---@return splay.messages.Node[] nodes a new table
+function M.members(name)
+  check_name(name)
+  local members, value_of = M.nodes(name), require("splay.messages").node
+  for index, node in ipairs(members) do members[index] = value_of(node) end
   return members
 end
 

@@ -129,3 +129,46 @@ fn a_spared_group_gets_no_twin() {
     hunt("clients").ended(0);
     assert!(hunt("servers").ended(1).err.contains("--groups servers=2,clients=2"));
 }
+
+#[test]
+fn faults_name_the_groups_of_the_job() {
+    let workspace = Workspace::with(
+        "require 'splay.base' print('up ' .. job.position) events.run(function() events.sleep(99) end)",
+    );
+    let splay = |words: &str| {
+        let words = format!("{words} app.lua -n 6 --groups a=2,none=0,b=33% --faults f --for 2s");
+        Outcome::of(workspace.splay(&words.split(' ').collect::<Vec<_>>()))
+    };
+    workspace.write("f", "group a = {3}\nat 0.2s restart a\nat 0.2s restart b\nat 0.2s restart none\n");
+    for engine in ["sim", "run"] {
+        let out = splay(engine).ended(0).out;
+        assert_eq!(
+            [1, 2, 3, 4, 5, 6].map(|node| out.matches(&format!("up {node}")).count()),
+            [1, 1, 2, 2, 1, 2]
+        );
+    }
+    splay("hunt --seeds 4").ended(0);
+    workspace.write("f", "at 1s crash c\n");
+    assert!(splay("sim").err.contains("has no group `c`"));
+}
+
+/// Node 1 returns while node 2 is down and node 4 has not joined.
+#[test]
+fn members_are_the_same_under_churn() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local groups, messages = require "splay.groups", require "splay.messages"
+        local a, b = groups.members("a"), groups.members("b")
+        local name, index = groups.of()
+        print(a[1].position, a[2].position, b[1].position, b[2].position, groups.members(name)[index] == messages.me())"#,
+    );
+    workspace.write("t", "0 1 2\n0 1\n0\n3\n");
+    let options = "app.lua --groups a=2,b=2 --churn t";
+    let on =
+        |engine| Outcome::of(workspace.splay(&format!("{engine} {options}").split(' ').collect::<Vec<_>>()));
+    for outcome in [on("sim"), on("run"), inside(&workspace, 1, &format!("splay submit {options} --wait"))] {
+        let out = outcome.ended(0).out;
+        assert_eq!(out.matches("1\t2\t3\t4\ttrue").count(), 5, "{out}");
+    }
+}

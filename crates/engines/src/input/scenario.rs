@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use splay_model::churn::{ChurnSchedule, ExpandOptions};
 use splay_model::faults::Fault;
+use splay_model::groups::Groups;
 use splay_model::quantity::duration;
 use splay_model::scenario::FaultPlan;
 use splay_model::script::Script;
@@ -117,6 +118,14 @@ impl Scenario {
             return Err(Failure::Usage(message));
         }
         Ok(())
+    }
+
+    /// Lets the faults name the groups of the job. These are known only after the churn has been read.
+    pub fn with_groups(mut self, groups: &Groups) -> Result<Scenario, Failure> {
+        if let Some((path, script)) = &mut self.faults {
+            script.define_groups(groups).map_err(|error| Failure::Source { path: path.clone(), error })?;
+        }
+        Ok(self)
     }
 
     /// The script with rules of faults.

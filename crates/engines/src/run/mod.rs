@@ -149,6 +149,7 @@ pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>),
     scenario.check_real(args.instance.sandbox)?;
     check_size(scenario.churn.as_ref())?;
     let options = Options::resolve(args, scenario.churn.as_ref())?;
+    let scenario = scenario.with_groups(&options.groups)?;
     let plan = scenario.fault_plan(options.instances, options.seed)?;
     Ok((scenario, options, plan))
 }

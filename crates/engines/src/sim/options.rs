@@ -53,6 +53,7 @@ impl Options {
         let (nodes, groups) =
             divide(&world.instance.groups, world.instances, loaded.churn.as_ref(), MAX_INSTANCES)?;
         check_regions(&groups, world.network.topology(), false)?;
+        let loaded = loaded.with_groups(&groups)?;
         let twins = loaded.twins(nodes)?;
         let instances = nodes + twins;
         check_only(args.output.only.as_ref(), instances)?;
@@ -150,7 +151,8 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
         churn_seed: options.churn_seed,
         run_seed: options.seed,
         initial: options.initial_instances,
-    })
+    })?
+    .with_groups(&options.groups)
 }
 
 /// Creates the simulated network; reads or generates its topology.

@@ -88,6 +88,7 @@ impl FaultPlan {
 
     /// Plans the faults of a script for a run of `population` instances, twins included. `seed` replaces the script's seed.
     pub fn new(script: &Script, population: u32, seed: Seed) -> Result<FaultPlan, SourceError> {
+        script.check_names()?;
         let seed = seed.seeding.seed(script.seed.unwrap_or(seed.number));
         let mut plan = FaultPlan { rules: script.faults.clone(), ..FaultPlan::empty(population, seed) };
         plan.twins = script.twins(population.saturating_sub(script.twin_count()))?;

@@ -13,6 +13,8 @@ mod source;
 use std::fmt;
 use std::time::Duration;
 
+use crate::groups::Groups;
+
 pub use churn_rule::{ChurnAction, ChurnRate, ChurnRule, LeaveMode};
 pub use fault_rule::{FaultRule, NodeGroup, Repeat};
 pub use selector::{NodeAmount, NodeSelector};
@@ -39,7 +41,36 @@ pub struct Script {
 impl Script {
     /// Parses a script. It has at least one rule.
     pub fn parse(text: &str) -> Result<Script, SourceError> {
+        let script = parse::script(text)?;
+        script.check_names().map(|()| script)
+    }
+
+    /// Parses a script that may name the groups of a job. [`Script::define_groups`] completes it.
+    pub fn parse_for_job(text: &str) -> Result<Script, SourceError> {
         parse::script(text)
+    }
+
+    /// Adds the groups of the job that the script uses without defining them.
+    pub fn define_groups(&mut self, of_job: &Groups) -> Result<(), SourceError> {
+        let in_rules = self.faults.iter().flat_map(|rule| rule.fault.targets());
+        let mut added: Vec<NodeGroup> = Vec::new();
+        for selector in self.groups.iter().map(|group| &group.nodes).chain(in_rules) {
+            if let NodeSelector::Named(name) = selector
+                && self.groups.iter().chain(&added).all(|group| group.name != *name)
+                && let Ok(members) = of_job.members(name)
+            {
+                let ranges =
+                    members.chunk_by(|one, next| one + 1 == *next).map(|run| (run[0], run[run.len() - 1]));
+                let nodes = NodeSelector::Numbers(ranges.collect());
+                added.push(NodeGroup { name: name.clone(), nodes, span: SourceSpan::default() });
+            }
+        }
+        self.groups.splice(..0, added);
+        self.check_names()
+    }
+
+    pub(crate) fn check_names(&self) -> Result<(), SourceError> {
+        parse_faults::check_names(&self.groups, &self.faults)
     }
 }
 

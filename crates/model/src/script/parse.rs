@@ -1,7 +1,7 @@
 //! Parses scripts: a recursive descent over each line. `parse_faults` parses the faults.
 
 use super::cursor::{Cursor, Parsed};
-use super::parse_faults::{EXPECTED, check_names};
+use super::parse_faults::EXPECTED;
 use super::source::without_comments;
 use super::{
     ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SourceError, SourceSpan,
@@ -42,7 +42,6 @@ pub(super) fn script(text: &str) -> Result<Script, SourceError> {
         let line = text.lines().last().unwrap_or("");
         return Err(SourceError::at(last, line, line.len(), line.len(), "a script needs at least one rule"));
     }
-    check_names(&script.groups, &script.faults)?;
     Ok(script)
 }
 

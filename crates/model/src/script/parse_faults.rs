@@ -354,6 +354,10 @@ impl Cursor<'_> {
     /// Parses `1..5, 9}`, the part after the first brace.
     fn numbers_set(&mut self) -> Parsed<NodeSelector> {
         let mut ranges = Vec::new();
+        // A group of the job can be empty.
+        if self.take('}') {
+            return Ok(NodeSelector::Numbers(ranges));
+        }
         loop {
             self.blanks();
             let begin = self.at;

@@ -226,9 +226,17 @@ fn push_node(stack: Stack, job: &Job, position: u32) {
 }
 
 native! {
-    /// `at(position) -> node` of the job's list, or nil; false if the job is one of the program's own.
+    /// `at(position, in_job) -> node` of the job's list, or nil; false if the job is one of the program's own. `in_job`: the
+    /// position counts among all nodes, also those that are down or not listed.
     fn at(cx, stack) {
         let index = stack.check_number(1)?;
+        if stack.kind(2) == LuaType::Boolean && let Some(job) = live_job(cx) {
+            match index as u32 {
+                position if (1..=job.total()).contains(&position) => push_node(stack, &job, position),
+                _ => stack.push_nil(),
+            }
+            return Ok(Return::Values(1));
+        }
         match cx.job.as_ref().map(|job| (job, job.list())) {
             None => stack.push_bool(false),
             Some((job, list)) if index >= 1.0 && index <= list.len().into() => push_node(stack, job, list.get(index as u32 - 1)),

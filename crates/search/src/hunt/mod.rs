@@ -263,7 +263,8 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
         let message = format!("{}: the file of --churn decides which nodes join and leave", path.display());
         return Err(Failure::Usage(message));
     }
-    let nodes = Options::simulated(&args.simulation())?.instances;
+    let Options { instances: nodes, groups, .. } = Options::simulated(&args.simulation())?;
+    let loaded = loaded.with_groups(&groups)?;
     let twins = loaded.twins(nodes)?;
     if twins > 0 && (args.twins.is_some() || args.world.scenario.churn.churn.is_some()) {
         return Err(Failure::Usage(format!(

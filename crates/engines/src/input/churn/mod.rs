@@ -85,7 +85,7 @@ pub fn load(path: &Path, settings: &ExpandOptions) -> Result<ExpandedChurn, Fail
 
 /// Parses a script. If the line of an error looks like a row of a table, the error names the command that reads tables.
 pub fn parse_script(text: &str) -> Result<Script, SourceError> {
-    Script::parse(text).map_err(|mut error| {
+    Script::parse_for_job(text).map_err(|mut error| {
         let line = text.lines().nth(error.line as usize - 1).unwrap_or_default();
         if error.column == 1 && line.matches([',', ';', '\t']).count() >= 2 {
             error.message += ". `splay churn convert` makes a trace of a table of uptimes";
