@@ -16,6 +16,9 @@
 --- | `throughput` | successful requests of this instance in each second |
 --- | `pending` | requests of this instance without an answer, after each second |
 ---
+--- A workload with `name = "reads"` has the measures `reads.latency`, `reads.failed` and so on.
+--- Workloads with the same name, or with none, count together.
+---
 --- A `pending` that grows shows an overloaded service, whose slowest requests have no `latency`.
 --- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
 --- `request` ends its thread, and so its client.
@@ -40,7 +43,11 @@ local FIELDS = {
   request = { "a function", function(value) return type(value) == "function" end },
   clients = { "a whole number", function(value) return is_time(value) and value % 1 == 0 end },
   rate = { "a positive number", function(value) return is_time(value) and value > 0 end },
-  think = { "a number of seconds", is_time },
+  name = { "a string", function(value) return type(value) == "string" end },
+  think = {
+    "a number of seconds, or a function",
+    function(value) return is_time(value) or type(value) == "function" end,
+  },
   warm_up = { "a number of seconds", is_time },
 }
 
@@ -58,42 +65,60 @@ local function check(settings, is_required)
   end
 end
 
+-- By the prefix of their measures: the counts of the workloads that run.
+local meters = {}
+
+-- Gives `throughput` and `pending` for each second after `from`, while a workload uses the meter.
+local function start_meter(prefix, from)
+  -- `successes` is by second. A paused instance gives the samples of its seconds afterwards.
+  local meter = { from = from, workloads = 0, pending = 0, successes = {} }
+  events.thread(function()
+    for second = 1, math.huge do
+      events.sleep(math.max(0, from + second - misc.time()))
+      if meter.workloads == 0 then return end
+      measure(prefix .. "throughput", meter.successes[second] or 0)
+      measure(prefix .. "pending", meter.pending)
+      meter.successes[second] = nil
+    end
+  end)
+  meters[prefix] = meter
+  return meter
+end
+
 -- Returns the handle, a function that tells whether the load goes on, and one that makes a request.
 local function begin(settings)
   local measured_from = misc.time() + (settings.warm_up or 0)
-  local is_running, pending = true, 0
-  local successes = {} -- by second. A paused instance gives the samples of its seconds afterwards.
-  events.thread(function()
-    for second = 1, math.huge do
-      events.sleep(math.max(0, measured_from + second - misc.time()))
-      if not is_running then return end
-      measure("throughput", successes[second] or 0)
-      measure("pending", pending)
-      successes[second] = nil
-    end
-  end)
+  local prefix, is_running = settings.name and settings.name .. "." or "", true
+  local meter = meters[prefix] or start_meter(prefix, measured_from)
+  meter.workloads = meter.workloads + 1
   local function request(start, ...)
-    pending = pending + 1
+    meter.pending = meter.pending + 1
     local result, reason = settings.request(...)
-    pending = pending - 1
+    meter.pending = meter.pending - 1
     local has_failed = result == false or (result == nil and reason ~= nil)
     local now = misc.time()
     if not is_running or now < measured_from then return end
-    local second = math.floor(now - measured_from) + 1
-    if not has_failed then successes[second] = (successes[second] or 0) + 1 end
-    measure(has_failed and "failed" or "latency", now - start)
+    local second = math.floor(now - meter.from) + 1
+    if not has_failed then meter.successes[second] = (meter.successes[second] or 0) + 1 end
+    measure(prefix .. (has_failed and "failed" or "latency"), now - start)
   end
-  return { stop = function() is_running = false end }, function() return is_running end, request
+  local function stop()
+    if not is_running then return end
+    is_running, meter.workloads = false, meter.workloads - 1
+    if meter.workloads == 0 then meters[prefix] = nil end
+  end
+  return { stop = stop }, function() return is_running end, request
 end
 
 ---@class splay.load.closed
 ---@field clients integer number of clients on this instance
 ---@field request fun(client: integer, number: integer): any returns when it has the answer
----@field think? number seconds between an answer and the next request; default 0
+---@field think? number|fun():number seconds before the next request, or draws them; default 0
 ---@field warm_up? number seconds without samples; default 0
+---@field name? string begins the names of its measures
 
 --- Starts clients that each send their next request when the last one has ended. A slow service
---- gets fewer requests.
+--- gets fewer requests. The first requests are spread over the time to think.
 ---
 --- `load.closed { clients = 8, think = 0.1, request = function() events.sleep(0.01) end }.stop()`
 ---
@@ -101,15 +126,22 @@ end
 ---@param settings splay.load.closed
 ---@return splay.load.clients
 function M.closed(settings)
-  check(settings, { clients = true, request = true, think = false, warm_up = false })
+  check(settings, { clients = true, request = true, think = false, warm_up = false, name = false })
   local handle, is_running, request = begin(settings)
+  local function think()
+    if type(settings.think) == "function" then return settings.think() end
+    return settings.think
+  end
   for client = 1, settings.clients do
     events.thread(function()
+      -- The random part keeps the clients of different instances out of step too.
+      local spread = think() or 0
+      if spread > 0 then events.sleep(spread * (client - math.random()) / settings.clients) end
       local number = 0
       while is_running() do
         number = number + 1
         request(misc.time(), client, number)
-        events.sleep(settings.think)
+        events.sleep(think())
       end
     end)
   end
@@ -120,6 +152,7 @@ end
 ---@field rate number mean number of requests in a second, from this instance
 ---@field request fun(number: integer): any returns when it has the answer
 ---@field warm_up? number seconds without samples; default 0
+---@field name? string begins the names of its measures
 
 --- Starts requests at the times of a Poisson process, each in a thread of its own. A latency counts
 --- from the time at which the request was due, so it includes the delay of a busy or paused client.
@@ -130,7 +163,7 @@ end
 ---@param settings splay.load.open
 ---@return splay.load.clients
 function M.open(settings)
-  check(settings, { rate = true, request = true, warm_up = false })
+  check(settings, { rate = true, request = true, warm_up = false, name = false })
   local handle, is_running, request = begin(settings)
   -- Times since 1970 are too coarse to add small gaps to them.
   local began, elapsed = misc.time(), 0

@@ -152,3 +152,27 @@ fn a_simulation_charges_for_signatures() {
         print(misc.time() - began)"#;
     assert_eq!(simulate(source, &[]).1, ["0.75"]);
 }
+
+/// A client makes a request every 5 s, and a writer every 2 s.
+#[test]
+fn workloads_count_by_name_and_are_not_in_step() {
+    let source = r#"
+        require "splay.base"
+        local load = require "splay.load"
+        local function request() end
+        events.run(function()
+          load.closed { clients = 200, think = 5, request = request }
+          load.closed { clients = 50, think = 5, request = request }
+          load.closed { name = "writes", clients = 6, think = function() return 2 end, request = request }
+        end)"#;
+    let (workspace, _) = simulate(source, &["--for", "10.5s", "--seed", "1"]);
+    assert_eq!(samples(&workspace, "throughput"), [50.0; 10]);
+    assert_eq!(samples(&workspace, "writes.throughput"), [3.0; 10]);
+    for (column, status) in [("failed", 0), ("writes.failed", 0), ("reads.failed", 4)] {
+        workspace.write(
+            "e.toml",
+            &format!("app = 'app.lua'\nfor = '3s'\n[[table]]\ncolumns = ['{column}.count']"),
+        );
+        Outcome::of(workspace.splay(&["experiment", "run", "e.toml"])).ended(status);
+    }
+}

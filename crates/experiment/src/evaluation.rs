@@ -103,7 +103,7 @@ fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duratio
     for name in experiment.named_metrics().filter(|name| !names.contains(name)) {
         if let Some((measure, statistic)) = Statistic::split(name)
             && statistic.counts()
-            && is_in_a_program(experiment, measure)?
+            && (is_in_a_program(experiment, measure)? || is_of_workload(measure, &measures))
         {
             measures.insert(measure.to_owned());
         }
@@ -120,6 +120,12 @@ fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duratio
         }
     }
     Ok(())
+}
+
+/// Whether `splay.load` would give this measure: all its requests can succeed, or fail. It always measures `pending`.
+fn is_of_workload(name: &str, measures: &BTreeSet<String>) -> bool {
+    let prefix = name.strip_suffix("failed").or(name.strip_suffix("latency"));
+    prefix.is_some_and(|prefix| measures.contains(&format!("{prefix}pending")))
 }
 
 /// Whether the source of a program has this name as a string. A measure without any sample leaves no other trace.
