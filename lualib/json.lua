@@ -33,17 +33,28 @@ local function array_length(t)
   return highest
 end
 
+local function port_of(value) return value.ip and value.port end
+
+-- Recognises a node value of `splay.messages`.
+local function is_node(value)
+  if type(value) ~= "userdata" then return false end
+  local ok, port = pcall(port_of, value)
+  return ok and type(port) == "number"
+end
+
 local function encodable(value)
   local kind = type(value)
   return kind == "string" or kind == "boolean" or kind == "number" or kind == "nil"
-    or kind == "table" or value == M.null
+    or kind == "table" or value == M.null or is_node(value)
 end
 
 local function encode(value, depth)
   local kind = type(value)
   if kind == "nil" or value == M.null then return "null" end
   if kind == "boolean" then return tostring(value) end
-  if kind == "string" or kind == "number" then return require("cjson").encode(value) end
+  if kind == "string" or kind == "number" or is_node(value) then
+    return require("cjson").encode(value)
+  end
   if kind ~= "table" then
     error("encode attempt to encode unsupported type " .. kind .. ":" .. tostring(value), 0)
   end

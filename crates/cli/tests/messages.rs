@@ -279,3 +279,14 @@ fn recordings_of_2000_nodes_stay_as_they_are() {
         assert!(outcome.err.contains(&format!("recording {expected}")), "{line}: {}", outcome.err);
     }
 }
+
+#[test]
+fn the_module_json_writes_node_values() {
+    let workspace = Workspace::with(
+        r#"
+        local json, me = require "json", require("splay.messages").me()
+        local copy = json.decode(json.encode { leader = me, list = { me } })
+        assert(copy.leader.port == job.me.port and copy.list[1].ip == job.me.ip)"#,
+    );
+    Outcome::of(workspace.splay(&["sim", "app.lua"])).ended(0);
+}

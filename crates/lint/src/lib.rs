@@ -11,6 +11,7 @@ mod host;
 mod kinds;
 mod lower;
 mod names;
+mod nodes;
 mod operators;
 mod runtime;
 mod surroundings;
@@ -95,6 +96,7 @@ codes! {
     WaitOutside "wait-outside" Warning "`events.sleep` and the like in the main chunk, outside of all threads";
     UnknownRemote "unknown-remote" Warning "a remote call of a function that no file defines";
     UnknownKind "unknown-kind" Warning "a message of a kind that no file has a handler for";
+    NodeValue "node-value" Warning "a node value compared with a table, or a handler without `from`";
     BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
 }
 
@@ -190,8 +192,15 @@ impl Source {
         let Some((chunk, names)) = &parsed.tree else { return Vec::new() };
         let view = View { chunk, names, facts: &parsed.facts, program, runtime };
         let mut findings = parsed.bit_operators.clone();
-        for check in [globals::check, holes::check, blocking::check, waits::check, calls::check, kinds::check]
-        {
+        for check in [
+            globals::check,
+            holes::check,
+            blocking::check,
+            waits::check,
+            calls::check,
+            kinds::check,
+            nodes::check,
+        ] {
             check(&view, &mut findings);
         }
         let lines: Vec<&str> = self.text.lines().collect();

@@ -170,16 +170,15 @@ impl Lowering {
         let number = self.functions;
         self.function = number;
         self.functions += 1;
+        let mut parameters = Vec::new();
         let body = self.scoped(|lowering| {
             if method {
-                lowering.declare("self".to_owned());
+                parameters.push(lowering.declare("self".to_owned()));
             }
             let mut named = false;
             for parameter in body.parameters() {
                 match parameter {
-                    ast::Parameter::Name(name) => {
-                        lowering.declare(word(name));
-                    }
+                    ast::Parameter::Name(name) => parameters.push(lowering.declare(word(name))),
                     _ => named = true,
                 }
             }
@@ -190,7 +189,7 @@ impl Lowering {
             lowering.block(body.block())
         });
         self.function = outer;
-        Function { number, body: Rc::new(body) }
+        Function { number, parameters, body: Rc::new(body) }
     }
 
     fn var(&mut self, var: &ast::Var) -> Expr {

@@ -119,6 +119,14 @@ impl Names {
         }
     }
 
+    /// The expression itself, or the value of the local variable that it names, if that never changes.
+    pub fn value<'a>(&'a self, expr: &'a Expr) -> &'a Expr {
+        match &expr.bare().kind {
+            ExprKind::Local(local) => self.locals.get(local).map_or(expr.bare(), Expr::bare),
+            _ => expr.bare(),
+        }
+    }
+
     /// The value with which a local variable is declared.
     pub fn first_value(&self, local: Local) -> Option<&Expr> {
         self.locals.get(&local).or_else(|| self.first.get(&local))

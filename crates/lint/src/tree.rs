@@ -144,6 +144,7 @@ pub enum Item {
 pub struct Function {
     /// Number of the function; the main chunk has 0.
     pub number: usize,
+    pub parameters: Vec<Local>,
     /// Shared, because expressions are copied when `a.b` is resolved.
     pub body: std::rc::Rc<Block>,
 }
