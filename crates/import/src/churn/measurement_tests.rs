@@ -367,3 +367,20 @@ proptest! {
         let _ = crate::reference::read(&text, ["1", "2"], None, |_| None);
     }
 }
+
+#[test]
+fn nodes_are_up_before_their_first_failure() {
+    let log = "time,node,event\n10,a,failed\n20,a,recovered\n40,b,failed\n50,b,recovered\n70,a,failed\n";
+    assert_eq!(trace(log), ["0 30 40", "10 60"]);
+}
+
+#[test]
+fn contradictions_are_refused() {
+    let error = |text| parse(text).map(|_| ()).unwrap_err().message;
+    let merged = error("time,rack,node,state\n0,x,a,up\n0,y,a,up\n5,x,a,down\n5,y,a,up\n9,x,a,up\n");
+    assert!(merged.contains("line 4 has another state"), "{merged}");
+    assert!(
+        parse("time,why,node,state\n0,power,a,up\n5,panic,a,down\n5,power,a,up\n9,panic,a,down\n").is_ok()
+    );
+    assert!(error("node;start;end\na;0;3.600,5\n").contains("thousands"));
+}

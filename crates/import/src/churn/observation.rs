@@ -1,13 +1,13 @@
 //! Reads the cells of a table of uptimes whose columns are known. Rows can be in any order, and can repeat what is
 //! known, as those of a poll do.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::UptimeOptions;
 use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
 use super::states::{is_state_by_place, is_up};
-use crate::table::cell::{flag, is_missing, is_total, number, unit_name};
+use crate::table::cell::{flag, is_missing, is_text, is_total, number, unit_name};
 use crate::table::header::{Header, Word};
 use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
 use crate::table::{Column, Reading, Row, Table, TableError, counted};
@@ -146,6 +146,21 @@ impl<'a> Nodes<'a> {
         }
     }
 
+    /// In a log of failures and repairs, each node appears with its first failure, and was up until then.
+    fn begin_up_if_all_fail_first(&mut self) -> bool {
+        let first_failure = |node: &Vec<Observed>| match node.iter().min_by_key(|one| one.times()) {
+            Some(Observed::Down(at)) => Some(*at),
+            _ => None,
+        };
+        let failures: Vec<Duration> =
+            self.observations.iter().map(first_failure).collect::<Option<_>>().unwrap_or_default();
+        let Some(&start) = failures.iter().min() else { return false };
+        for (node, _) in self.observations.iter_mut().zip(&failures).filter(|(_, at)| **at > start) {
+            node.push(Observed::Up(start));
+        }
+        failures.iter().any(|at| *at > start)
+    }
+
     /// Takes the periods as outages, which can overlap. Nodes are up before, between and after them.
     fn invert(&mut self) {
         let start =
@@ -214,6 +229,10 @@ impl<'a> UptimeReading<'a> {
                 Observed::state(self.state(state, row)?, at)
             });
         }
+        if self.options.node.is_none() {
+            self.check_names([node, time, state])?;
+        }
+        let before = if nodes.begin_up_if_all_fail_first() { ", up before the first failure" } else { "" };
         let is_assumed = is_state_by_place(state, self.options)
             && !state.has(&[Word::Up, Word::State])
             && state.values().all(|cell| flag(cell).is_some());
@@ -222,7 +241,40 @@ impl<'a> UptimeReading<'a> {
             (true, false) if is_assumed => ", where true is up (otherwise use `--up` and `--down`)",
             _ => "",
         };
-        Ok(format!("node {node}, time {}, state {state}{meaning}", starts.described()))
+        Ok(format!("node {node}, time {}, state {state}{meaning}{before}", starts.described()))
+    }
+
+    /// Refuses a node that is up and down at once, where another column tells two machines apart. In a restart, other columns
+    /// only describe the state.
+    fn check_names(&self, [node, time, state]: [&Column<'a>; 3]) -> Result<(), TableError> {
+        let is_unused =
+            |column: &&Column<'_>| [node, time, state].iter().all(|used| used.index != column.index);
+        for other in self.columns.iter().filter(is_unused).filter(|column| column.most(is_text)) {
+            let state_in = |row: &Row<'a>| self.state(state, row).ok();
+            let seen: HashSet<_> =
+                node.rows.iter().map(|row| (node.cell(row), other.cell(row), state_in(row))).collect();
+            let has_both = |row: &Row<'a>| {
+                [true, false]
+                    .iter()
+                    .all(|is_up| seen.contains(&(node.cell(row), other.cell(row), Some(*is_up))))
+            };
+            let mut firsts = HashMap::new();
+            for row in node.rows {
+                let first = *firsts.entry((node.cell(row), time.cell(row))).or_insert(row);
+                if state_in(first) != state_in(row)
+                    && other.cell(first) != other.cell(row)
+                    && (has_both(first) || has_both(row))
+                {
+                    let problem = format!(
+                        "line {} has another state for the same time. If {other} is part of a node's name, join the two \
+                         columns; otherwise add `--node`",
+                        first.line
+                    );
+                    return Err(node.error(row, problem));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The start and the end of the period in each row, and their columns in words. A period without an end still lasts.

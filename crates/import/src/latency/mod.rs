@@ -67,6 +67,19 @@ impl Latencies {
         self.names.get(site).cloned().unwrap_or_else(|| (site + 1).to_string())
     }
 
+    /// Finds two sites without a delay between them, whose delays to the others show that they are not at one place.
+    fn unmeasured_zero(&self) -> Option<TopologyError> {
+        let rows: Vec<&[f32]> = self.milliseconds.chunks(self.sites.max(1)).collect();
+        let (one, other) = rows.iter().enumerate().find_map(|(one, row)| {
+            let other = (0..self.sites).find(|other| *other != one && row[*other] == 0.0)?;
+            (*row != rows[other]).then(|| (self.name(one), self.name(other)))
+        })?;
+        let problem = format!(
+            "sites {one} and {other} are 0 ms apart, but their other delays differ: was this pair measured?"
+        );
+        Some(TopologyError::new(None, "latencies", problem))
+    }
+
     /// Takes missing values from the other direction. The delay from a site to itself is 0.
     fn mirror(&mut self) -> Result<(), TopologyError> {
         let (sites, values) = (self.sites, &mut self.milliseconds);
@@ -87,6 +100,7 @@ impl Latencies {
             }
         }
         let Some([one, other]) = first_unknown.map(|ends| ends.map(|site| self.name(site))) else {
+            self.warnings.extend(self.unmeasured_zero());
             return Ok(());
         };
         let mut problem = format!("neither direction between sites {one} and {other} is known");

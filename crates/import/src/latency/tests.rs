@@ -435,3 +435,11 @@ fn names_are_the_same_in_both_unicode_forms() {
     let matrix = |name: &str| format!(",Z\u{fc}rich,Bern\n{name},0,5\nBern,5,0\n");
     assert_eq!(read(&matrix("Zu\u{308}rich")).unwrap(), read(&matrix("Z\u{fc}rich")).unwrap());
 }
+
+#[test]
+fn a_zero_between_distant_sites_is_told() {
+    let warnings =
+        |last| read(&format!("rtt (ms),A,B,C\nA,0,0,50\nB,0,0,{last}\nC,50,{last},0\n")).unwrap().1;
+    assert!(warnings(90)[0].problem.starts_with("sites A and B are 0 ms apart"));
+    assert_eq!(warnings(50), []);
+}

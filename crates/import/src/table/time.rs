@@ -115,6 +115,9 @@ pub(crate) fn time(cell: &str, unit: Option<f64>) -> Result<Duration, String> {
         };
         return Ok(seconds / divisor);
     }
+    if cell.contains('.') && cell.contains(',') && cell.replace(['.', ','], "").parse::<u64>().is_ok() {
+        return Err(format!("`{cell}` has a separator of thousands: save the numbers without it"));
+    }
     let wrong =
         || format!("`{cell}` is not a time in seconds such as 100 or 0.25, or as 2026-03-01 18:30:00");
     Duration::try_from(date(cell).ok_or_else(wrong)?.as_duration())
