@@ -147,7 +147,7 @@ fn faults_name_the_groups_of_the_job() {
             [1, 1, 2, 2, 1, 2]
         );
     }
-    splay("hunt --seeds 4").ended(0);
+    splay("hunt --seeds 4 --failures").ended(0);
     workspace.write("f", "at 1s crash c\n");
     assert!(splay("sim").err.contains("has no group `c`"));
 }

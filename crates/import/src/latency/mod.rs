@@ -100,7 +100,6 @@ impl Latencies {
             }
         }
         let Some([one, other]) = first_unknown.map(|ends| ends.map(|site| self.name(site))) else {
-            self.warnings.extend(self.unmeasured_zero());
             return Ok(());
         };
         let mut problem = format!("neither direction between sites {one} and {other} is known");
@@ -188,6 +187,7 @@ pub(crate) fn read(
     let mut latencies = table.only_reading(&readings, file)?;
     warnings.append(&mut latencies.warnings);
     latencies.mirror()?;
+    warnings.extend(latencies.unmeasured_zero());
     Ok((Matrix::new(latencies.milliseconds, latencies.names), latencies.note + &table.skipped()))
 }
 
