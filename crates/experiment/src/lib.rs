@@ -176,7 +176,7 @@ struct RunMissingArgs {
 #[derive(Debug, Args)]
 struct RunOptions {
     /// Execute at most N runs in parallel on each machine [default: the number of cores; 1 on real sockets and on a testbed].
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, visible_short_alias = 'j', value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Repeat failed runs.
     #[arg(long)]
