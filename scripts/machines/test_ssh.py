@@ -21,6 +21,18 @@ events.run(function()
 end)
 """
 
+# It prints the position of each new sender.
+GREETER = """
+require "splay.base"
+local messages, known = require "splay.messages", {}
+function messages.on.hello(from)
+  if from.position and not known[from] then print("met", from.position) end
+  known[from] = from.position
+end
+print("staying")
+events.run(function() messages.every(0.5, function() messages.broadcast(messages.nodes(), "hello") end) end)
+"""
+
 # The machines have no systemd.
 SYSTEMCTL = """#!/bin/sh
 echo "$1" >>/tmp/systemctl.log
@@ -98,12 +110,21 @@ class Ssh(common.Machines):
 
     def test_the_instances_of_a_lost_machine_start_again(self):
         self.cluster.write("eight", "at 0s join 8")
-        self.cluster.start("splay run stay.lua --churn eight --on ssh:node1,node2")
-        wait_until(lambda: self.cluster.read("log").count("staying") == 8, "the starts")
+        self.cluster.write("greet.lua", GREETER)
+        self.cluster.start("splay run greet.lua --churn eight --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("met\t") == 8 * 8, "the greetings")
         self.lose_a_machine()
         wait_until(lambda: self.cluster.read("log").count("staying") == 12, "four more starts")
+        starts = [line[:3] for line in self.cluster.read("log").splitlines() if line.endswith("staying")]
+        survivor = next(name for name in starts if starts.count(name) == 1)
+
+        def meetings():
+            return sum(line.startswith(survivor) and "met\t" in line for line in self.cluster.read("log").splitlines())
+
+        wait_until(lambda: meetings() == 12, "the positions of the four new addresses", 60)
         self.cluster.run("kill -INT $(cat pid)")
         self.assertNotIn("no seat", self.cluster.wait_for_status(130))
+        self.assertRegex(self.cluster.read("runs/greet/latest/summary.txt"), "lost +4 instances")
 
     def test_a_lost_machine_does_not_lengthen_a_run(self):
         self.cluster.start("splay run stay.lua -n 2 --for 5s --topology star:n=2 --on ssh:node1,node2")

@@ -180,6 +180,10 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
     if let Some(line) = churn_line(run_state) {
         field("churn", line);
     }
+    let is_lost = |entry: &InstanceState| matches!(entry.failure.as_deref(), Some(Ending::Lost));
+    if let lost @ 1.. = run_state.instances().filter(|(_, entry)| is_lost(entry)).count() {
+        field("lost", format!("{}; the kinds of messages lack what they did before", instances(lost as u32)));
+    }
     text += &run_state.kinds().table();
     let _ = writeln!(
         text,

@@ -49,6 +49,11 @@ pub(super) fn live_job(cx: &Ctx) -> Option<Job> {
     Some(Job { lists: changed_lists(cx).unwrap_or_else(|| lists.clone()), position: *position })
 }
 
+/// The position of the node at an address. On a testbed, a node can get another address while the job runs.
+pub(crate) fn position_at(cx: &Ctx, address: SocketAddr) -> Option<u32> {
+    cx.job.as_ref()?.lists.position(address).or_else(|| changed_lists(cx)?.position(address))
+}
+
 /// Whether `job.on_stop` was called.
 #[derive(Default)]
 struct StopRequested(Cell<bool>);

@@ -109,7 +109,7 @@ impl Stack {
             (b"ip", ip) => self.push_str(&ip.to_string()),
             (b"port", _) => self.push_int(address.port().into()),
             (b"position", _) => {
-                match Ctx::running().and_then(|cx| cx.job.as_ref()?.lists.position(address)) {
+                match Ctx::running().and_then(|cx| crate::core::job::position_at(cx, address)) {
                     Some(position) => self.push_int(position.into()),
                     None => self.push_nil(),
                 }

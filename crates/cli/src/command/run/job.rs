@@ -77,7 +77,7 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         .is_some_and(|schedule| schedule.events().iter().any(|event| event.action == NodeAction::Leave));
     if has_leaves && options.time_limit.is_some() {
         print_status(
-            "warning: job.on_stop also runs at the end of --for, unlike in a local run; `stop` in the churn script avoids that",
+            "note: if the program has job.on_stop, it also runs at the end of --for, unlike in a local run",
         );
     }
     Ok(Submission {
