@@ -100,7 +100,7 @@ pub struct HuntArgs {
     ///
     /// The twins are the instances after the last one. Checks leave out both of a pair, and no verdict is taken.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "churn")]
-    #[arg(help_heading = "Faults")]
+    #[arg(help_heading = "Faults", hide_short_help = true)]
     pub twins: Option<u32>,
     /// Exclude instances (1-3) or a group (clients) from all faults, or from one kind (crash:1); repeatable.
     #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
@@ -112,6 +112,7 @@ pub struct HuntArgs {
     pub at_most: Vec<MostNodes>,
     /// Keep runs that reach new states in this folder, and start from them.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, help_heading = "Search")]
+    #[arg(hide_short_help = true)]
     pub corpus: Option<PathBuf>,
     /// Count a failed instance or an uncaught error as a violation.
     #[arg(long, help_heading = "Search")]
