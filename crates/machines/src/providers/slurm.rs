@@ -38,8 +38,11 @@ fn request(
     options: &[String],
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<(String, String, Lease), Failure> {
-    // A request that still waits in the queue does not notice the end of its input.
-    let mut command = detached("salloc", Some(Signal::INT));
+    output_of(Command::new("salloc").arg("--version"))?;
+    // A request that still waits in the queue does not notice the end of its input, so it gets a signal. salloc can hang if
+    // that comes while it ends. `timeout` has no limit here: it passes the signal on, and kills salloc some time later.
+    let mut command = detached("timeout", Some(Signal::INT));
+    command.args(["--foreground", "--kill-after=20", "0", "salloc"]);
     command.args(["--job-name=splay", "--no-kill"]).args(options).args(["sh", "-c", HOLDER]);
     let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut lease = Lease(started.map_err(|error| Failure::Testbed(start_error(&command, &error)))?);
