@@ -19,7 +19,7 @@ pub enum Statistic {
 }
 
 impl Statistic {
-    /// Those that each measure has. Other percentiles exist where the experiment names them.
+    /// The statistics that each measure has. Other percentiles exist where the experiment names them.
     pub const STORED: [Statistic; 5] = [
         Statistic::Count,
         Statistic::Rate,

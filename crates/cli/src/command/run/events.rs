@@ -94,7 +94,7 @@ impl Translator {
         Some(Event { at, what })
     }
 
-    /// Each machine sends the same warnings. Those of the whole job count for the first instance.
+    /// Each machine sends the same warnings. Warnings of the whole job count for the first instance.
     fn warning(&mut self, position: u32, text: String) -> Option<EventKind> {
         self.warnings.insert(text.clone()).then_some(EventKind::Warning { instance: position.max(1), text })
     }
