@@ -21,7 +21,7 @@ pub struct Process {
     /// Name in messages.
     pub name: String,
     program: PathBuf,
-    /// Those of the next start.
+    /// The arguments of the next start.
     pub arguments: Vec<String>,
     output: PathBuf,
     child: Child,
