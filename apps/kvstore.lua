@@ -28,7 +28,7 @@
 --             stay        keep all nodes running after the verdict
 -- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, else 0. `consistent`
 --    is the opposite, and has the value of `after` as its key. With `rate`, the `latency` of each
---    write in seconds, and the `throughput` of each node.
+--    write in seconds, and the `throughput` of the store.
 -- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. Then all nodes end.
 -- Proves: A read at any node returns all writes that were acknowledged before, unless one of the
 --    two needed other nodes than the key's first N for its quorum. The client of each node writes a

@@ -6,13 +6,31 @@ use std::process::Command;
 use std::{env, fs};
 
 /// Functions of the C library that have a hook.
-const HOOKED: [&str; 9] =
-    ["open", "open64", "fopen", "fopen64", "rename", "unlink", "remove", "system", "popen"];
+const HOOKED: [&str; 16] = [
+    "open",
+    "open64",
+    "__open_2",
+    "__open64_2",
+    "openat",
+    "openat64",
+    "__openat_2",
+    "__openat64_2",
+    "opendir",
+    "fopen",
+    "fopen64",
+    "rename",
+    "unlink",
+    "remove",
+    "system",
+    "popen",
+];
 
 fn main() {
     println!("cargo:rustc-link-arg-bins=-rdynamic");
     for name in HOOKED {
-        println!("cargo:rustc-link-arg-bins=-Wl,--defsym={name}=splay_{}", name.trim_end_matches("64"));
+        // `_FORTIFY_SOURCE` turns a call without a mode into one of `__open_2`.
+        let hook = name.trim_matches(|letter: char| !letter.is_ascii_alphabetic());
+        println!("cargo:rustc-link-arg-bins=-Wl,--defsym={name}=splay_{hook}");
     }
     println!("cargo:rustc-link-arg-bins=-Wl,--wrap=dlopen");
     println!("cargo:rerun-if-changed=build.rs");

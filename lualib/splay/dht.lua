@@ -198,6 +198,12 @@ function M.common_bits(a, b)
   return n + (differ >= 8 and 0 or differ >= 4 and 1 or differ >= 2 and 2 or 3)
 end
 
+-- A node of either form stands for its address.
+local function text_of(name)
+  local is_node = (type(name) == "table" or type(name) == "userdata") and name.ip and name.port
+  return is_node and name.ip .. ":" .. name.port or name
+end
+
 --- Chooses the nodes that store a key by rendezvous hashing. The function computes a hash for each
 --- pair of name and key. The names with the highest hashes store the key. If a name joins or
 --- leaves, only the keys that it stores move.
@@ -205,7 +211,7 @@ end
 --- `dht.keepers({ "a", "b", "c", "d" }, "some key", 2)  --> { "d", "a" }`
 ---
 --- Manual: D. Thaler and C. Ravishankar, 'Using name-based mappings to increase hit rates', 1998
----@generic T: string|number
+---@generic T: string|number|splay.Node
 ---@param names T[]
 ---@param key string
 ---@param count integer? highest number of names to return, default all
@@ -216,7 +222,7 @@ function M.keepers(names, key, count)
   local straws, sorted = {}, {}
   for i = 1, #names do
     local name = names[i]
-    sorted[i], straws[name] = name, hex_id(name .. "/" .. key, 64)
+    sorted[i], straws[name] = name, hex_id(text_of(name) .. "/" .. key, 64)
   end
   sort(sorted, function(a, b) return straws[a] > straws[b] end)
   for i = #sorted, (count or #sorted) + 1, -1 do sorted[i] = nil end
@@ -231,17 +237,17 @@ end
 --- successors("some key", 2)  --> { "d", "a" }
 --- ```
 ---
---- Errors: raises an error for a name that is neither a string nor a number, and for less than one
+--- Errors: raises an error for a name that is no string, number or node, and for less than one
 --- point.
----@generic T: string|number
+---@generic T: string|number|splay.Node
 ---@param names T[] different names
 ---@param points integer number of points for each name
 ---@return fun(key: string, count: integer?): T[] successors returns at most `count` names, default
 --- all
 function M.ring(names, points)
-  local all = {}
-  for i = 1, #names do all[i] = names[i] end
-  local ring = core.ring(all, points)
+  local all, texts = {}, {}
+  for i = 1, #names do all[i], texts[i] = names[i], text_of(names[i]) end
+  local ring = core.ring(texts, points)
   return function(key, count) return core.from(all, key, count, ring) end
 end
 

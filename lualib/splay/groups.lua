@@ -11,84 +11,55 @@
 --- raises an error, because it may be misspelt. `--groups attackers=0` defines an empty group.
 ---
 --- Since: 0.3
-local core = require "splay.nodes_core"
+local core, list = require "splay.groups_core", require "splay.nodes_core"
 
 local M = {}
 
--- Each has a `name`, and a function that counts its members among the first of the nodes that the
--- groups before it have left. `groups.rs` of the model defines this rule.
-local groups
-
-local function read_groups()
-  groups = {}
-  local text = job and job.env and job.env.SPLAY_GROUPS or ""
-  for name, members, candidates in text:gmatch("([%w_]+)=(%d+)/?(%d*)") do
-    members, candidates = tonumber(members), tonumber(candidates)
-    local function members_among(first)
-      return candidates and math.floor(first * members / candidates) or math.min(first, members)
-    end
-    groups[#groups + 1] = { name = name, members_among = members_among }
-  end
-  return groups
-end
-
--- Raises an error for the caller's caller.
-local function check_name(name)
-  if type(name) ~= "string" then error("the name of a group expected", 3) end
-  local names = {}
-  for index, group in ipairs(groups or read_groups()) do
-    if group.name == name then return end
-    names[index] = group.name
-  end
-  if #names == 0 then return end
-  error(("the job has no group `%s`; there are: %s"):format(name, table.concat(names, ", ")), 3)
-end
+local function definition() return job and job.env and job.env.SPLAY_GROUPS or "" end
 
 local function node_count() return job.total or #job.nodes end
 
-local function members_up_to(name, position)
-  local left = position
-  for _, group in ipairs(groups) do
-    local members = group.members_among(left)
-    if group.name == name then return members end
-    left = left - members
+-- This function and the next raise errors for the caller's caller.
+local function check_name(name)
+  if type(name) ~= "string" then error("the name of a group expected", 3) end
+  local text = definition()
+  if text == "" or ("," .. text):find("," .. name .. "=", 1, true) then return end
+  local names = text:gsub("=[^,]*", ""):gsub(",", ", ")
+  error(("the job has no group `%s`; there are: %s"):format(name, names), 3)
+end
+
+local function position_of(node)
+  local position = node or job.position
+  if type(node) == "table" or type(node) == "userdata" then
+    position = core.position(node) or require("splay.nodes").find(job.nodes, node)
   end
-  return 0
+  if type(position) ~= "number" or position % 1 ~= 0 or position < 1 or position > node_count() then
+    error(("a node of the job, or a position from 1 to %d expected"):format(node_count()), 3)
+  end
+  return position
 end
 
 --- Returns the name of a node's group, and the node's index in it, from 1.
 ---
---- `groups.of(2)  --> nil`
+--- `groups.of(job.nodes[2])  --> nil`
 ---
---- Errors: a position that is not one of the job.
----@param position? integer default: that of this instance
+--- Errors: a position or a node that is not one of the job.
+---@param position? integer|splay.Node a position or a node; default: this instance
 ---@return string? name nil if the node is in no group
 ---@return integer? index
-function M.of(position)
-  position = position or job.position
-  if type(position) ~= "number" or position % 1 ~= 0 or position < 1 or position > node_count() then
-    error(("a position from 1 to %d expected"):format(node_count()), 2)
-  end
-  local before = position - 1
-  for _, group in ipairs(groups or read_groups()) do
-    local index = group.members_among(before)
-    if group.members_among(before + 1) > index then return group.name, index + 1 end
-    before = before - index
-  end
-  return nil
-end
+function M.of(position) return core.of(definition(), node_count(), position_of(position)) end
 
 --- Returns whether a node is in a group.
 ---
---- `groups.is("replicas", 2)  --> false`
+--- `groups.is("replicas", job.nodes[2])  --> false`
 ---
 --- Errors: an unknown name; as `of`.
 ---@param name string
----@param position? integer default: that of this instance
+---@param position? integer|splay.Node a position or a node; default: this instance
 ---@return boolean
 function M.is(name, position)
   check_name(name)
-  return M.of(position) == name
+  return core.of(definition(), node_count(), position_of(position)) == name
 end
 
 --- Returns the number of nodes in a group.
@@ -100,7 +71,7 @@ end
 ---@return integer
 function M.size(name)
   check_name(name)
-  return members_up_to(name, node_count())
+  return core.size(definition(), node_count(), name)
 end
 
 --- Returns the positions of the nodes in a group, in rising order.
@@ -112,16 +83,7 @@ end
 ---@return integer[] positions a new table
 function M.positions(name)
   check_name(name)
-  local positions = {}
-  for index = 1, M.size(name) do
-    local low, high = (positions[index - 1] or 0) + 1, node_count()
-    while members_up_to(name, low) < index do
-      local middle = math.floor((low + high) / 2)
-      if members_up_to(name, middle) < index then low = middle + 1 else high = middle end
-    end
-    positions[index] = low
-  end
-  return positions
+  return core.positions(definition(), node_count(), name)
 end
 
 --- Returns the nodes of a group as tables with `ip` and `port`, also those that are down.
@@ -135,7 +97,7 @@ function M.nodes(name)
   check_name(name)
   local nodes = M.positions(name)
   for index, position in ipairs(nodes) do
-    nodes[index] = core.at(position, true) or job.nodes[position]
+    nodes[index] = list.at(position, true) or job.nodes[position]
   end
   return nodes
 end

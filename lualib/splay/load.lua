@@ -23,8 +23,8 @@
 --- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
 --- `request` ends its thread, and so its client.
 ---
---- In an experiment, `latency.rate` is the throughput of all instances. Set `warm_up` in the
---- experiment's file then, or else the rate counts the time of the warm-up too.
+--- In experiments and in the summary of a run, `throughput` is that of the whole service: the
+--- successful requests of all instances in each second, for as long as any of them measures.
 ---
 --- Since: 0.3
 local events, measure, misc = require "splay.events", require "splay.measure", require "splay.misc"

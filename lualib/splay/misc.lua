@@ -188,8 +188,18 @@ end
 ---@return T[]
 function M.shuffle(a) return lists.pick(random, a, #a) end
 
+-- Replaces node values by numbers in the same order.
+local function ranks(nodes)
+  local sorted, rank = {}, {}
+  for i = 1, #nodes do sorted[i] = nodes[i] end
+  table.sort(sorted)
+  for i = 1, #sorted do rank[sorted[i]] = i end
+  for i = 1, #nodes do nodes[i] = rank[nodes[i]] end
+  return nodes
+end
+
 --- Returns a new array with the same elements in ascending order of a number. Elements with equal
---- numbers are in the order of `table.sort`.
+--- numbers are in the order of `table.sort`. Node values can stand in for the numbers.
 ---
 --- `misc.sort_by({ { n = 2 }, { n = 1 } }, "n")  --> { { n = 1 }, { n = 2 } }`
 --- `misc.sort_by({ 1, 5, 3 }, function(i) return -i end)  --> { 5, 3, 1 }`
@@ -207,6 +217,7 @@ function M.sort_by(a, key)
   else
     for i = 1, #a do keys[i] = a[i][key] end
   end
+  if type(keys[1]) == "userdata" then keys = ranks(keys) end
   return lists.sort(a, keys)
 end
 

@@ -239,4 +239,17 @@ end
 ---@return splay.peer_sampling.entry|splay.peer_sampling.entry[]|nil
 function Sampling:peer(n) return misc.random_pick(self.view, n) end
 
+--- Returns up to `count` different random nodes of the view, as values of `splay.messages`.
+---
+--- `#sampling:sample(5)  --> 2`
+---
+--- Since: 0.4
+---@param count integer
+---@return splay.messages.Node[]
+function Sampling:sample(count)
+  local chosen, value_of = misc.random_pick(self.view, count), require("splay.messages").node
+  for i, entry in ipairs(chosen) do chosen[i] = value_of(entry) end
+  return chosen
+end
+
 return M

@@ -19,8 +19,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use splay_model::groups::Groups;
 use splay_model::seed::Seed;
-use splay_model::topology::placement;
+use splay_model::topology::Pins;
 use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
 use splay_runtime::disk_share::JobDisk;
@@ -308,7 +309,9 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Optio
             // Controllers of releases 0.1.0 and 0.2.0 send the user's file, in any format.
             let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
             let shuffled = (order.shuffled == 1).then_some(seed);
-            let sites = placement(nodes.nodes.len(), topology.sites(), shuffled);
+            let groups = Groups::of_environment(&setup.environment, nodes.nodes.len() as u32);
+            let pins = Pins::of_environment(&setup.environment, topology.sites())?;
+            let sites = pins.place(&groups, nodes.nodes.len(), topology.sites(), shuffled);
             Some(EmulatedNetwork::new(Arc::new(topology), &nodes.nodes, limits.ports, sites, seed))
         }
     };

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 use splay_model::churn::ChurnSchedule;
 use splay_model::quantity::{size_and_limit_text, size_text};
+use splay_model::topology::{Pins, SITES_VARIABLE};
 use splay_protocol::api::{ErrorCode, FileInfo, Role, Submit, Submitted};
 use splay_protocol::session::EtcdAccess;
 use splay_protocol::submission::Submission;
@@ -43,7 +44,7 @@ pub async fn submit(
     caller.writer()?;
     let _upload = app.uploads.take(&caller.user.name).await;
     let kind = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
-    let (submit, mut files) = if kind.starts_with("multipart/form-data") {
+    let (mut submit, mut files) = if kind.starts_with("multipart/form-data") {
         let form = Multipart::from_request(request, &()).await;
         let form = form.map_err(|error| ApiError::bad(format!("body: {}", error.body_text())))?;
         read_form(form, app.config.upload_bytes).await?
@@ -62,7 +63,7 @@ pub async fn submit(
         }
         (submit, files)
     };
-    if let Some(text) = parsed_topology(&submit.submission).map_err(ApiError::bad)? {
+    if let Some(text) = parsed_topology(&mut submit.submission).map_err(ApiError::bad)? {
         files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
     }
     let spec = build_spec(&app, &caller, submit, &files).await?;
@@ -292,13 +293,13 @@ async fn build_spec(
 }
 
 /// The topology of a job as the controller understands it, in a form that splayds of all releases read alike.
-fn parsed_topology(submission: &Submission) -> Result<Option<String>, String> {
+fn parsed_topology(submission: &mut Submission) -> Result<Option<String>, String> {
     let Some(text) = &submission.topology else { return Ok(None) };
     let topology =
         splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
-    let (places, instances) = (topology.sites(), submission.instances);
-    if places < instances as usize && submission.churn.is_none() {
-        return Err(format!("submission.topology: has sites for {places} instances, not for {instances}"));
+    Pins::of_environment(&submission.environment, topology.sites())?;
+    if topology.sites() < submission.instances as usize {
+        submission.environment.entry(SITES_VARIABLE.to_owned()).or_default();
     }
     Ok(Some(topology.to_text()))
 }
@@ -372,8 +373,8 @@ mod tests {
     #[test]
     fn splayds_get_one_way_milliseconds() {
         let topology = Some("from;to;rtt (us)\na;b;9000\nb;a;30000\n".to_owned());
-        let submission = Submission { topology, ..Submission::default() };
-        assert_eq!(parsed_topology(&submission).unwrap().as_deref(), Some("0,4.5\n15,0\n"));
+        let mut submission = Submission { topology, ..Submission::default() };
+        assert_eq!(parsed_topology(&mut submission).unwrap().as_deref(), Some("0,4.5\n15,0\n"));
     }
 
     #[test]
@@ -381,7 +382,7 @@ mod tests {
         let wrong = |change: fn(&mut Submission)| {
             let mut submission = Submission::default();
             change(&mut submission);
-            check_submission(&submission).and_then(|()| parsed_topology(&submission)).unwrap_err()
+            check_submission(&submission).and_then(|()| parsed_topology(&mut submission)).unwrap_err()
         };
         assert_eq!(wrong(|s| s.instances = 0), "submission.instances: 0 is not from 1 to 100000");
         assert_eq!(wrong(|s| s.factor = f64::NAN), "submission.factor: NaN is not from 1 to 10");
@@ -389,10 +390,6 @@ mod tests {
         assert_eq!(
             wrong(|s| s.topology = Some("0,1\n1".into())),
             "submission.topology: line 2: row 2: has 1 values where the first row has 2"
-        );
-        assert_eq!(
-            wrong(|s| (s.instances, s.topology) = (3, Some("0,1\n1,0".into()))),
-            "submission.topology: has sites for 2 instances, not for 3"
         );
         let past = wrong(|s| s.scheduled_at = Some(1_577_836_800.0));
         assert_eq!(past, "submission.scheduled_at: 2020-01-01T00:00:00Z is in the past");

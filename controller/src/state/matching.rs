@@ -164,6 +164,10 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
     {
         return Some("are too old for shuffled sites without `--seeding 1`".to_owned());
     }
+    // Both came with the same release.
+    if submission.environment.contains_key(splay_model::topology::SITES_VARIABLE) && info.seeding == 0 {
+        return Some("are too old for shared or pinned sites".to_owned());
+    }
     if request.spec.private && info.proofs == 0 {
         return Some("are too old for a private job".to_owned());
     }

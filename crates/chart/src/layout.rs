@@ -121,7 +121,10 @@ impl Chart {
         };
         let values = self.points().flat_map(|point| ends(point.y, point.margin.unwrap_or(0.0)));
         // On a logarithmic axis the lowest bar needs a height too.
-        let feet = self.points().filter(|_| half_bar > 0.0).map(|point| point.y / 2.0);
+        let feet = self
+            .points()
+            .filter(|_| matches!(self.style, Style::Bars(_) | Style::Columns))
+            .map(|point| point.y / 2.0);
         (x, Scale::new(values.chain(feet), self.y.is_log, true, self.y.range))
     }
 

@@ -31,6 +31,9 @@ const MARKS: [Mark; 6] = [
     Mark { code: ">", corners: &[(1.3, 0.0), (-0.9, 1.2), (-0.9, -1.2)] },
 ];
 
+/// The part of a category that its bars fill.
+const COLUMNS_WIDTH: f64 = 0.8;
+
 /// Name of the only measured line, if it stands beside references.
 const MEASURED: &str = "measured";
 
@@ -57,11 +60,21 @@ pub struct Look {
     pub mark: Option<Mark>,
     /// The mark is an outline, and large enough for a measured one to show within it.
     pub is_open: bool,
+    /// Distance from the middle of a category, which has the width 1.
+    pub shift: f64,
+    /// The width of its bars, if it has [`Style::Columns`].
+    pub column: Option<f64>,
 }
 
 impl Look {
     pub fn radius(&self) -> f64 {
         if self.is_open { 5.5 } else { 3.5 }
+    }
+
+    /// Fills the rectangle between two corners.
+    pub fn draw_column(&self, picture: &mut Picture, one: Pixel, other: Pixel) {
+        let corners = vec![one, (one.0, other.1), other, (other.0, one.1)];
+        picture.shapes.push(Shape::Polygon(corners, Paint::Fill(self.stroke.colour)));
     }
 
     pub fn draw_mark(&self, picture: &mut Picture, (x, y): Pixel) {
@@ -138,19 +151,30 @@ impl<'a> Legend<'a> {
     fn look_of(&self, entry: Entry<'_>) -> Look {
         let measured = || self.entries.iter().filter(|other| other.source == Source::Measured);
         let number_of = |name: &str| measured().position(|other| other.name == name);
+        let column = (self.chart.style == Style::Columns).then(|| COLUMNS_WIDTH / measured().count() as f64);
+        let shift =
+            |number: usize| column.map_or(0.0, |width| (number as f64 + 0.5) * width - COLUMNS_WIDTH / 2.0);
         if entry.source == Source::Measured {
             let number = number_of(entry.name).unwrap_or_default();
-            let (colour, dashes) = (COLOURS[number % COLOURS.len()], DASHES[number % DASHES.len()]);
-            let mark = (self.chart.style == Style::Points).then_some(MARKS[number % MARKS.len()]);
+            let together = self.chart.lines_per_colour;
+            let (level, variant) = (number / together, number % together);
+            let dashes = DASHES[if together > 1 { variant } else { level } % DASHES.len()];
+            // Bars have no dashes, so they get lighter.
+            let lighter = if column.is_some() { variant + level / COLOURS.len() * together } else { 0 };
+            let colour = COLOURS[level % COLOURS.len()]
+                .map(|part| 255 - (f64::from(255 - part) * 0.55_f64.powi(lighter as i32)) as u8);
             return Look {
                 stroke: Stroke { colour, width: 2.0, dashes },
-                is_connected: true,
-                mark,
+                is_connected: column.is_none(),
+                mark: (self.chart.style == Style::Points).then_some(MARKS[level % MARKS.len()]),
                 is_open: false,
+                shift: shift(number),
+                column,
             };
         }
         let followed = entry.follows.and_then(number_of);
-        let colour = followed.map_or(BLACK, |number| COLOURS[number % COLOURS.len()]);
+        let colour =
+            followed.filter(|_| column.is_none()).map_or(BLACK, |number| COLOURS[number % COLOURS.len()]);
         // The first reference of a line has the outline of its mark. Others of the same colour differ from it.
         let siblings = self.entries.iter().filter(|other| other.source == entry.source);
         let earlier =
@@ -162,6 +186,8 @@ impl<'a> Legend<'a> {
             is_connected: is_formula,
             mark: (!is_formula).then_some(MARKS[number % MARKS.len()]),
             is_open: true,
+            shift: followed.map_or(0.0, shift),
+            column: None,
         }
     }
 
@@ -195,6 +221,13 @@ impl<'a> Legend<'a> {
                 let middle = y + TEXT.height(1) / 2.0;
                 if look.is_connected {
                     picture.add_path(vec![(x, middle), (x + SAMPLE_WIDTH, middle)], look.stroke);
+                }
+                if look.column.is_some() {
+                    look.draw_column(
+                        picture,
+                        (x, middle - SAMPLE_GAP),
+                        (x + SAMPLE_WIDTH, middle + SAMPLE_GAP),
+                    );
                 }
                 look.draw_mark(picture, (x + SAMPLE_WIDTH / 2.0, middle));
             }

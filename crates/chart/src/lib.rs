@@ -64,6 +64,8 @@ pub struct Chart {
     /// Panels by the level that each shows.
     pub panels: Vec<Panel>,
     pub style: Style,
+    /// This many measured lines in a row belong together, and share a colour.
+    pub lines_per_colour: usize,
     /// As wide as a column of a page with two.
     pub is_narrow: bool,
 }
@@ -123,6 +125,8 @@ pub enum Style {
     Steps,
     /// Each value holds for an interval of this width around it.
     Bars(f64),
+    /// Each value is a filled bar with its interval. The bars of a category stand side by side.
+    Columns,
 }
 
 impl Chart {
@@ -141,6 +145,7 @@ impl Chart {
             panel_factor: String::new(),
             panels: vec![Panel { name: String::new(), lines: vec![line] }],
             style: Style::Curve,
+            lines_per_colour: 1,
             is_narrow: false,
         }
     }

@@ -3,7 +3,7 @@
 use crate::font::{widest, wrap};
 use crate::frame::{Frame, distance};
 use crate::legend::{Legend, Look};
-use crate::picture::{Anchor, Colour, Paint, Picture, Pixel, Shape, Stroke, TextStyle};
+use crate::picture::{Anchor, Colour, Paint, Picture, Pixel, Shape, Stroke, TEXT_COLOUR, TextStyle};
 use crate::{Chart, Line, Panel, Point, Source, Style};
 
 const LABEL: TextStyle = TextStyle::new(10.5, Anchor::Start);
@@ -38,7 +38,17 @@ pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, pan
             let paint = Paint::Fill(look.stroke.colour);
             picture.shapes.extend(dot.map(|at| Shape::Circle(at, look.stroke.width, paint)));
         }
-        for point in line.points.iter().filter(|_| look.mark.is_some()) {
+        for point in line.points.iter().filter(|_| look.mark.is_some() || look.column.is_some()) {
+            let point = &Point { x: point.x + look.shift, ..point.clone() };
+            if let Some(width) = look.column {
+                let corner =
+                    |x: f64, y: f64| (frame.pixel_x(x), frame.pixel_y(y).clamp(frame.top, frame.bottom));
+                look.draw_column(
+                    picture,
+                    corner(point.x - width / 2.0, 0.0),
+                    corner(point.x + width / 2.0, point.y),
+                );
+            }
             let Some(at) = frame.pixel(point.x, point.y).filter(|at| frame.contains(*at)) else { continue };
             draw_intervals(picture, point, &look, frame);
             look.draw_mark(picture, at);
@@ -75,7 +85,8 @@ fn draw_intervals(picture: &mut Picture, point: &Point, look: &Look, frame: &Fra
     for (dx, dy) in vertical.into_iter().chain(horizontal) {
         let end = |sign: f64| Some((frame.pixel_x(point.x + sign * dx), frame.pixel_y(point.y + sign * dy)));
         for path in frame.visible_paths(&[end(-1.0), end(1.0)]) {
-            picture.add_path(path, Stroke::solid(look.stroke.colour, 1.0));
+            picture
+                .add_path(path, Stroke::solid(look.column.map_or(look.stroke.colour, |_| TEXT_COLOUR), 1.0));
         }
     }
 }

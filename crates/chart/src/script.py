@@ -32,9 +32,12 @@ def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
         rows.insert(gap, {})
     y = column(rows, Y["column"])
     if CATEGORIES:
-        x = [float(list(CATEGORIES).index(row[X["column"]]) if row else "nan") for row in rows]
+        shift = style.pop("shift", 0)
+        x = [shift + float(list(CATEGORIES).index(row[X["column"]]) if row else "nan") for row in rows]
     else:
         x = column(rows, X["column"])
+    if "width" in style:
+        return axes.bar(x, y, yerr=column(rows, MARGIN), error_kw={"elinewidth": 0.6}, **style)
     if "edgecolor" in style:
         return axes.bar(x, y, BAR_WIDTH, fill=False, **style)
     if "drawstyle" in style:  # steps rise from 0

@@ -75,7 +75,7 @@ impl Chart {
     /// The keyword arguments with which matplotlib draws a line.
     fn style_of(&self, legend: &Legend<'_>, panel: &Panel, line: &Line) -> String {
         let look = legend.look(panel, line);
-        let Look { stroke, is_connected, mark, is_open } = look;
+        let Look { stroke, is_connected, mark, is_open, shift, column } = look;
         let (is_measured, colour) = (line.source == Source::Measured, literal(&hex(stroke.colour)));
         let is_bars = is_measured && matches!(self.style, Style::Bars(_));
         // matplotlib measures dashes in widths of their line.
@@ -91,6 +91,8 @@ impl Chart {
             ("linewidth", format!("{:.1}", stroke.width * POINTS)),
             ("linestyle", line_style),
         ];
+        style.extend((shift != 0.0).then(|| ("shift", format!("{shift:.4}"))));
+        style.extend(column.map(|width| ("width", format!("{width:.4}"))));
         if is_measured && self.style == Style::Steps {
             style.push(("drawstyle", literal("steps-post")));
         }

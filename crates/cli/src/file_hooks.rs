@@ -84,9 +84,33 @@ fn use_of_flags(flags: c_int) -> Use {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn splay_open(name: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     // SAFETY: the arguments are those of `open`.
+    unsafe { splay_openat(AT_FDCWD, name, flags, mode) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn splay_openat(folder: c_int, name: *const c_char, flags: c_int, mode: mode_t) -> c_int {
+    // SAFETY: the arguments are those of `openat`.
     unsafe {
-        let name = note(name, use_of_flags(flags));
-        libc::openat64(AT_FDCWD, name.as_ptr(), flags, mode)
+        let name = if folder == AT_FDCWD || bytes(name).starts_with(b"/") {
+            note(name, use_of_flags(flags))
+        } else {
+            if flags & libc::O_DIRECTORY == 0
+                && let Ok(folder) = std::fs::read_link(format!("/proc/self/fd/{folder}"))
+            {
+                opened_files::note(&folder.join(OsStr::from_bytes(bytes(name))), use_of_flags(flags));
+            }
+            Name::Given(name)
+        };
+        libc::syscall(libc::SYS_openat, folder, name.as_ptr(), flags, mode) as c_int
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn splay_opendir(name: *const c_char) -> *mut libc::DIR {
+    // SAFETY: the argument is that of `opendir`.
+    unsafe {
+        opened_files::note_listing(Path::new(OsStr::from_bytes(bytes(name))));
+        call_original!(c"opendir", unsafe extern "C" fn(*const c_char) -> *mut libc::DIR, name)
     }
 }
 

@@ -69,7 +69,7 @@ fn wrong_groups_are_refused() {
     let workspace = Workspace::with("");
     for (words, expected) in [
         ("sim app.lua --groups a=2@eu-west", "`a=2@eu-west` needs --topology regions"),
-        ("sim app.lua --groups a=2@eu-west --topology regions:regions=2", "not among the topology's first 2"),
+        ("sim app.lua --groups a=2@eu-west --topology regions:regions=2", "is not one of us-east, us-west\n"),
         (
             "run app.lua --groups a=2@eu-west --topology regions --topology-places shuffled",
             "cannot be shuffled",

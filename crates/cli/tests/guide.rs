@@ -4,7 +4,7 @@
 //! A page is read from top to bottom in a folder of its own, where nothing is but `apps/` and what the
 //! page has brought there:
 //!
-//! * a `lua` or `toml` block that shows a whole file of `docs/guide/code/` puts what it shows into the folder, as
+//! * a `lua`, `toml` or `csv` block that shows a whole file of `docs/guide/code/` puts what it shows into the folder, as
 //!   a reader saves it; a command further down must name it. With a range of lines it is an excerpt of a
 //!   file that the page has put there, or puts there later. `scripts/generate` keeps listings as
 //!   the files are;
@@ -137,7 +137,7 @@ fn run(page: &Page) -> Result<(), String> {
             continue;
         }
         match block.language() {
-            "lua" | "toml" => {
+            "lua" | "toml" | "csv" => {
                 put(page, index, folder.path()).map_err(at)?;
                 output = None;
             }

@@ -59,6 +59,7 @@ mod testbed_mishaps;
 mod testbed_network;
 mod testbed_terminal;
 mod tls;
+mod together;
 mod topology;
 mod trace;
 mod traffic;

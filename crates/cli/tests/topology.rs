@@ -150,10 +150,6 @@ fn simulations_run_on_topologies() {
     let lost = ["--loss", "100%", "--for", "5s"];
     let output = sim(&lost).success().get_output().stdout.clone();
     assert!(output.is_empty(), "{output:?}");
-    splay(folder, &["sim", "ping.lua", "-n", "3", "--topology", "two.csv"]).code(2).stderr(
-        "splay: two.csv: a square of 2 sites, values taken as ms, one way\n\
-         splay: two.csv has sites for 2 instances, not for 3\n",
-    );
     splay(folder, &["sim", "ping.lua", "--latency", "pareto(1ms,1)"])
         .code(2)
         .stderr(contains("is not a shape"));
@@ -212,6 +208,4 @@ fn a_topology_that_is_none_is_told_with_its_line() {
     let outcome = workspace.run(2, &["--topology", "bad.csv"]).ended(4);
     assert!(outcome.err.contains("bad.csv:2: "), "{outcome:?}");
     workspace.run(2, &["--topology", "nowhere.xml"]).ended(3);
-    let outcome = workspace.run(3, &["--topology", "star:n=2"]).ended(2);
-    assert!(outcome.err.contains("star:n=2 has sites for 2 instances, not for 3"), "{outcome:?}");
 }

@@ -31,8 +31,15 @@ pub const RESULTS: &str = "results";
 pub const INDEX: &str = "results/archive.json";
 
 /// Results that belong into the archive, if they are there.
-const TABLES: [&str; 6] =
-    ["runs.csv", "samples.csv.gz", "counters.csv.gz", "instances.csv.gz", "comparison.json", "report.html"];
+const TABLES: [&str; 7] = [
+    "runs.csv",
+    "samples.csv.gz",
+    "counters.csv.gz",
+    "instances.csv.gz",
+    "traffic.csv.gz",
+    "comparison.json",
+    "report.html",
+];
 
 #[derive(Debug, Args)]
 pub struct PackArgs {

@@ -12,6 +12,7 @@ use crate::metrics::{self, ENGINE};
 use crate::plan::PlannedRun;
 use crate::statistic::Statistic;
 use crate::store::{RunRecord, Store};
+use crate::traffic::split_group;
 use crate::user_metrics;
 
 /// Evaluates records as the store has them. Returns the names of the user's metrics that are no number in some run.
@@ -54,9 +55,9 @@ fn add_percentiles(experiment: &Experiment, store: &Store, records: &mut [RunRec
         return;
     }
     for record in records {
-        let samples = metrics::samples(&store.run(&record.id));
+        let measures = metrics::measures(&store.run(&record.id), warm_up);
         for &(measure, percentile) in &wanted {
-            let own = samples.iter().filter(|sample| sample.measure == measure && sample.is_after(warm_up));
+            let own = measures.get(measure).into_iter().flatten();
             let value = percentile.of(&mut own.map(|sample| sample.value).collect::<Vec<_>>(), 0.0);
             record.figures.extend(value.map(|value| (percentile.name(measure), value)));
         }
@@ -103,13 +104,22 @@ fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duratio
     for name in experiment.named_metrics().filter(|name| !names.contains(name)) {
         if let Some((measure, statistic)) = Statistic::split(name)
             && statistic.counts()
-            && (is_in_a_program(experiment, measure)? || is_of_workload(measure, &measures))
+            && (is_in_a_program(experiment, measure)?
+                || is_of_workload(measure, &measures)
+                || is_of_group(measure, &names, &measures))
         {
             measures.insert(measure.to_owned());
         }
     }
     for RunRecord { figures, .. } in records.iter_mut().filter(|record| record.succeeded()) {
         for kind in &kinds {
+            // An empty group has no value, and neither has one whose messages the engine has not counted.
+            if split_group(kind)
+                .0
+                .is_some_and(|group| !figures.contains_key(&format!("{ENGINE}{group}/messages")))
+            {
+                continue;
+            }
             figures.entry(format!("{ENGINE}{kind}")).or_default();
             figures.entry(kind.clone()).or_default();
         }
@@ -120,6 +130,13 @@ fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duratio
         }
     }
     Ok(())
+}
+
+/// Whether a name has a group of the runs, and a measure that other nodes have.
+fn is_of_group(name: &str, metrics: &BTreeSet<&str>, measures: &BTreeSet<String>) -> bool {
+    let (group, measure) = split_group(name);
+    measures.contains(measure)
+        && group.is_some_and(|group| metrics.contains(format!("{ENGINE}{group}/live").as_str()))
 }
 
 /// Whether `splay.load` would give this measure: all its requests can succeed, or fail. It always measures `pending`.

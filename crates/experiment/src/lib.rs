@@ -40,6 +40,7 @@ mod table_spec;
 mod tables;
 mod testbed;
 mod tolerance;
+mod traffic;
 mod user_metrics;
 mod variant;
 mod verify;

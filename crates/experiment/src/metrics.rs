@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::report::counters::COLUMNS;
-use splay_engines::report::results::read_json;
+use splay_engines::report::measures::service_throughput;
 
 use crate::parts;
 use crate::statistic::Statistic;
+use crate::traffic::{self, is_traffic, split_group};
 
 /// The metrics of a run by name.
 pub type Metrics = BTreeMap<String, f64>;
@@ -18,7 +19,7 @@ pub type Metrics = BTreeMap<String, f64>;
 pub const ENGINE: &str = "engine.";
 
 /// Metrics that every run has, beside those of the kinds of messages.
-pub const OF_ENGINE: [&str; 4] = ["duration", "messages", "bytes", "calls"];
+pub const OF_ENGINE: [&str; 5] = ["duration", LIVE, "messages", "bytes", "calls"];
 
 /// The only counter that is a state, and no sum over its interval.
 pub const LIVE: &str = "live";
@@ -32,7 +33,7 @@ pub fn nanoseconds(seconds: f64) -> i64 {
 }
 
 /// A row of samples.csv.
-#[derive(Debug, Clone, PartialEq, Deserialize, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 pub struct Sample {
     pub seconds: f64,
     pub instance: u32,
@@ -40,6 +41,8 @@ pub struct Sample {
     pub measure: String,
     pub value: f64,
     pub key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 impl Sample {
@@ -57,6 +60,41 @@ impl Sample {
 /// The samples of a run.
 pub fn samples(folder: &Path) -> Vec<Sample> {
     parts::read_part(folder, "samples.csv").into_deserialize().flatten().collect()
+}
+
+/// The samples of a run after a warm-up, by measure. Those of a group's members are also the measure `GROUP/NAME`, unless the
+/// program has that name. The throughput of a workload is that of all its instances together.
+pub fn measures(folder: &Path, warm_up: Duration) -> BTreeMap<String, Vec<Sample>> {
+    let [mut measures, mut own]: [BTreeMap<String, Vec<Sample>>; 2] = Default::default();
+    for mut sample in samples(folder) {
+        let name = std::mem::take(&mut sample.measure);
+        if let Some(group) = sample.group.take() {
+            measures.entry(format!("{group}/{name}")).or_default().push(sample.clone());
+        }
+        own.entry(name).or_default().push(sample);
+    }
+    measures.append(&mut own);
+    for name in measures.keys().cloned().collect::<Vec<_>>() {
+        let timed = |sample: &Sample| (nanoseconds(sample.seconds) / CLOCK_TICK, sample.value);
+        let samples_of = |name: &str| measures.get(name).into_iter().flatten().map(timed).collect();
+        if let Some(seconds) = service_throughput(&name, samples_of) {
+            let sample = |(at, value)| Sample { seconds: at as f64 / 1e6, value, ..Sample::default() };
+            measures.insert(name, seconds.into_iter().map(sample).collect());
+        }
+    }
+    measures.values_mut().for_each(|samples| samples.retain(|sample| sample.is_after(warm_up)));
+    measures
+}
+
+/// The seconds and values of a [`Series::Counter`].
+pub fn counter(folder: &Path, name: &str) -> Vec<(f64, f64)> {
+    let mut counters = counters(folder);
+    match counters.remove(name) {
+        None if is_traffic(name) && traffic::is_counted(folder) => {
+            traffic::over_time(folder, name, counters.get(LIVE).into_iter().flatten().map(|row| row.0))
+        }
+        rows => rows.unwrap_or_default(),
+    }
 }
 
 /// Counters of the engine over time: name, then seconds and value of each row.
@@ -78,25 +116,11 @@ pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
     counters
 }
 
-/// Computes the metrics of a run from its files: the engine's counters for each instance, and the statistics of each measure.
+/// Computes the metrics of a run from its files: the engine's counters for each node, and the statistics of each measure.
 pub fn of_run(folder: &Path) -> Metrics {
-    let summary = read_json(&folder.join("summary.json"));
-    let instances = summary["instances"].as_f64().unwrap_or(1.0).max(1.0);
-    let mut metrics = Metrics::new();
-    let mut add = |name: &str, value: Option<f64>| {
-        if let Some(value) = value {
-            metrics.insert(format!("{ENGINE}{name}"), value);
-        }
-    };
-    add("duration", summary["duration_seconds"].as_f64());
-    let messages = counters(folder).remove("messages");
-    add("messages", messages.map(|rows| rows.iter().map(|row| row.1).sum::<f64>() / instances));
-    add("bytes", summary["usage"]["sent_bytes"].as_f64().map(|all| all / instances));
-    add("calls", summary["usage"]["calls_made"].as_f64().map(|all| all / instances));
-    for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
-        add(&format!("messages:{kind}"), counts["sent"].as_f64().map(|all| all / instances));
-        add(&format!("bytes:{kind}"), counts["bytes"].as_f64().map(|all| all / instances));
-    }
+    let messages = counters(folder).get("messages").map(|rows| rows.iter().map(|row| row.1).sum());
+    let of_engine = traffic::metrics(folder, messages).into_iter();
+    let metrics = of_engine.map(|(name, value)| (format!("{ENGINE}{name}"), value)).collect();
     with_measures(&metrics, folder, Duration::ZERO)
 }
 
@@ -108,12 +132,8 @@ pub fn with_measures(of_run: &Metrics, folder: &Path, warm_up: Duration) -> Metr
             metrics.extend([(name.clone(), *value), (bare.to_owned(), *value)]);
         }
     }
-    let mut measures: BTreeMap<String, Vec<f64>> = BTreeMap::new();
-    for sample in samples(folder) {
-        let value = sample.is_after(warm_up).then_some(sample.value);
-        measures.entry(sample.measure).or_default().extend(value);
-    }
-    for (measure, mut values) in measures {
+    for (measure, samples) in measures(folder, warm_up) {
+        let mut values: Vec<f64> = samples.iter().map(|sample| sample.value).collect();
         add_statistics(&mut metrics, &measure, &mut values, warm_up);
     }
     metrics
@@ -147,9 +167,13 @@ pub fn seconds_after(metrics: &Metrics, warm_up: Duration) -> f64 {
 
 /// `messages` for `engine.messages`. `None`: that is no name of the engine's.
 pub fn without_prefix(name: &str) -> Option<&str> {
-    let is_known =
-        |bare: &&str| OF_ENGINE.contains(bare) || bare.starts_with("messages:") || bare.starts_with("bytes:");
-    name.strip_prefix(ENGINE).filter(is_known)
+    name.strip_prefix(ENGINE).filter(|bare| OF_ENGINE.contains(&split_group(bare).1) || is_traffic(bare))
+}
+
+/// Whether a name, with or without the prefix, is one of those that the engine divides by the live nodes.
+pub fn is_for_each_node(name: &str) -> bool {
+    let bare = name.strip_prefix(ENGINE).unwrap_or(name);
+    is_traffic(bare) || bare == "calls"
 }
 
 /// Whether a name means a metric of the engine, given the names of all metrics.
@@ -172,8 +196,13 @@ fn is_measure(name: &str, names: &BTreeSet<&str>) -> bool {
 }
 
 /// Whether a table without chosen columns has a metric. It has the mean of each measure, the engine's metrics and the
-/// user's, each under one name.
+/// user's, each under one name. It leaves out those of groups, and the live nodes.
 pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
+    let (group, rest) = split_group(name.strip_prefix(ENGINE).unwrap_or(name));
+    let is_group = |group: &str| names.contains(format!("{ENGINE}{group}/{LIVE}").as_str());
+    if group.is_some_and(is_group) || rest == LIVE && is_of_engine(name, names) {
+        return false;
+    }
     if let Some(bare) = without_prefix(name) {
         return is_measure(bare, names);
     }
@@ -190,7 +219,7 @@ pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
 pub enum Series<'a> {
     /// A statistic of the samples of a measure.
     Samples(&'a str, Statistic),
-    /// A column of counters.csv.
+    /// A column of counters.csv, or the traffic of a group or a kind.
     Counter(&'a str),
 }
 
@@ -202,7 +231,8 @@ impl<'a> Series<'a> {
             return Some(Series::Samples(measure, statistic));
         }
         let counter = name.strip_prefix(ENGINE).unwrap_or(name);
-        COLUMNS.split(',').skip(1).find(|column| *column == counter).map(Series::Counter)
+        let is_column = COLUMNS.split(',').skip(1).any(|column| column == counter);
+        (is_column || is_traffic(counter)).then_some(Series::Counter(counter))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The samples, counters and instances of one run, each as a gzip member with the run in its first column.
+//! The samples, counters, instances and traffic of one run, each as a gzip member with the run in its first column.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -9,28 +9,42 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::Value;
 use splay_engines::failure::Failure;
-use splay_engines::report::counters;
 use splay_engines::report::results::read_json;
+use splay_engines::report::{counters, traffic};
 
 /// The load of each instance, from the summary of the run.
 const INSTANCES: &str = "instances.csv";
 
 /// Tables that the engines write, and their columns. The first column of the file of all runs is the run.
-pub const TABLES: [(&str, &str); 3] = [
-    ("samples.csv", "seconds,instance,measure,value,key"),
+pub const TABLES: [(&str, &str); 4] = [
+    ("samples.csv", "seconds,instance,measure,value,key,group"),
     ("counters.csv", counters::COLUMNS),
-    (INSTANCES, "instance,starts,cpu_seconds,memory_bytes,sent_bytes,received_bytes,calls_made,calls_served"),
+    (
+        INSTANCES,
+        "instance,starts,cpu_seconds,memory_bytes,sent_bytes,received_bytes,calls_made,calls_served,group",
+    ),
+    (traffic::NAME, traffic::COLUMNS),
 ];
+
+/// The columns of a table in a run without groups.
+pub fn without_group(columns: &str) -> &str {
+    columns.strip_suffix(",group").unwrap_or(columns)
+}
 
 /// Writes the table of the instances. A cell is empty if the engine does not know its value.
 fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
     let summary = read_json(&results.join("summary.json"));
     let Some(instances) = summary["per_instance"].as_array() else { return Ok(()) };
+    let columns = if summary["groups"].is_null() { without_group(columns) } else { columns };
     let mut text = format!("{columns}\n");
     for instance in instances {
         let value = |column: &str| {
             let value = instance.get(column).or(instance["usage"].get(column));
-            value.map(Value::to_string).unwrap_or_default()
+            match value {
+                None | Some(Value::Null) => String::new(),
+                Some(Value::String(name)) => name.clone(),
+                Some(number) => number.to_string(),
+            }
         };
         text += &columns.split(',').map(value).collect::<Vec<_>>().join(",");
         text.push('\n');
@@ -42,13 +56,11 @@ fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
 /// Compresses the tables of a run that has just ended.
 pub fn keep_parts(results: &Path, run: &str) -> Result<(), Failure> {
     write_instances(results, TABLES[2].1)?;
-    for (name, columns) in TABLES {
+    for (name, _) in TABLES {
         let path = results.join(name);
         let Ok(text) = fs::read(&path) else { continue };
-        // A run that was killed may not even have written the columns.
-        let body = text.strip_prefix(columns.as_bytes()).and_then(|rest| rest.strip_prefix(b"\n"));
         let mut rows = Vec::with_capacity(text.len() * 2);
-        for row in whole_rows(body.unwrap_or_default()) {
+        for row in whole_rows(&text).skip(1) {
             rows.extend_from_slice(run.as_bytes());
             rows.push(b',');
             rows.extend_from_slice(row);
@@ -91,22 +103,19 @@ pub fn read_part(results: &Path, name: &str) -> csv::Reader<Box<dyn Read>> {
         Ok(file) => Box::new(header.chain(MultiGzDecoder::new(file))),
         Err(_) => Box::new(header),
     };
-    csv::Reader::from_reader(input)
+    csv::ReaderBuilder::new().flexible(true).from_reader(input)
 }
 
 /// Tables that a repeated simulation gives again.
-pub const REPEATED: [&str; 2] = [TABLES[0].0, TABLES[1].0];
+pub const REPEATED: [&str; 3] = [TABLES[0].0, TABLES[1].0, TABLES[3].0];
 
-/// The rows of one of the tables in [`REPEATED`], without the CPU time, which differs.
-pub fn repeated_rows(results: &Path, name: &str) -> Vec<csv::StringRecord> {
+/// The rows of one of the tables in [`REPEATED`], without the `ignored` columns.
+pub fn repeated_rows(results: &Path, name: &str, ignored: &[&str]) -> Vec<csv::StringRecord> {
     let mut reader = read_part(results, name);
-    let columns: Vec<bool> = reader
-        .headers()
-        .map(|row| row.iter().map(|name| name != "cpu_seconds").collect())
-        .unwrap_or_default();
-    let kept = |row: csv::StringRecord| {
-        row.iter().zip(&columns).filter_map(|(cell, is_kept)| is_kept.then_some(cell)).collect()
-    };
+    let names = reader.headers().cloned().unwrap_or_default();
+    let columns: Vec<usize> = (0..names.len()).filter(|column| !ignored.contains(&&names[*column])).collect();
+    let kept =
+        |row: csv::StringRecord| columns.iter().map(|column| row.get(*column).unwrap_or_default()).collect();
     reader.records().flatten().map(kept).collect()
 }
 

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
-use splay_engines::input::opened_files::{self, OpenedFile, Stamp};
+use splay_engines::input::opened_files::{self, Listing, OpenedFile, Stamp};
 use splay_engines::pool::own_command;
 pub use splay_machines::OPENED_FILES;
 
@@ -46,6 +46,8 @@ enum Content {
     /// A folder, a pipe, a device, or a file that this user cannot read.
     Unreadable,
     Sha256(String),
+    /// The hash of the names and contents in a folder, or of those that match a pattern.
+    Listing(String),
     /// The file changed during the run.
     Unknown,
 }
@@ -71,6 +73,20 @@ impl WorkingFolder {
 
     fn resolve(&self, name: &Path) -> PathBuf {
         self.path.as_deref().unwrap_or(Path::new("")).join(name)
+    }
+
+    fn look_up_listing(&self, name: &Path) -> (Stamp, Content) {
+        let (path, mut hasher) = (self.resolve(name), Sha256::new());
+        let listing = Listing::of(&path);
+        // The folder can move with its program.
+        let base = path.ancestors().find(|folder| folder.is_dir()).unwrap_or(Path::new(""));
+        for entry in &listing.entries {
+            let content =
+                listing.has_contents.then(|| self.look_up(&std::path::absolute(entry).unwrap_or_default()).1);
+            let within = entry.strip_prefix(base).unwrap_or(entry).as_os_str();
+            hasher.update(serde_json::to_vec(&(within, content)).expect("plain data always has a JSON form"));
+        }
+        (listing.stamp(), Content::Listing(hex::encode(hasher.finalize())))
     }
 
     fn look_up(&self, name: &Path) -> (Stamp, Content) {
@@ -113,7 +129,10 @@ impl ReadFiles {
             path != program && !absolute(path).starts_with(&own)
         };
         let with_content = |file: OpenedFile| {
-            let (stamp, content) = working_folder.look_up(Path::new(&file.path));
+            let (stamp, content) = match file.stamp {
+                Stamp::Listing(_) => working_folder.look_up_listing(Path::new(&file.path)),
+                _ => working_folder.look_up(Path::new(&file.path)),
+            };
             let content = if stamp == file.stamp { content } else { Content::Unknown };
             ReadFile { path: file.path.into_string().map_or_else(FileName::Bytes, FileName::Text), content }
         };
@@ -140,14 +159,24 @@ impl ReadFiles {
 
     /// The files with a content.
     pub fn existing<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = PathBuf> {
-        let files = self.located(program).filter(|(_, content)| matches!(content, Content::Sha256(_)));
-        files.map(|(path, _)| path)
+        self.located(program).flat_map(|(path, content)| match content {
+            Content::Sha256(_) => vec![path],
+            Content::Listing(_) => {
+                let Listing { entries, has_contents } = Listing::of(&path);
+                entries.into_iter().filter(|entry| has_contents && entry.is_file()).collect()
+            }
+            _ => Vec::new(),
+        })
     }
 
     /// Describes the first file that differs now.
     pub fn first_change(&self, program: &Path, working_folder: &WorkingFolder) -> Option<String> {
         self.located(program).find_map(|(path, then)| {
-            let change = match (then, &working_folder.look_up(&path).1) {
+            let (_, now) = match then {
+                Content::Listing(_) => working_folder.look_up_listing(&path),
+                _ => working_folder.look_up(&path),
+            };
+            let change = match (then, &now) {
                 (then, now) if then == now => return None,
                 (Content::Unknown, _) => "changed while they ran",
                 (Content::Missing, _) => "has appeared",

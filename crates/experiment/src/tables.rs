@@ -8,7 +8,7 @@ use std::io::{BufReader, Read};
 use flate2::read::MultiGzDecoder;
 use splay_engines::failure::Failure;
 
-use crate::parts::{TABLES, compressed, whole_rows};
+use crate::parts::{TABLES, compressed, read_part, whole_rows, without_group};
 use crate::store::{RunRecord, Store};
 
 /// Puts the rows of each run of a table into the run's folder.
@@ -32,20 +32,35 @@ pub fn divide(table: impl Read, name: &str, store: &Store) -> std::io::Result<()
     Ok(())
 }
 
+/// Whether the rows of a run end with a group. Those of releases up to 0.3.0 never do.
+fn has_group_column(store: &Store, record: &RunRecord) -> bool {
+    TABLES.iter().filter(|(_, columns)| without_group(columns) != *columns).any(|(name, columns)| {
+        let first = read_part(&store.run(&record.id), name).into_records().flatten().next();
+        first.is_some_and(|row| row.len() > columns.split(',').count())
+    })
+}
+
 /// Writes the tables of all these runs, also those without a row.
 pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
+    let has_groups = records.iter().any(|record| has_group_column(store, record));
     for (name, columns) in TABLES {
+        let columns = if has_groups { columns } else { without_group(columns) };
         let path = store.folder().join(format!("{name}.gz"));
         let mut all = Vec::new();
         for record in records {
             let part = store.run(&record.id).join(format!("{name}.gz"));
             let Ok(mut bytes) = fs::read(&part) else { continue };
-            if !record.succeeded() {
+            let lacks_group = without_group(columns) != columns && !has_group_column(store, record);
+            if !record.succeeded() || lacks_group {
                 // Earlier versions kept half a row of a run that was killed.
                 let mut rows = Vec::new();
                 // The readable part counts.
                 let _ = MultiGzDecoder::new(&bytes[..]).read_to_end(&mut rows);
-                let rows: Vec<u8> = whole_rows(&rows).flatten().copied().collect();
+                let ending: &[u8] = if lacks_group { b",\n" } else { b"\n" };
+                let rows = whole_rows(&rows)
+                    .flat_map(|row| [&row[..row.len() - 1], ending])
+                    .collect::<Vec<_>>()
+                    .concat();
                 bytes = compressed(&rows).map_err(|source| Failure::Write { path: part, source })?;
             }
             all.push(bytes);

@@ -1,20 +1,22 @@
 //! Turns what `splay submit --wait --json` prints into the files that a run on this machine leaves.
 
+mod summary;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
+use splay_model::groups::Groups;
 use splay_plot::Overlay;
-use splay_protocol::api::{Instance, Job, JobCounters, JobState, JobSummary, LogLine, TIME_LIMIT};
+use splay_protocol::api::{Job, JobCounters, JobEvent, JobState, JobSummary, LogLine, TIME_LIMIT};
 use splay_protocol::sample_line::SampleLine;
-use splay_protocol::session::UsageTotals;
 
 /// File with the output of the command.
 pub const OUTPUT: &str = "output.jsonl";
@@ -38,6 +40,7 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
     let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
     let mut notices = BTreeSet::new();
+    let mut events: Vec<JobEvent> = Vec::new();
     let (mut job, mut lacks_results) = (None, false);
     for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
         let Ok(Value::Object(mut entry)) = serde_json::from_str(&line.map_err(failed)?) else { continue };
@@ -55,6 +58,8 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
             {
                 samples.push((line.at_us, line.position, sample));
             }
+        } else if let Some(event) = entry.remove("event") {
+            events.extend(serde_json::from_value(event).ok());
         } else if let Some(ended) = entry.remove("job") {
             job = serde_json::from_value::<JobSummary>(ended).ok();
             lacks_results =
@@ -69,7 +74,12 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     // Without a job there is nothing to evaluate: the command has said why.
     let Some(job) = job else { return Ok(Collected { lost, ..Collected::default() }) };
     let started = job.started_at.unwrap_or(job.submitted_at);
-    write_samples(folder, started, &samples)?;
+    let details: Option<Job> = ask(variables, &job.id, "--instances");
+    let groups = details
+        .as_ref()
+        .map(|details| Groups::of_environment(&details.submission.environment, job.instances));
+    let groups = groups.unwrap_or_default();
+    write_samples(folder, started, &samples, &groups)?;
     counters::write_of_job(
         folder,
         &ask::<Vec<JobCounters>>(variables, &job.id, "--counters").unwrap_or_default(),
@@ -81,20 +91,7 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
         let text = serde_json::to_vec(&overlay).expect("plain data always has a JSON form");
         fs::write(&path, text).map_err(|source| Failure::Write { path, source })?;
     }
-    let details: Option<Job> = ask(variables, &job.id, "--instances");
-    let messages = details.as_ref().map(|job| job.messages.clone());
-    let members = details.map(|job| job.members).unwrap_or_default();
-    let sum =
-        |of: fn(&UsageTotals) -> u64| members.iter().flat_map(|member| &member.usage).map(of).sum::<u64>();
-    // The controller ends a job with churn some seconds after its last instance.
-    let ended_at = members.iter().filter_map(|member| member.ended_at).reduce(f64::max).or(job.ended_at);
-    let summary = json!({
-        "instances": job.instances,
-        "messages": messages,
-        "duration_seconds": ended_at.map(|ended| ended - started),
-        "usage": { "sent_bytes": sum(|usage| usage.sent_bytes), "calls_made": sum(|usage| usage.calls_made) },
-        "per_instance": members.iter().map(instance_row).collect::<Vec<_>>(),
-    });
+    let summary = summary::of_job(&job, details.as_ref(), &events, &groups);
     let path = folder.join("summary.json");
     fs::write(&path, summary.to_string()).map_err(|source| Failure::Write { path, source })?;
     let was_stopped = job.state == JobState::Killed && job.why.starts_with(TIME_LIMIT);
@@ -109,32 +106,27 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     Ok(Collected { lost, why, reached_its_time: was_stopped && !broken && !lacks_results })
 }
 
-/// An entry of `per_instance` in summary.json. The controller does not report how often an instance has started.
-fn instance_row(instance: &Instance) -> Value {
-    let usage = instance.usage.as_ref().map(|usage| {
-        json!({
-            "cpu_seconds": usage.cpu_us as f64 / 1e6,
-            "memory_bytes": usage.memory_bytes,
-            "sent_bytes": usage.sent_bytes,
-            "received_bytes": usage.received_bytes,
-            "calls_made": usage.calls_made,
-            "calls_served": usage.calls_served,
-        })
-    });
-    json!({ "instance": instance.position, "usage": usage })
-}
-
-fn write_samples(folder: &Path, started: f64, samples: &[(u64, u32, SampleLine)]) -> Result<(), Failure> {
+fn write_samples(
+    folder: &Path,
+    started: f64,
+    samples: &[(u64, u32, SampleLine)],
+    groups: &Groups,
+) -> Result<(), Failure> {
     if samples.is_empty() {
         return Ok(());
     }
     let path = folder.join("samples.csv");
     let write = || -> Result<(), csv::Error> {
         let mut table = csv::Writer::from_path(&path)?;
-        table.write_record(["seconds", "instance", "measure", "value", "key"])?;
+        table.write_record(
+            ["seconds", "instance", "measure", "value", "key"]
+                .into_iter()
+                .chain((!groups.is_empty()).then_some("group")),
+        )?;
         for (at_us, instance, SampleLine { name, value, key }) in samples {
             let seconds = (*at_us as f64 - (started * 1e6).round()) / 1e6;
-            table.serialize((seconds, instance, name, value, key))?;
+            let group = (!groups.is_empty()).then(|| groups.member(*instance).map(|(name, _)| name));
+            table.serialize((seconds, instance, name, value, key, group.as_slice()))?;
         }
         Ok(table.flush()?)
     };
@@ -151,6 +143,8 @@ fn ask<T: DeserializeOwned>(variables: &[(&str, String)], job: &str, option: &st
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

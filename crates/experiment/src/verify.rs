@@ -12,6 +12,8 @@ use rand::seq::IteratorRandom;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::program_files::read_file;
 use splay_engines::report::options::shell_line;
+use splay_engines::report::results::read_json;
+use splay_engines::report::traffic;
 use splay_engines::sim::release;
 use splay_engines::temporary::TemporaryFolder;
 
@@ -21,7 +23,7 @@ use crate::engine::Engine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
 use crate::location::Location;
-use crate::metrics::OF_ENGINE;
+use crate::metrics::{self, OF_ENGINE};
 use crate::parts;
 use crate::plan::PlannedRun;
 use crate::read_files::ReadFiles;
@@ -270,13 +272,19 @@ impl Archived {
         let names: BTreeSet<&str> =
             then.keys().copied().chain(now.figures.keys().map(String::as_str)).collect();
         let is_of_kind = |name: &str| name.contains("messages:") || name.contains("bytes:");
+        let instances = read_json(&loaded.store.run(&now.id).join("summary.json"))["instances"].as_f64();
+        let had_nodes_down = now.figures.get("engine.live").copied() != instances;
         let is_comparable = |name: &&str| {
             // Releases with the earlier model did not count messages by kind.
             let is_uncounted = self.earlier_release(&now.id).is_some() && is_of_kind(name);
             // Earlier definitions have fewer metrics, and give a shared name to that of the engine.
             let is_shared = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.count"));
             // Release 0.1.0 computed other medians.
-            let is_redefined = is_shared || (self.index.is_none() && name.ends_with(".median"));
+            let is_other_median = self.index.is_none() && name.ends_with(".median");
+            // Up to 0.3.0, metrics divided by all nodes that ever joined, and a throughput was that of one instance.
+            let is_corrected =
+                had_nodes_down && metrics::is_for_each_node(name) || name.contains("throughput");
+            let is_redefined = is_shared || is_other_median || is_corrected;
             !is_uncounted && (self.has_present_definitions() || (then.contains_key(name) && !is_redefined))
         };
         for name in names.into_iter().filter(is_comparable) {
@@ -286,9 +294,12 @@ impl Archived {
                 return Some(format!("`{name}` is {} and not {}", text(now), text(then)));
             }
         }
+        let is_present = self.has_present_definitions();
+        let ignored: &[&str] = if is_present { &["cpu_seconds"] } else { &["cpu_seconds", "group"] };
         let differs = |name: &&&str| {
-            let rows = |store: &Store| parts::repeated_rows(&store.run(&now.id), name);
-            self.index.is_some() && rows(parts) != rows(&loaded.store)
+            let rows = |store: &Store| parts::repeated_rows(&store.run(&now.id), name, ignored);
+            let is_archived = self.index.is_some() && (is_present || **name != traffic::NAME);
+            is_archived && rows(parts) != rows(&loaded.store)
         };
         parts::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))
     }

@@ -1,7 +1,7 @@
 //! Groups of a job's nodes, such as `replicas=4`, `clients=600@eu-west` and `attackers=20%`. Pure.
 //!
 //! Each group takes its members from the nodes that the groups before it have left: a number takes the first ones, and a
-//! share takes them at equal distances. `splay.groups` applies the same rule to [`Groups::environment`].
+//! share takes them at equal distances.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,13 +22,23 @@ enum Size {
     Share(f64),
 }
 
-/// A group as the user has written it: `NAME=SIZE[@REGION+REGION...]`.
+/// A group as the user has written it: `NAME=SIZE[@SITE+SITE...]`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Group {
     name: String,
     size: Size,
-    /// Indices into [`REGIONS`]; empty: all regions of the topology.
-    regions: Vec<usize>,
+    sites: Vec<String>,
+}
+
+impl Group {
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The sites or regions to which it is pinned.
+    pub fn sites(&self) -> &[String] {
+        &self.sites
+    }
 }
 
 impl FromStr for Group {
@@ -43,7 +53,7 @@ impl FromStr for Group {
             text.trim().split_once('=').filter(|(name, _)| is_name(name)).ok_or_else(|| {
                 format!("`{text}` is not a group such as replicas=4, clients=600@eu-west or attackers=20%")
             })?;
-        let (size, regions) = rest.split_once('@').map_or((rest, None), |(size, at)| (size, Some(at)));
+        let (size, sites) = rest.split_once('@').map_or((rest, None), |(size, at)| (size, Some(at)));
         let size = match size.parse() {
             Ok(count) => Size::Count(count),
             Err(_) if size.ends_with('%') => Size::Share(share(size)?),
@@ -51,13 +61,12 @@ impl FromStr for Group {
                 return Err(format!("the size `{size}` is neither a whole number nor a share such as 20%"));
             }
         };
-        let region = |name: &str| {
-            let known = REGIONS.map(|region| region.0);
-            let index = known.iter().position(|known| *known == name);
-            index.ok_or_else(|| format!("the region `{name}` is not one of {}", known.join(", ")))
-        };
-        let regions = regions.into_iter().flat_map(|names| names.split('+')).map(region);
-        Ok(Group { name: name.to_owned(), size, regions: regions.collect::<Result<_, _>>()? })
+        let sites: Vec<String> =
+            sites.into_iter().flat_map(|names| names.split('+')).map(str::to_owned).collect();
+        if sites.iter().any(String::is_empty) {
+            return Err(format!("`{text}` lacks the name of a site"));
+        }
+        Ok(Group { name: name.to_owned(), size, sites })
     }
 }
 
@@ -67,8 +76,8 @@ impl fmt::Display for Group {
             Size::Count(count) => write!(f, "{}={count}", self.name)?,
             Size::Share(share) => write!(f, "{}={}", self.name, share_text(share))?,
         }
-        for (index, &region) in self.regions.iter().enumerate() {
-            write!(f, "{}{}", if index == 0 { '@' } else { '+' }, REGIONS[region].0)?;
+        for (index, site) in self.sites.iter().enumerate() {
+            write!(f, "{}{site}", if index == 0 { '@' } else { '+' })?;
         }
         Ok(())
     }
@@ -81,6 +90,8 @@ struct SizedGroup {
     members: u32,
     /// The nodes that earlier groups have left.
     candidates: u32,
+    /// A share has the first number of members among the second number of candidates.
+    spread: (u32, u32),
 }
 
 impl SizedGroup {
@@ -89,7 +100,7 @@ impl SizedGroup {
         match self.group.size {
             Size::Count(count) => count.min(candidates),
             Size::Share(_) => {
-                (u64::from(candidates) * u64::from(self.members) / u64::from(self.candidates.max(1))) as u32
+                (u64::from(candidates) * u64::from(self.spread.0) / u64::from(self.spread.1.max(1))) as u32
             }
         }
     }
@@ -129,7 +140,12 @@ impl Groups {
                     rounded(shares) - before
                 }
             };
-            sized.push(SizedGroup { group: group.clone(), members, candidates });
+            sized.push(SizedGroup {
+                group: group.clone(),
+                members,
+                candidates,
+                spread: (members, candidates),
+            });
             candidates = candidates.checked_sub(members).ok_or_else(|| {
                 format!("`{group}` needs {members} nodes, and {candidates} of the job's {nodes} are left")
             })?;
@@ -141,48 +157,114 @@ impl Groups {
         self.0.is_empty()
     }
 
-    /// The group of a node, and the node's index in it. The nodes without a group have indices too.
-    fn find(&self, position: u32) -> (Option<&Group>, u32) {
+    /// The number of a node's group, and the node's index in it. The nodes without a group count as a last one.
+    #[inline]
+    fn locate(&self, position: u32) -> (usize, u32) {
         let mut before = position - 1;
-        for sized in &self.0 {
+        for (number, sized) in self.0.iter().enumerate() {
             let index = sized.members_among(before);
             if sized.members_among(before + 1) > index {
-                return (Some(&sized.group), index);
+                return (number, index);
             }
             before -= index;
         }
-        (None, before)
+        (self.0.len(), before)
+    }
+
+    fn find(&self, position: u32) -> (Option<&Group>, u32) {
+        let (number, index) = self.locate(position);
+        (self.0.get(number).map(|sized| &sized.group), index)
+    }
+
+    /// The place of a node's group in [`Groups::sizes`]; without a group, the place after the last.
+    #[inline]
+    pub fn number(&self, position: u32) -> usize {
+        self.locate(position).0
+    }
+
+    /// The name of a node's group, and the node's index in it, from 0.
+    pub fn member(&self, position: u32) -> Option<(&str, u32)> {
+        let (group, index) = self.find(position);
+        Some((&group?.name, index))
+    }
+
+    /// Each group with its number of members.
+    pub fn sizes(&self) -> impl Iterator<Item = (&Group, u32)> {
+        self.0.iter().map(|sized| (&sized.group, sized.members))
     }
 
     /// The positions of a group's members.
     pub fn members(&self, name: &str) -> Result<Vec<u32>, String> {
-        if self.0.iter().all(|sized| sized.group.name != name) {
-            return Err(format!("the job has no group `{name}`: see --groups"));
-        }
-        let is_member = |position: &u32| self.find(*position).0.is_some_and(|group| group.name == name);
-        Ok((1..=self.0[0].candidates).filter(is_member).collect())
+        self.positions(name)
+            .map(Vec::from_iter)
+            .ok_or_else(|| format!("the job has no group `{name}`: see --groups"))
+    }
+
+    /// The same, one by one; `None`: there is no such group.
+    pub fn positions(&self, name: &str) -> Option<impl Iterator<Item = u32>> {
+        let number = self.0.iter().position(|sized| sized.group.name == name)?;
+        let (own, earlier) = (&self.0[number], &self.0[..number]);
+        let members_up_to = move |position: u32| {
+            own.members_among(earlier.iter().fold(position, |left, sized| left - sized.members_among(left)))
+        };
+        // Each of many clients asks for a few replicas, so the time must not grow with the job.
+        let position = move |count: u32| {
+            let (mut low, mut high) = (count, self.0[0].candidates);
+            while low < high {
+                let middle = low.midpoint(high);
+                if members_up_to(middle) < count { low = middle + 1 } else { high = middle }
+            }
+            low
+        };
+        Some((1..=own.members).map(position))
     }
 
     /// The index of a node's region, in a topology with the first `count` of [`REGIONS`]. Each group takes its regions in
     /// turn, so the size of one group moves no member of another.
     pub fn region(&self, position: u32, count: usize) -> usize {
         match self.find(position) {
-            (Some(Group { regions, .. }), index) if !regions.is_empty() => {
-                regions[index as usize % regions.len()]
+            (Some(Group { sites, .. }), index) if !sites.is_empty() => {
+                let name = &sites[index as usize % sites.len()];
+                REGIONS.iter().position(|region| region.0 == name).expect("the regions were checked")
             }
             (_, index) => index as usize % count,
         }
     }
 
-    /// The first group that is pinned to a region beyond the first `count`.
-    pub fn pinned_beyond(&self, count: usize) -> Option<&Group> {
-        let mut groups = self.0.iter().map(|sized| &sized.group);
-        groups.find(|group| group.regions.iter().any(|&region| region >= count))
+    /// The groups that name sites or regions.
+    pub fn pinned(&self) -> impl Iterator<Item = &Group> {
+        self.0.iter().map(|sized| &sized.group).filter(|group| !group.sites.is_empty())
+    }
+
+    /// Reads the [environment](Groups::environment) of a job with this number of nodes. The groups have no sites then.
+    pub fn of_environment(environment: &BTreeMap<String, String>, nodes: u32) -> Groups {
+        Groups::of_variable(environment.get(VARIABLE).map_or("", String::as_str), nodes)
+    }
+
+    /// The same for the text of the variable. A job that is not strict can have fewer nodes than it has asked for.
+    pub fn of_variable(text: &str, nodes: u32) -> Groups {
+        let mut left = nodes;
+        let read = |word: &str| {
+            let (name, size) = word.split_once('=')?;
+            let (size, spread) = match size.split_once('/') {
+                Some((members, among)) => {
+                    let (members, among): (u32, u32) = (members.parse().ok()?, among.parse().ok()?);
+                    (Size::Share(f64::from(members) / f64::from(nodes)), (members.min(among), among))
+                }
+                None => (Size::Count(size.parse().ok()?), (0, 0)),
+            };
+            let group = Group { name: name.to_owned(), size, sites: Vec::new() };
+            let mut sized = SizedGroup { group, members: 0, candidates: left, spread };
+            sized.members = sized.members_among(left);
+            left -= sized.members;
+            Some(sized)
+        };
+        Groups(text.split(',').filter_map(read).collect())
     }
 
     /// The variables of `job.env` for `splay.groups`. A number is `replicas=4`, and a share `attackers=20/96`.
     pub fn environment(&self) -> BTreeMap<String, String> {
-        let word = |SizedGroup { group, members, candidates }: &SizedGroup| match group.size {
+        let word = |SizedGroup { group, members, candidates, .. }: &SizedGroup| match group.size {
             Size::Count(_) => format!("{}={members}", group.name),
             Size::Share(_) => format!("{}={members}/{}", group.name, candidates.max(&1)),
         };
@@ -246,7 +328,7 @@ mod tests {
             ("a b=4", 1, "`a b=4` is not a group"),
             ("a=0.2", 9, "the size `0.2` is neither"),
             ("a=120%", 9, "is not from 0 to 1"),
-            ("a=1@", 9, "the region `` is not one of us-east, us-west"),
+            ("a=1@", 9, "`a=1@` lacks the name of a site"),
             ("a=1,a=2", 9, "two groups have the name `a`"),
             ("a=20%", 1, "`a=20%` is a share, so the job needs a number of instances"),
             ("a=6,b=50%", 10, "`b=50%` needs 5 nodes, and 4 of the job's 10 are left"),
@@ -261,6 +343,11 @@ mod tests {
         fn groups_have_their_sizes(nodes in 10u32..400, count in 0u32..4, first in 0u32..30, second in 0u32..30) {
             let text = format!("a={first}%@sa-east+us-west,b={count},c={second}%");
             let made = groups(&text, nodes).unwrap();
+            let read = Groups::of_environment(&made.environment(), nodes);
+            for name in ["a", "b", "c"] {
+                let scanned: Vec<u32> = (1..=nodes).filter(|&node| read.member(node).is_some_and(|member| member.0 == name)).collect();
+                prop_assert_eq!(made.members(name).unwrap(), scanned);
+            }
             prop_assert_eq!(made.to_string(), text);
             prop_assert_eq!(made.members("b").unwrap().len() as u32, count);
             let [a, c] = ["a", "c"].map(|name| 100 * made.members(name).unwrap().len() as u32);

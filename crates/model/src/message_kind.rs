@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Stands for a kind in counts of all datagrams and writes to streams.
+pub const ALL_TRAFFIC: &str = "(all)";
+
 /// Longest kind in bytes: the longest string that MessagePack writes with a header of one byte.
 pub const MAX_BYTES: usize = 31;
 

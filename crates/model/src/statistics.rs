@@ -1,5 +1,10 @@
 //! Statistics that several reports share, so that all of them mean the same.
 
+/// Sorts values for the functions below. Unlike their callers, this crate is optimised in the quick build.
+pub fn sort(values: &mut [f64]) {
+    values.sort_unstable_by(f64::total_cmp);
+}
+
 /// Returns the median of sorted values: for an even number, the mean of the middle two. `None`: there is no value.
 pub fn median(sorted: &[f64]) -> Option<f64> {
     let middle = sorted.len() / 2;

@@ -434,6 +434,8 @@ pub enum Report {
     /// Messages by kind, of the instances that have ended since the last such report. It precedes the end of a worker's last
     /// instance.
     Counted { at: Duration, kinds: Vec<(String, MessageCounts)> },
+    /// The traffic of all instances since the last such report.
+    Sent { at: Duration, rows: Vec<SentTraffic> },
     /// The instance has ended.
     Ended {
         instance: InstanceNumber,
@@ -445,11 +447,21 @@ pub enum Report {
     },
 }
 
+/// The messages of one kind that the members of a group have sent. Those that a broken link drops later are subtracted then.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SentTraffic {
+    /// Empty for the nodes of no group.
+    pub group: String,
+    pub kind: String,
+    pub messages: i64,
+    pub bytes: i64,
+}
+
 impl Report {
     /// The instance that it is about; `None`: several.
     pub fn instance(&self) -> Option<InstanceNumber> {
         match self {
-            Report::Measured { .. } | Report::Counted { .. } => None,
+            Report::Measured { .. } | Report::Counted { .. } | Report::Sent { .. } => None,
             Report::Started { instance, .. }
             | Report::Output { instance, .. }
             | Report::Limit { instance, .. }

@@ -1,6 +1,8 @@
 //! Lists the files that the instances of this process read or look for, if the host asks for that. The list has no effect on
 //! Lua states, so a simulation is the same with it. The host passes on the calls of the C library.
 
+mod listing;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -14,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mirror;
 use crate::vm::Ctx;
+pub use listing::Listing;
 
 /// Files of the kernel are no inputs. The own folders of simulated instances are below /proc too.
 pub(crate) const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
@@ -39,11 +42,13 @@ pub enum Use {
 }
 
 /// The state of a path, which every change of its file changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Stamp {
     Missing,
     /// A folder, a pipe or a device.
     Special,
+    /// The hash of a [`Listing`].
+    Listing(u64),
     File {
         inode: u64,
         bytes: u64,
@@ -81,6 +86,8 @@ struct FileList {
     /// The program has started others, which may have written any file.
     has_children: bool,
     files: BTreeMap<PathBuf, Entry>,
+    /// Folders and patterns, at their first use.
+    listings: BTreeMap<PathBuf, Stamp>,
 }
 
 struct Entry {
@@ -93,7 +100,7 @@ impl FileList {
     fn new() -> FileList {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let started = (now.as_secs() as i64, now.subsec_nanos().into());
-        FileList { started, has_children: false, files: BTreeMap::new() }
+        FileList { started, has_children: false, files: BTreeMap::new(), listings: BTreeMap::new() }
     }
 
     fn add(&mut self, path: &Path, file_use: Use) {
@@ -122,7 +129,18 @@ impl FileList {
             };
             (!is_output).then(|| OpenedFile { path: path.into(), stamp })
         };
-        self.files.iter().filter_map(input).collect()
+        let listing = |(path, &stamp): (&PathBuf, &Stamp)| {
+            let now = Listing::of(path);
+            let is_made = |entry: &PathBuf| {
+                let is_new =
+                    || matches!(Stamp::of(entry), Stamp::File { changed, .. } if changed >= self.started);
+                now.has_contents && (self.has_children || written.contains_key(&absolute(entry))) && is_new()
+            };
+            let may_write = self.has_children || !written.is_empty();
+            let is_output = may_write && now.stamp() != stamp || now.entries.iter().any(is_made);
+            (!is_output).then(|| OpenedFile { path: path.into(), stamp })
+        };
+        self.files.iter().filter_map(input).chain(self.listings.iter().filter_map(listing)).collect()
     }
 }
 
@@ -138,13 +156,51 @@ pub fn start() {
 /// Adds a file that the running instance is about to use. Has no effect outside of instances.
 pub fn note(path: &Path, file_use: Use) {
     if LIST.get().is_some()
-        && Ctx::running().is_some()
-        && !IS_UNLISTED.get()
-        && !KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder))
+        && is_of_program(path)
         && let Some(mut list) = list()
     {
         list.add(path, file_use);
     }
+}
+
+fn is_of_program(path: &Path) -> bool {
+    Ctx::running().is_some()
+        && !IS_UNLISTED.get()
+        && !KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder))
+}
+
+/// Adds a folder that the running instance is about to list, or a pattern.
+pub fn note_listing(path: &Path) {
+    if !is_of_program(path) {
+        return;
+    }
+    if path.is_relative() {
+        // A mirror has only the files that were opened.
+        mirror::note_command(&[b"ls ", path.as_os_str().as_bytes()].concat());
+    }
+    if let Some(mut list) = list() {
+        list.listings.entry(path.to_owned()).or_insert_with(|| Listing::of(path).stamp());
+    }
+}
+
+/// The words of a shell command with a wildcard outside of quotes, without their quotes.
+fn patterns(command: &[u8]) -> Vec<PathBuf> {
+    let (mut found, mut word, mut quote, mut is_pattern) = (Vec::new(), Vec::new(), None, false);
+    for &byte in command.iter().chain(b" ") {
+        match (quote, byte) {
+            (None, b'"' | b'\'') => quote = Some(byte),
+            (Some(opening), _) if opening == byte => quote = None,
+            (None, _) if SHELL_SEPARATORS.contains(&byte) => {
+                found.extend(std::mem::take(&mut is_pattern).then(|| OsStr::from_bytes(&word).into()));
+                word.clear();
+            }
+            _ => {
+                is_pattern |= quote.is_none() && b"*?[".contains(&byte);
+                word.push(byte);
+            }
+        }
+    }
+    found
 }
 
 /// Lets the runtime read a file for itself while an instance runs, without making it an input.
@@ -165,10 +221,13 @@ pub fn note_command(command: &[u8]) {
     // A name with spaces is in quotes.
     let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
     for word in words.chain(quoted.into_iter().flatten()).map(|word| Path::new(OsStr::from_bytes(word))) {
-        if !word.as_os_str().is_empty() && Stamp::of(word) != Stamp::Special {
+        if word.is_dir() {
+            note_listing(word);
+        } else if !word.as_os_str().is_empty() && Stamp::of(word) != Stamp::Special {
             note(word, Use::Update);
         }
     }
+    patterns(command).iter().for_each(|pattern| note_listing(pattern));
     if let Some(mut list) = list() {
         list.has_children = true;
     }

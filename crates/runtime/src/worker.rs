@@ -43,6 +43,9 @@ pub use watcher::{LookPlan, StateWatcher};
 /// Longest time that samples of `splay.measure` wait for others, to be reported together.
 const SAMPLE_DELAY: Duration = Duration::from_millis(100);
 
+/// On real sockets, a report of traffic covers about this time.
+const TRAFFIC_PERIOD: Duration = Duration::from_millis(10);
+
 const NO_DEADLINE: u64 = u64::MAX;
 
 /// Result of [`Worker::step`].
@@ -130,6 +133,7 @@ pub struct Worker {
     /// Running instance, and the start of its run. The clock is read only when another instance runs.
     running: Option<u32>,
     since: Duration,
+    traffic_due: Duration,
     uncharged: UnchargedRuns,
     exposed: ExposedStates,
     lookahead: Box<Lookahead>,
@@ -182,6 +186,7 @@ impl Worker {
             live: 0,
             running: None,
             since: Duration::ZERO,
+            traffic_due: Duration::ZERO,
             uncharged: UnchargedRuns::default(),
             exposed: ExposedStates::default(),
             watch: None,
@@ -245,6 +250,11 @@ impl Worker {
     /// Corrects the clock that programs see by adding microseconds to the machine's.
     pub fn set_clock_offset(&self, offset_us: i64) {
         self.totals.clock_offset_us.set(offset_us);
+    }
+
+    /// Reports the traffic since the last call, with this time since 1970. A worker on real sockets does so by itself.
+    pub fn report_traffic(&self, at: Duration) {
+        self.totals.report_traffic(at, &mut *self.sink.borrow_mut());
     }
 
     /// Counters of all instances since the start.
@@ -399,7 +409,12 @@ impl Worker {
         // The driver's poll also returns when it has sent its pending data.
         let owed = wait_until.is_none() && self.driver.borrow().has_unsent_data();
         self.driver.borrow_mut().poll(wait_until, &mut wakes)?;
-        self.since = self.driver.borrow().now();
+        let last_step = std::mem::replace(&mut self.since, self.driver.borrow().now());
+        if !self.is_virtual && self.since >= self.traffic_due {
+            self.traffic_due = self.since + TRAFFIC_PERIOD;
+            let at = self.driver.borrow().wall().saturating_sub(self.since.saturating_sub(last_step));
+            self.report_traffic(at);
+        }
         let idle = wait_until.is_none() && wakes.is_empty() && !owed;
         let mut woken = false;
         for wake in wakes.drain(..) {

@@ -44,6 +44,7 @@ fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>
             | Report::Check { .. }
             | Report::Measured { .. }
             | Report::Counted { .. }
+            | Report::Sent { .. }
             | Report::Call { .. } => {
                 return;
             }
@@ -236,6 +237,7 @@ fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
         | Report::Check { .. }
         | Report::Measured { .. }
         | Report::Counted { .. }
+        | Report::Sent { .. }
         | Report::Call { .. } => {}
     };
     let driver = Box::new(RealDriver::new().expect("driver"));

@@ -22,8 +22,9 @@ struct Seen {
     ends: BTreeMap<u32, (EndReason, ResourceUsage)>,
 }
 
-/// Runs programs, each with its share in thousandths, on one worker for two seconds.
-fn run(programs: &[(&str, u32)]) -> (Seen, Duration) {
+/// Runs programs, each with its share in thousandths, on one worker until `is_done`, and for at least two seconds.
+/// Returns the CPU time of the worker, and the real time.
+fn run(programs: &[(&str, u32)], is_done: fn(&Seen) -> bool) -> (Seen, Duration, Duration) {
     let seen = Rc::new(RefCell::new(Seen::default()));
     let heard = seen.clone();
     let sink = Box::new(move |report: Report| {
@@ -63,13 +64,14 @@ fn run(programs: &[(&str, u32)]) -> (Seen, Duration) {
     }
     let clock = RealDriver::new().unwrap();
     let (start, before) = (Instant::now(), clock.processor_time());
-    while start.elapsed() < Duration::from_secs(2) {
+    while start.elapsed() < Duration::from_secs(2) || !is_done(&seen.borrow()) {
+        assert!(start.elapsed() < Duration::from_secs(60), "{seen:?}");
         let until = worker.now() + Duration::from_millis(100);
         worker.step(Some(until)).unwrap();
     }
     let used = clock.processor_time() - before;
     drop(worker);
-    (seen.take(), used)
+    (seen.take(), used, start.elapsed())
 }
 
 const BUSY: &str = "require 'splay.base' events.run(function() while true do \
@@ -79,10 +81,12 @@ const BUSY: &str = "require 'splay.base' events.run(function() while true do \
 fn busy_instances_keep_to_their_shares() {
     let sleeper = "require 'splay.base' events.run(function() for n = 1, 40 do events.sleep(0.01) end \
                    print 'awake' end)";
-    let (seen, used) = run(&[(BUSY, 150), (sleeper, 0)]);
+    // A busy machine may not give the worker more than the share for a while.
+    let (seen, used, real) =
+        run(&[(BUSY, 150), (sleeper, 0)], |seen| !seen.limits.is_empty() && seen.ends.contains_key(&2));
     let (_, usage) = &seen.ends[&1];
-    assert!((Duration::from_millis(60)..Duration::from_millis(420)).contains(&usage.cpu), "{usage:?}");
-    assert!(used < Duration::from_millis(900), "{used:?} of the processor for all");
+    assert!((Duration::from_millis(60)..real.mul_f64(0.21)).contains(&usage.cpu), "{usage:?}");
+    assert!(used < real.mul_f64(0.45), "{used:?} of the processor for all");
     assert_eq!(seen.limits, [(1, "cpu_permille", 150)]);
     assert_eq!((seen.lines, &seen.ends[&2].0), (vec!["awake".to_owned()], &EndReason::Finished));
 }
@@ -97,10 +101,10 @@ fn wakes_of_a_paused_instance_wait() {
                  local rpc = require 'splay.urpc' \
                  events.run(function() for n = 1, 30 do events.thread(function() while true do \
                  rpc.a_call({ip = '127.0.0.1', port = 7907}, {'work'}, 5) end end) end end)";
-    let (seen, used) = run(&[(server, 100), (flood, 0)]);
+    let (seen, used, real) = run(&[(server, 100), (flood, 0)], |seen| !seen.limits.is_empty());
     let (_, usage) = &seen.ends[&1];
     assert!(usage.calls_served > 0, "{usage:?}");
-    assert!(usage.cpu < Duration::from_millis(600), "{usage:?}");
-    assert!(used < Duration::from_millis(1200), "{used:?}: the worker does not spin meanwhile");
+    assert!(usage.cpu < real.mul_f64(0.3), "{usage:?}");
+    assert!(used < real.mul_f64(0.6), "{used:?}: the worker does not spin meanwhile");
     assert_eq!(seen.limits, [(1, "cpu_permille", 100)]);
 }

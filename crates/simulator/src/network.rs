@@ -108,6 +108,8 @@ enum Event {
     DepartDatagram(Box<Datagram>),
     /// It is the turn of the datagrams from one host to another on their limited links.
     DatagramTurn(Owner, Owner),
+    /// A datagram has its turn in the shared queue of a link.
+    CrossLinks(Box<datagrams::CrossingDatagram>),
     /// A UDP socket learns that a port is closed.
     Unreachable { to: SocketRef, port: SocketAddr },
     /// The name service answers.
@@ -488,6 +490,7 @@ impl Network {
             Event::Named(wake) => self.answers.push(*wake),
             Event::Depart { from, transmission } => self.leave_host(from, transmission),
             Event::DepartDatagram(datagram) => self.resume_datagram(*datagram),
+            Event::CrossLinks(packet) => self.cross_links(packet),
             Event::DatagramTurn(here, there) => self.take_datagram_turn((here, there)),
             Event::Connection(number) | Event::ResumeConnection(_, number) => self.run_connection(number),
             Event::Retransmit { from, timer } => self.retransmit(from, timer),

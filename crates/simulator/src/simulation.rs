@@ -274,6 +274,7 @@ impl Simulation {
         while self.sample_at <= self.now() {
             let sample = Sample { at: self.sample_at, ..self.sample() };
             self.samples.push(sample);
+            self.worker.report_traffic(EPOCH + self.sample_at);
             self.sample_at += SAMPLE_EVERY;
             let shown = self.worker.run_global_checks();
             self.recorder.borrow_mut().observe(Observation::Exposed(&shown));
@@ -457,6 +458,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
         }
         // These are no data between the instance and its world. The effects of a limit are recorded.
         Report::Counted { .. }
+        | Report::Sent { .. }
         | Report::Limit { .. }
         | Report::Warning { .. }
         | Report::Viewed { .. }

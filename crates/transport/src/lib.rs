@@ -2,6 +2,7 @@
 //! that both follow one model. It has no clock, socket or random generator.
 
 pub mod byte_queue;
+pub mod fifo;
 pub mod link_queue;
 pub mod tcp;
 

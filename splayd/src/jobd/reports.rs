@@ -236,8 +236,8 @@ impl ReportWriter {
                 }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
-            // Only local runs trace calls.
-            Report::Call { .. } => {}
+            // Only local runs trace calls, and count kinds over time.
+            Report::Call { .. } | Report::Sent { .. } => {}
             Report::Counted { kinds, .. } => self.ending_messages = kinds.into_iter().collect(),
             Report::Check { instance, at, check } => self.handle_check(instance, micros(at), *check),
             Report::Measured { samples } => {

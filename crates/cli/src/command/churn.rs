@@ -13,7 +13,7 @@ use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, rea
 use splay_engines::input::run_args::SeedingArgs;
 use splay_engines::report::options::shell_line;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
-use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace, ExpandOptions};
+use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace};
 use splay_model::quantity::{duration, positive_duration};
 use splay_model::script::seconds_text;
 
@@ -205,7 +205,7 @@ pub fn execute(args: ChurnArgs) -> Result<ExitCode, Failure> {
 }
 
 fn load_with_warnings(file: &Path, settings: &SettingsArgs) -> Result<ExpandedChurn, Failure> {
-    let churn = load(file, &ExpandOptions::from(settings))?;
+    let churn = load(file, settings)?;
     warn(file, &churn.warnings);
     Ok(churn)
 }
@@ -272,6 +272,8 @@ fn settings_options(settings: &SettingsArgs) -> Vec<String> {
     let times = [("--min-offline", settings.min_offline), ("--min-online", settings.min_online)];
     let mut words: Vec<String> =
         flags.iter().filter(|(_, given)| *given).map(|(name, _)| (*name).to_owned()).collect();
+    words.extend(settings.instances.map(|nodes| format!("--instances={nodes}")));
+    words.extend(settings.groups.iter().map(|group| format!("--groups={group}")));
     for (name, time) in times {
         words.extend(time.into_iter().flat_map(|time| [name.to_owned(), format!("{}s", seconds_text(time))]));
     }

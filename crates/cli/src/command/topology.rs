@@ -9,8 +9,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_engines::failure::Failure;
-use splay_engines::input::network_options::{load_topology, parse_topology_file, read_topology_file};
 use splay_engines::input::run_args::SeedingArgs;
+use splay_engines::input::topology::{
+    check_generator_units, parse_topology_file, read_topology, read_topology_file,
+};
 use splay_import::latency::named_csv;
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
@@ -94,9 +96,9 @@ enum TopologyCommand {
     Show {
         #[command(flatten)]
         source: Source,
-        /// Two sites, given as positions of instances.
-        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
-        sites: Vec<u32>,
+        /// Two sites, by their names or their numbers.
+        #[arg(value_name = "A B", num_args = 2)]
+        sites: Vec<String>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -109,8 +111,8 @@ enum TopologyCommand {
         #[command(flatten)]
         source: Source,
         /// Mark the path between these two sites.
-        #[arg(value_name = "A B", num_args = 2, value_parser = clap::value_parser!(u32).range(1..))]
-        sites: Vec<u32>,
+        #[arg(value_name = "A B", num_args = 2)]
+        sites: Vec<String>,
         /// Write the picture to this file [default: standard output].
         #[arg(short, long, value_name = "FILE.svg")]
         output: Option<PathBuf>,
@@ -136,7 +138,8 @@ struct Source {
 
 impl Source {
     fn load(&self) -> Result<Topology, Failure> {
-        Ok(load_topology(
+        check_generator_units(&self.topology)?;
+        Ok(read_topology(
             &self.topology,
             self.instances,
             &Default::default(),
@@ -152,6 +155,16 @@ impl Source {
         }
         let (loaded, reading) = parse_topology_file(self.topology.as_ref(), &Default::default())?;
         Ok((loaded.topology, reading.map_or(String::new(), |line| line + "\n")))
+    }
+
+    /// The numbers from 1 of sites. A number in the command is a position, even if a site has it as its name.
+    fn positions(&self, topology: &Topology, sites: &[String]) -> Result<Vec<u32>, Failure> {
+        let position = |site: &String| match site.parse() {
+            Ok(0) => Err(no_site(&self.topology, 0, topology.sites())),
+            Ok(position) => Ok(position),
+            Err(_) => topology.find_site(site).map(|site| site as u32 + 1).map_err(Failure::Usage),
+        };
+        sites.iter().map(position).collect()
     }
 
     /// Loads a topology that has a graph.
@@ -190,7 +203,7 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
         TopologyCommand::Show { source, sites, json } => {
             let (topology, reading) =
                 if json { (source.load()?, String::new()) } else { source.load_for_description()? };
-            match sites[..] {
+            match source.positions(&topology, &sites)?[..] {
                 [from, to] => {
                     let paths = RoutePair::of(topology, &source.topology, from, to)?;
                     print(&if json { as_json(&paths) } else { paths.text() + &reading })?;
@@ -202,6 +215,7 @@ pub fn execute(args: TopologyArgs) -> Result<ExitCode, Failure> {
             }
         }
         TopologyCommand::Plot { source, sites, output } => {
+            let sites = source.positions(&source.load()?, &sites)?;
             let mut routes = Routes::new(source.graph()?);
             let marked = match sites[..] {
                 [from, to] => {
@@ -378,6 +392,7 @@ impl RouteFigures {
 
 impl RoutePair {
     fn of(topology: Topology, name: &str, from: u32, to: u32) -> Result<RoutePair, Failure> {
+        let within = topology.latency_within(topology.sites().min(from as usize) - 1);
         let [there, back] = match topology {
             Topology::Graph(graph) => {
                 let mut routes = Routes::new(graph);
@@ -385,6 +400,7 @@ impl RoutePair {
                 let mut way = |from: u32, to: u32| {
                     let path = routes.route(from, to);
                     let path = path.ok_or_else(|| Failure::Usage(format!("{name}: no path leads there")))?;
+                    let path = if from == to { Route { latency: within, ..path } } else { path };
                     Ok::<RouteFigures, Failure>(RouteFigures::of(routes.graph(), from, &path))
                 };
                 [way(ends[0], ends[1])?, way(ends[1], ends[0])?]

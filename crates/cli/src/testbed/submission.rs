@@ -6,11 +6,14 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
-use splay_engines::input::groups::{check_regions, divide};
-use splay_engines::input::network_options::{check_sites, load_topology};
+use splay_engines::input::groups::{check_pins, divide};
 use splay_engines::input::scenario::initial_instances;
-use splay_model::churn;
-use splay_model::topology::Generator;
+use splay_engines::input::topology::{PlacedTopology, check_generator_units};
+use splay_model::churn::ExpandOptions;
+use splay_model::groups::Group;
+use splay_model::script::Script;
+use splay_model::seed::Seed;
+use splay_model::topology::{Generator, SITES_VARIABLE};
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 use splay_protocol::submission::{PlaceOrder, Submission};
 
@@ -65,6 +68,9 @@ impl Args for SubmissionFlags {
             if key.name == "instances" {
                 arg = arg.short('n');
             }
+            if key.name == "latency" {
+                arg = arg.conflicts_with("topology");
+            }
             if key.name == "public" {
                 arg = arg.conflicts_with("private");
             }
@@ -83,6 +89,10 @@ impl Args for SubmissionFlags {
 }
 
 impl SubmissionFlags {
+    fn has(&self, key: &str) -> bool {
+        self.0.iter().any(|(name, _)| *name == key)
+    }
+
     fn option(name: &str) -> String {
         let flag = KEYS.iter().find(|key| key.name == name).map_or(name, |key| key.flag);
         format!("--{flag}")
@@ -137,7 +147,9 @@ pub fn collect_options(
         topology = topology_in(path, draft.topology_file.take()).or(topology);
     }
     flags.read(&mut draft)?;
-    file = draft.churn_file.take().map(PathBuf::from).or(file);
+    if flags.has("churn") {
+        file = draft.churn_file.take().map(PathBuf::from);
+    }
     topology = draft.topology_file.take().or(topology);
     if let Some(file) = &file {
         draft.set_churn(read(file)?);
@@ -151,32 +163,33 @@ pub fn collect_options(
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
+    if !groups.is_empty() || topology.is_some() {
+        // The seed decides how many nodes a script has, so the controller must not draw another.
+        submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    }
+    let seed = submission.seeding.unwrap_or_default().seed(submission.seed.unwrap_or(1));
     let mut expanded = None;
     if let Some(text) = submission.churn.take() {
         let file = file.as_deref().unwrap_or(Path::new("churn"));
-        let has_option = flags.0.iter().any(|(name, _)| *name == "instances");
-        let initial = initial_instances(Some(file), submission.instances).filter(|_| has_option);
-        let (text, churn) = complete_churn(file, text, initial)?;
+        let initial = initial_instances(Some(file), submission.instances).filter(|_| flags.has("instances"));
+        let (text, churn) = complete_churn(file, text, initial, &groups, seed)?;
         (submission.churn, expanded) = (Some(text), Some(churn));
     }
     let (nodes, groups) = divide(&groups, submission.instances, expanded.as_ref(), u32::MAX)?;
-    check_regions(&groups, topology.as_deref(), submission.topology_places == PlaceOrder::Shuffled)?;
+    let is_shuffled = submission.topology_places == PlaceOrder::Shuffled;
+    check_pins(&groups, topology.as_deref(), is_shuffled)?;
     submission.environment.extend(groups.environment());
     if expanded.is_none() {
         submission.instances = nodes;
     }
     if let Some(topology) = topology {
-        // As for churn.
-        let churn = submission.churn.is_some();
-        let seed = submission.seeding.unwrap_or_default().seed(submission.seed.unwrap_or_else(rand::random));
-        let loaded = load_topology(
-            &topology,
-            if groups.is_empty() { submission.instances } else { nodes },
-            &groups,
-            seed,
-        )?;
-        check_sites(&topology, &loaded.topology, if churn { 0 } else { submission.instances })?;
-        submission.topology = Some(loaded.topology.to_text());
+        check_generator_units(&topology)?;
+        let placed = PlacedTopology::new(&topology, nodes, &groups, seed, is_shuffled)?;
+        submission.topology = Some(placed.submit(&mut submission.environment));
+        if groups.pinned().next().is_some() && submission.environment.contains_key(SITES_VARIABLE) {
+            // Controllers up to release 0.3.0 would ignore the pins. They refuse this field.
+            submission.seeding = Some(seed.seeding);
+        }
     }
     Ok(JobRequest { submission, native })
 }
@@ -187,11 +200,23 @@ fn complete_churn(
     file: &Path,
     text: String,
     initial: Option<u32>,
+    groups: &[Group],
+    seed: Seed,
 ) -> Result<(String, ExpandedChurn), Failure> {
-    let expanded = interpret(&text, initial, &churn::ExpandOptions::default());
+    let script = Script::parse_for_job(&text).unwrap_or_default();
+    let settings = ExpandOptions {
+        seed: script.seed.or(Some(seed.number)),
+        seeding: seed.seeding,
+        ..ExpandOptions::default()
+    };
+    let expanded = interpret(&text, initial, groups, &settings);
     let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
     warn(file, &expanded.warnings);
     match (initial, &expanded.origin) {
+        // The controller knows no groups. It refuses a script with faults.
+        (_, Origin::Script { .. }) if !groups.is_empty() && script.faults.is_empty() => {
+            return Ok((expanded.trace.to_string(), expanded));
+        }
         (Some(nodes), Origin::Script { .. }) => return Ok((format!("at 0s join {nodes}\n{text}"), expanded)),
         (Some(_), Origin::Trace) => {
             print_status(&format!(
@@ -293,7 +318,7 @@ mod tests {
         };
         let storm = "seed 3\nfrom 1s to 2s const churn 30%\n";
         let sent = churn("", storm, &["-n", "8"]).unwrap();
-        let trace = |text, initial| interpret(text, initial, &churn::ExpandOptions::default()).unwrap().trace;
+        let trace = |text, initial| interpret(text, initial, &[], &ExpandOptions::default()).unwrap().trace;
         assert_eq!(
             trace(&sent, None),
             trace(storm, Some(8)),
@@ -356,7 +381,5 @@ mod tests {
         assert_eq!(wrong("", &["--churn", "no.trace"]).0, 3);
         assert_eq!(wrong("", &["--topology", "no.xml"]).0, 3);
         assert_eq!(wrong("", &["--topology-places", "any"]).0, 2);
-        let few = wrong("", &["-n", "3", "--topology", "star:n=2"]);
-        assert_eq!(few, (2, "star:n=2 has sites for 2 instances, not for 3".to_owned()));
     }
 }

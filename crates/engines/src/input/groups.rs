@@ -1,7 +1,6 @@
 //! `--groups`, as all engines check it.
 
 use splay_model::groups::{Group, Groups};
-use splay_model::topology::{Generator, Shape};
 
 use super::churn::ExpandedChurn;
 use crate::failure::Failure;
@@ -27,18 +26,15 @@ pub fn divide(
     Ok((nodes, Groups::new(groups, nodes).map_err(usage)?))
 }
 
-/// Rejects a group that is pinned to a region which the topology does not give it.
-pub fn check_regions(groups: &Groups, topology: Option<&str>, is_shuffled: bool) -> Result<(), Failure> {
-    let generator = match topology.filter(|text| Generator::is_named(text)).map(str::parse::<Generator>) {
-        Some(parsed) => Some(parsed.map_err(|error| Failure::Usage(error.to_string()))?),
-        None => None,
-    };
-    let regions =
-        generator.filter(|made| made.shape == Shape::Regions && !is_shuffled).map(|made| made.regions);
-    let Some(group) = groups.pinned_beyond(regions.unwrap_or(0) as usize) else { return Ok(()) };
-    Err(usage(match regions {
-        Some(count) => format!("`{group}` names a region that is not among the topology's first {count}"),
-        None if is_shuffled => format!("`{group}` is pinned, so the places cannot be shuffled"),
-        None => format!("`{group}` needs --topology regions"),
-    }))
+/// Rejects a pinned group in a job that cannot give it its sites.
+pub fn check_pins(groups: &Groups, topology: Option<&str>, is_shuffled: bool) -> Result<(), Failure> {
+    match groups.pinned().next() {
+        Some(group) if is_shuffled => {
+            Err(usage(format!("`{group}` is pinned, so the places cannot be shuffled")))
+        }
+        Some(group) if topology.is_none() => {
+            Err(usage(format!("`{group}` needs --topology regions, or a file with such sites")))
+        }
+        _ => Ok(()),
+    }
 }

@@ -10,3 +10,4 @@ pub mod password;
 pub mod program_files;
 pub mod run_args;
 pub mod scenario;
+pub mod topology;

@@ -1,23 +1,19 @@
-//! Options of the simulated network, and topologies for simulated and emulated networks.
+//! Options of the simulated network.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
-use splay_import::latency::LatencyOptions;
-use splay_import::text::decode;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
 use splay_model::seed::Seed;
-use splay_model::topology::{Generator, Topology};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::network::LOOPBACK_LATENCY;
 use splay_simulator::{NetworkConfig, TcpModel};
 
-use crate::failure::{Failure, print_status};
+use super::topology::{PlacedTopology, check_generator_units};
+use crate::failure::Failure;
 
 /// One-way latency without `--latency` and `--topology`.
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);
@@ -33,6 +29,16 @@ enum Tcp {
     /// Repeats releases 0.1.0 and 0.2.0: ideal connections, and a constant latency also for packets within a host
     #[value(hide = true)]
     Earlier,
+}
+
+/// The values of `--queueing`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Queueing {
+    /// Each flow has a queue of its own, and the flows take turns
+    Fair,
+    /// All flows share one queue, so a bulk transfer delays the others
+    Fifo,
 }
 
 /// A value with its text on the command line, for options.json and the repeated command.
@@ -89,6 +95,10 @@ pub struct NetworkOptions {
     #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
     #[arg(help_heading = "Network", hide_short_help = true)]
     queue: Option<u32>,
+    /// Serve the packets at a link of limited bandwidth in this order [default: fair].
+    #[arg(long, value_name = "ORDER", value_enum, help_heading = "Network", hide_short_help = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queueing: Option<Queueing>,
     /// Simulate connections with this model [default: linux].
     #[arg(long, value_name = "MODEL", value_enum, help_heading = "Network", hide_short_help = true)]
     tcp: Option<Tcp>,
@@ -154,6 +164,9 @@ impl NetworkOptions {
         fn text<T>(option: &Option<OptionValue<T>>) -> Option<String> {
             option.as_ref().map(|option| option.text.clone())
         }
+        fn word(choice: Option<impl ValueEnum>) -> Option<String> {
+            Some(choice?.to_possible_value()?.get_name().to_owned())
+        }
         let all = [
             ("--topology", self.topology.clone()),
             ("--latency", text(&self.latency)),
@@ -162,18 +175,23 @@ impl NetworkOptions {
             ("--duplicate", text(&self.duplicate)),
             ("--bandwidth", text(&self.bandwidth)),
             ("--queue", self.queue.map(|packets| packets.to_string())),
-            ("--tcp", self.tcp.and_then(|tcp| Some(tcp.to_possible_value()?.get_name().to_owned()))),
+            ("--queueing", word(self.queueing)),
+            ("--tcp", word(self.tcp)),
         ];
         all.into_iter().filter_map(|(name, text)| Some((name, text?))).collect()
     }
 
-    /// The network for this number of instances. The seed determines a generated topology.
-    pub fn config(&self, instances: u32, groups: &Groups, seed: Seed) -> Result<NetworkConfig, Failure> {
-        let base = match &self.topology {
-            Some(topology) => {
-                DelaySource::Topology(Arc::new(read_topology(topology, instances, groups, seed)?.topology))
+    /// The network for this number of nodes, without their twins. The seed determines a generated topology.
+    pub fn config(&self, nodes: u32, groups: &Groups, seed: Seed) -> Result<NetworkConfig, Failure> {
+        let (base, sites) = match &self.topology {
+            Some(name) => {
+                let placed = PlacedTopology::new(name, nodes, groups, seed, false)?;
+                (DelaySource::Topology(Arc::new(placed.loaded.topology)), placed.sites)
             }
-            None => DelaySource::AllPairs(value(&self.latency).unwrap_or(Latency::Constant(DEFAULT_LATENCY))),
+            None => (
+                DelaySource::AllPairs(value(&self.latency).unwrap_or(Latency::Constant(DEFAULT_LATENCY))),
+                Vec::new(),
+            ),
         };
         let (jitter, loss) = (value(&self.jitter), value(&self.loss));
         let (duplicate, bandwidth) = (value(&self.duplicate), value(&self.bandwidth));
@@ -181,15 +199,18 @@ impl NetworkOptions {
             None | Some(Tcp::Linux) => TcpModel::Linux,
             Some(Tcp::Ideal | Tcp::Earlier) => TcpModel::Ideal,
         };
-        let more = (jitter, loss, duplicate, bandwidth, self.queue);
-        if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None)) =
+        let is_fifo = self.queueing == Some(Queueing::Fifo);
+        if is_fifo && tcp == TcpModel::Ideal {
+            return Err(Failure::Usage(
+                "--queueing fifo needs --tcp linux: ideal connections fill no queue".into(),
+            ));
+        }
+        let more = (jitter, loss, duplicate, bandwidth, self.queue, is_fifo);
+        if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None, false)) =
             (&base, more)
         {
             let loopback = if self.tcp == Some(Tcp::Earlier) { *latency } else { LOOPBACK_LATENCY };
             return Ok(NetworkConfig { latency: *latency, loopback, tcp, ..NetworkConfig::default() });
-        }
-        if let DelaySource::Topology(topology) = &base {
-            check_sites(self.topology.as_deref().unwrap_or_default(), topology, instances)?;
         }
         let model = ModelConfig {
             jitter: jitter.unwrap_or_default(),
@@ -197,6 +218,8 @@ impl NetworkOptions {
             duplicate: duplicate.unwrap_or_default(),
             bandwidth_bps: bandwidth,
             queue_packets: self.queue,
+            is_fifo,
+            sites,
             ..ModelConfig::new(base)
         };
         let latency = LOOPBACK_LATENCY;
@@ -206,104 +229,6 @@ impl NetworkOptions {
 
 fn value<T: Copy>(option: &Option<OptionValue<T>>) -> Option<T> {
     option.as_ref().map(|option| option.value)
-}
-
-/// Rejects a topology with fewer sites than instances.
-pub fn check_sites(name: &str, topology: &Topology, instances: u32) -> Result<(), Failure> {
-    let sites = topology.sites();
-    if sites < instances as usize {
-        return Err(Failure::Usage(format!("{name} has sites for {sites} instances, not for {instances}")));
-    }
-    Ok(())
-}
-
-#[derive(Debug)]
-pub struct LoadedTopology {
-    pub topology: Topology,
-    /// The file's text, or that of the generated topology as ModelNet XML.
-    pub text: String,
-}
-
-/// Refuses latencies in `star:latency=20` that have no unit.
-fn check_generator_units(topology: &str) -> Result<(), Failure> {
-    let settings = topology.split([':', ',']).filter_map(|setting| setting.split_once('='));
-    for (key, value) in settings.filter(|(key, _)| Generator::is_named(topology) && key.ends_with("latency"))
-    {
-        check_delay_unit(value).map_err(|message| Failure::Usage(format!("{key}: {message}")))?;
-    }
-    Ok(())
-}
-
-/// Does the same as `read_topology` for a topology that the user has just written.
-pub fn load_topology(
-    topology: &str,
-    sites: u32,
-    groups: &Groups,
-    seed: Seed,
-) -> Result<LoadedTopology, Failure> {
-    check_generator_units(topology)?;
-    read_topology(topology, sites, groups, seed)
-}
-
-/// Messages about topologies that were printed; `None`: another process prints them.
-static TOLD: Mutex<Option<BTreeSet<String>>> = Mutex::new(Some(BTreeSet::new()));
-
-/// Leaves messages about topologies to the process that started this one.
-pub fn be_silent_about_topologies() {
-    *TOLD.lock().expect("nothing panics while it is locked") = None;
-}
-
-/// Prints a message, unless it was printed before: the runs of a hunt read the same file.
-fn tell_once(message: String) {
-    let mut told = TOLD.lock().expect("nothing panics while it is locked");
-    if let Some(told) = told.as_mut()
-        && !told.contains(&message)
-    {
-        print_status(&message);
-        told.insert(message);
-    }
-}
-
-/// Reads a topology's file, or makes the one that a text like `star:n=5` describes.
-fn read_topology(topology: &str, sites: u32, groups: &Groups, seed: Seed) -> Result<LoadedTopology, Failure> {
-    if Generator::is_named(topology) {
-        let generate = |generator| Generator { groups: groups.clone(), ..generator }.generate(sites, seed);
-        let made = topology.parse().and_then(generate);
-        let graph = made.map_err(|error| Failure::Usage(error.to_string()))?;
-        return Ok(LoadedTopology { text: graph.to_modelnet(), topology: Topology::Graph(graph) });
-    }
-    read_topology_file(Path::new(topology), &LatencyOptions::default())
-}
-
-/// Reads a topology's file, and prints its warnings and how a table was understood.
-pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<LoadedTopology, Failure> {
-    let (loaded, reading) = parse_topology_file(path, options)?;
-    reading.into_iter().for_each(tell_once);
-    Ok(loaded)
-}
-
-/// Reads a topology's file, and prints its warnings. For a table, it also returns the line that says how it was understood.
-pub fn parse_topology_file(
-    path: &Path,
-    options: &LatencyOptions,
-) -> Result<(LoadedTopology, Option<String>), Failure> {
-    let text = std::fs::read(path).map_err(|source| Failure::Topology { path: path.into(), source })?;
-    let wrong = |problem: String, line: Option<u32>| {
-        let line = line.map_or(String::new(), |line| format!(":{line}"));
-        Failure::TopologyInvalid { place: format!("{}{line}", path.display()), problem }
-    };
-    let text = decode(text).map_err(|problem| wrong(problem, None))?;
-    let mut warnings = Vec::new();
-    let parsed = splay_import::topology::read(&text, &path.to_string_lossy(), options, &mut warnings);
-    for warning in warnings {
-        tell_once(format!("warning: {}: {warning}", path.display()));
-    }
-    match parsed {
-        Ok((topology, note)) => {
-            Ok((LoadedTopology { topology, text }, note.map(|note| format!("{}: {note}", path.display()))))
-        }
-        Err(error) => Err(wrong(format!("{}: {}", error.element, error.problem), error.line)),
-    }
 }
 
 #[cfg(test)]
@@ -361,7 +286,7 @@ mod tests {
             (&["--latency", "0ms"], "must be more than 0"),
             (&["--latency", "soon"], "is not a duration"),
             (&["--loss", "200%"], "is not from 0 to 1"),
-            (&["--topology", "star:n=5"], "star:n=5 has sites for 5 instances, not for 10"),
+            (&["--queueing", "fifo", "--tcp", "ideal"], "needs --tcp linux"),
             (&["--topology", "star", "--latency", "1ms"], "cannot be used with"),
             (&["--queue", "0"], "0 is not in 1.."),
         ];

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use splay_runtime::opened_files;
-pub use splay_runtime::opened_files::{OpenedFile, Stamp};
+pub use splay_runtime::opened_files::{Listing, OpenedFile, Stamp};
 
 use crate::failure::Failure;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use splay_model::churn::{ChurnSchedule, ExpandOptions};
 use splay_model::faults::Fault;
-use splay_model::groups::Groups;
+use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration;
 use splay_model::scenario::FaultPlan;
 use splay_model::script::Script;
@@ -21,7 +21,7 @@ use crate::input::churn::{self, ExpandedChurn};
 pub struct ChurnArgs {
     /// Start and stop instances by this trace or script.
     ///
-    /// The run has one instance for each node of the trace. See `splay churn --help`.
+    /// Give a file, or the rules themselves: 'at 5s leave 10%'. See `splay churn --help`.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub churn: Option<PathBuf>,
     /// Seed the random choices of the churn script [default: `seed` of the script, or --seed].
@@ -40,7 +40,7 @@ pub struct ScenarioArgs {
     pub churn: ChurnArgs,
     /// Inject the faults of this script.
     ///
-    /// docs/reference/faults.md describes the language.
+    /// Give a file, or the rules themselves: 'at 5s crash 1'. docs/reference/faults.md describes the language.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,
 }
@@ -55,6 +55,7 @@ pub struct ScenarioSource<'a> {
     pub run_seed: Seed,
     /// Nodes that a script finds at its start (`-n` beside `--churn`); `None`: the script starts all nodes.
     pub initial: Option<u32>,
+    pub groups: &'a [Group],
 }
 
 /// The parsed files of a scenario.
@@ -83,8 +84,8 @@ impl Scenario {
         Ok(scenario)
     }
 
-    fn add(&mut self, path: &Path, source: &ScenarioSource<'_>) -> Result<(), Failure> {
-        let text = churn::read(path)?;
+    fn add(&mut self, value: &Path, source: &ScenarioSource<'_>) -> Result<(), Failure> {
+        let (path, text) = churn::read_script(value)?;
         let wrong = |error| Failure::Source { path: path.to_owned(), error };
         let script = if splay_import::churn::trace::is_trace(&text) {
             None
@@ -92,7 +93,7 @@ impl Scenario {
             Some(churn::parse_script(&text).map_err(wrong)?)
         };
         let has_churn = script.as_ref().is_none_or(|script| !script.churn.is_empty());
-        if has_churn || Some(path) == source.churn {
+        if has_churn || Some(value) == source.churn {
             let script_seed = script.as_ref().and_then(|script| script.seed);
             let seed = source.churn_seed.or(script_seed).unwrap_or(source.run_seed.number);
             let settings = ExpandOptions {
@@ -104,7 +105,7 @@ impl Scenario {
                 let message = format!("{}: a trace has its own nodes; leave out -n", path.display());
                 return Err(Failure::Usage(message));
             }
-            let loaded = churn::interpret(&text, source.initial, &settings).map_err(wrong)?;
+            let loaded = churn::interpret(&text, source.initial, source.groups, &settings).map_err(wrong)?;
             self.warned = (!loaded.warnings.is_empty()).then(|| path.to_owned());
             if self.churn.replace(loaded).is_some() {
                 let message = format!("{}: the file of --churn has rules of churn already", path.display());
@@ -133,14 +134,14 @@ impl Scenario {
         self.faults.as_ref().map(|(_, script)| script)
     }
 
-    /// Number of twins that the faults add to a run of `nodes` nodes.
-    pub fn twins(&self, nodes: u32) -> Result<u32, Failure> {
-        let Some((path, script)) = &self.faults else { return Ok(0) };
+    /// The node of each twin that the faults add to a run of `nodes` nodes.
+    pub fn twins(&self, nodes: u32) -> Result<Vec<u32>, Failure> {
+        let Some((path, script)) = &self.faults else { return Ok(Vec::new()) };
         if self.churn.is_some() && script.twin_count() > 0 {
             return Err(Failure::Usage(format!("{}: twins are not available with churn", path.display())));
         }
         let twins = script.twins(nodes).map_err(|error| Failure::Source { path: path.clone(), error })?;
-        Ok(twins.len() as u32)
+        Ok(twins.iter().map(|pair| pair.node).collect())
     }
 
     /// Replaces the faults. Messages name `path` as their file.

@@ -10,7 +10,7 @@ use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_model::view::View;
 use splay_runtime::host::{
     CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, Report, ResourceUsage,
-    Sample,
+    Sample, SentTraffic,
 };
 
 use crate::report::source_errors::ProgramSources;
@@ -70,6 +70,9 @@ pub enum EventKind {
     /// The messages of a worker's instances, by kind. Written to the summary, not to events.jsonl.
     #[serde(skip)]
     Counted { kinds: Vec<(String, MessageCounts)> },
+    /// The traffic of all instances since the last such event.
+    #[serde(skip)]
+    Sent { rows: Vec<SentTraffic> },
     /// A step of a remote call, if calls are traced. Not written to events.jsonl.
     #[serde(skip)]
     Call {
@@ -265,6 +268,7 @@ impl Event {
                 (last, EventKind::Measured { samples: samples.into_iter().map(since).collect() })
             }
             Report::Call { instance, at, number, step } => (at, EventKind::Call { instance, number, step }),
+            Report::Sent { at, rows } => (at, EventKind::Sent { rows }),
             Report::Counted { at, kinds } => (at, EventKind::Counted { kinds }),
             Report::Viewed { instance, at, view } => (at, EventKind::Viewed { instance, view }),
             Report::Ended { instance, at, reason, usage, .. } => {

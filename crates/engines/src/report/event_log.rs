@@ -38,6 +38,7 @@ impl Reporter for EventLog {
         | EventKind::Checked { .. }
         | EventKind::Measured { .. }
         | EventKind::Counted { .. }
+        | EventKind::Sent { .. }
         | EventKind::Call { .. } = event.what
         {
             return Ok(());

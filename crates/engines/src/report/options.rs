@@ -39,8 +39,9 @@ pub struct Options {
     pub name: String,
     /// Number of instances, twins included.
     pub instances: u32,
-    #[serde(skip_serializing_if = "is_zero")]
-    pub twins: u32,
+    /// The node of each twin.
+    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "length")]
+    pub twins: Vec<u32>,
     #[serde(skip_serializing_if = "Groups::is_empty")]
     pub groups: Groups,
     /// Port of the first instance.
@@ -115,11 +116,22 @@ pub struct Simulated {
     pub schedule: Option<PathBuf>,
 }
 
-fn is_zero(number: &u32) -> bool {
-    *number == 0
+fn length<S: serde::Serializer>(list: &[u32], serializer: S) -> Result<S::Ok, S::Error> {
+    list.len().serialize(serializer)
 }
 
 impl Options {
+    /// Number of instances without the twins.
+    pub fn nodes(&self) -> u32 {
+        self.instances - self.twins.len() as u32
+    }
+
+    /// The group of an instance. A twin is in that of its node.
+    pub fn group_of(&self, instance: u32) -> Option<&str> {
+        let node = instance.checked_sub(self.nodes() + 1).map_or(instance, |twin| self.twins[twin as usize]);
+        self.groups.member(node).map(|(name, _)| name)
+    }
+
     /// Builds a command line from the options that `run` and `sim` share, and from `own` ones.
     pub fn words(&self, command: &str, own: Vec<(&str, String)>) -> Vec<String> {
         let mut words = vec!["splay".to_owned(), command.to_owned(), argument_of(&self.app)];
@@ -131,7 +143,7 @@ impl Options {
                     option("-n", instances.to_string());
                 }
             }
-            None => option("-n", (self.instances - self.twins).to_string()),
+            None => option("-n", self.nodes().to_string()),
         }
         if !self.groups.is_empty() {
             option("--groups", self.groups.to_string());

@@ -74,7 +74,7 @@ impl Reporters {
             Box::new(event_log::EventLog::create(results)?),
             Box::new(summary::SummaryFiles::new(options.clone(), started, results.clone())),
             Box::new(views::ViewFile::new(options.clone(), results.clone())),
-            Box::new(samples::SampleFile::new(results.clone())),
+            Box::new(samples::SampleFile::new(results.clone(), options.clone())),
         ];
         if let (Some(bar), None) = (&bar, &options.simulation) {
             all.push(Box::new(progress::Progress::new(bar.clone())));

@@ -10,6 +10,7 @@ use crate::report::options::Options;
 use crate::report::reporter::{OutputStyle, Reporters};
 use crate::report::results::Results;
 use crate::report::terminal::Verbosity;
+use crate::report::traffic::TrafficFile;
 
 /// The results folder of a run that begins.
 pub struct RunFolder {
@@ -49,7 +50,11 @@ impl RunFolder {
             only: output.only.clone(),
             progress: !args.no_progress,
         };
-        Reporters::new(style, options, self.started, &self.results)
+        let mut reporters = Reporters::new(style, options, self.started, &self.results)?;
+        if options.machines.is_none() {
+            reporters.add(TrafficFile::new(self.results.clone()));
+        }
+        Ok(reporters)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use splay_model::churn::NodeAction;
 use splay_model::churn::stats::Distribution;
 use splay_runtime::host::{CheckReport, InstanceNumber, ResourceUsage};
 
@@ -13,7 +14,9 @@ use crate::failure::{
 use crate::report::check_results::{CheckResults, Violation};
 use crate::report::event::{Ending, Event, EventKind, StopCause};
 use crate::report::kinds::MessageKinds;
+use crate::report::measures::Measures;
 use crate::report::options::Options;
+use crate::report::population::Population;
 
 /// The state of one instance. Most fields of a running one are empty, and boxes keep it small.
 #[derive(Debug, Clone, Default)]
@@ -51,7 +54,8 @@ pub struct RunState {
     thread_errors: u64,
     cause: Option<StopCause>,
     broken: bool,
-    has_samples: bool,
+    measures: Measures,
+    population: Population,
     latest: Duration,
     delays: Vec<f64>,
     check_results: CheckResults,
@@ -69,7 +73,8 @@ impl RunState {
             thread_errors: 0,
             cause: None,
             broken: false,
-            has_samples: false,
+            measures: Measures::default(),
+            population: Population::default(),
             latest: Duration::ZERO,
             delays: Vec::new(),
             check_results: CheckResults::default(),
@@ -90,6 +95,7 @@ impl RunState {
         self.latest = self.latest.max(event.at);
         match &event.what {
             EventKind::Started { instance } => {
+                self.population.start(*instance, event.at.as_secs_f64());
                 let entry = self.entry(*instance);
                 entry.started = Some(event.at);
                 entry.starts += 1;
@@ -109,6 +115,9 @@ impl RunState {
                 entry.first_thread_error.get_or_insert_with(|| reason.as_str().into());
             }
             EventKind::Ended { instance, ending, usage } => {
+                if self.cause.is_none() && matches!(ending, Ending::Stopped | Ending::Lost) {
+                    self.population.stop(*instance, event.at.as_secs_f64());
+                }
                 let entry = self.entry(*instance);
                 let was_up = entry.started.is_some();
                 entry.usage = Some(Box::new(ResourceUsage {
@@ -129,7 +138,13 @@ impl RunState {
             EventKind::Stopping { cause } => {
                 self.cause.get_or_insert(*cause);
             }
-            EventKind::Churn { late, .. } => self.delays.push(late.as_secs_f64()),
+            EventKind::Churn { instance, action, late, applied, .. } => {
+                self.delays.push(late.as_secs_f64());
+                self.population.has_churn = true;
+                if !applied && *action != NodeAction::Start {
+                    self.population.stop(*instance, event.at.as_secs_f64());
+                }
+            }
             EventKind::WorkerBroke { .. } => self.broken = true,
             EventKind::Violated { instance: Some(instance), name, message } => {
                 let (name, message) = (name.clone(), message.clone());
@@ -137,11 +152,12 @@ impl RunState {
                 self.check_results.apply(event.at, *instance, &check);
             }
             EventKind::Checked { instance, check } => self.check_results.apply(event.at, *instance, check),
-            EventKind::Measured { .. } => self.has_samples = true,
+            EventKind::Measured { samples } => self.measures.add(samples),
             EventKind::Counted { kinds } => self.kinds.add(kinds),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
             EventKind::Violated { instance: None, .. }
             | EventKind::Warning { .. }
+            | EventKind::Sent { .. }
             | EventKind::Viewed { .. }
             | EventKind::Call { .. } => {}
         }
@@ -166,8 +182,13 @@ impl RunState {
         &self.check_results
     }
 
-    pub fn has_samples(&self) -> bool {
-        self.has_samples
+    pub fn measures(&self) -> &Measures {
+        &self.measures
+    }
+
+    /// The fraction of the run in which an instance was [live](Population).
+    pub fn live_share(&self, instance: InstanceNumber) -> f64 {
+        self.population.share(instance, self.latest.as_secs_f64())
     }
 
     pub fn kinds(&self) -> &MessageKinds {

@@ -8,6 +8,7 @@ use splay_runtime::host::Sample;
 use super::reporter::{Reporter, ReporterError};
 use crate::failure::Failure;
 use crate::report::event::{Event, EventKind, rounded_seconds};
+use crate::report::options::Options;
 use crate::report::results::Results;
 use crate::report::run_state::RunState;
 
@@ -16,12 +17,13 @@ const NAME: &str = "samples.csv";
 /// The writer of samples.csv.
 pub struct SampleFile {
     results: Results,
+    options: Options,
     file: Option<Writer<File>>,
 }
 
 impl SampleFile {
-    pub fn new(results: Results) -> SampleFile {
-        SampleFile { results, file: None }
+    pub fn new(results: Results, options: Options) -> SampleFile {
+        SampleFile { results, options, file: None }
     }
 
     fn write_error(&self, source: impl Into<std::io::Error>) -> ReporterError {
@@ -29,14 +31,20 @@ impl SampleFile {
     }
 
     fn write(&mut self, samples: &[Sample]) -> Result<(), csv::Error> {
+        let has_groups = !self.options.groups.is_empty();
         if self.file.is_none() {
             let mut file = Writer::from_path(self.results.folder().join(NAME))?;
-            file.write_record(["seconds", "instance", "measure", "value", "key"])?;
+            file.write_record(
+                ["seconds", "instance", "measure", "value", "key"]
+                    .into_iter()
+                    .chain(has_groups.then_some("group")),
+            )?;
             self.file = Some(file);
         }
         let file = self.file.as_mut().expect("opened above");
         for Sample { instance, at, name, value, key } in samples {
-            file.serialize((rounded_seconds(*at), instance, name, value, key))?;
+            let group = has_groups.then(|| self.options.group_of(*instance));
+            file.serialize((rounded_seconds(*at), instance, name, value, key, group.as_slice()))?;
         }
         Ok(())
     }

@@ -23,6 +23,9 @@ use crate::shipped::describe;
 /// Greatest number of failures in the terminal's summary; the files have all.
 const MAX_FAILURES: usize = 10;
 
+/// The same for the lines of the table of measures.
+const MAX_MEASURE_LINES: usize = 16;
+
 /// Beyond this number of instances, the files have rows only for those that failed or lost a thread. A row takes 500 bytes.
 const MAX_ROWS: u32 = 100_000;
 
@@ -32,7 +35,7 @@ const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begi
 
 fn only_finished(run_state: &RunState) -> bool {
     run_state.status() == 0
-        && !run_state.has_samples()
+        && run_state.measures().is_empty()
         && run_state
             .instances()
             .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, Ending::Finished))))
@@ -80,6 +83,12 @@ fn endings(run_state: &RunState) -> String {
 /// The summary on the terminal. If `failures_shown`, it leaves out the reasons of failed instances.
 pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) -> String {
     let mut text = String::new();
+    let measures = run_state.measures().table();
+    text.extend(measures.iter().take(MAX_MEASURE_LINES).map(|line| format!("splay: {line}\n")));
+    if measures.len() > MAX_MEASURE_LINES {
+        let _ =
+            writeln!(text, "splay: ... and {} more (all in summary.txt)", measures.len() - MAX_MEASURE_LINES);
+    }
     let cause = run_state.cause().map_or(String::new(), |cause| format!(" ({cause})"));
     let (total, time) = (instances(run_state.total()), seconds_text(run_state.latest()));
     let _ = writeln!(text, "splay: {total} in {time}{cause}: {}", endings(run_state));
@@ -185,9 +194,12 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
         field("lost", format!("{}; the kinds of messages lack what they did before", instances(lost as u32)));
     }
     text += &run_state.kinds().table();
+    if !run_state.measures().is_empty() {
+        let _ = writeln!(text, "\n{}", run_state.measures().table().join("\n"));
+    }
     let _ = writeln!(
         text,
-        "\n{:>8}  {:<13} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
+        "\n{:>8}  {:<13} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}{}",
         "instance",
         "end",
         "seconds",
@@ -198,7 +210,8 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
         "calls",
         "served",
         "lines",
-        "died"
+        "died",
+        if options.groups.is_empty() { "" } else { "  group" }
     );
     for (number, entry) in listed(run_state) {
         let (at, label) = match entry.ended.as_deref() {
@@ -209,7 +222,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
         let usage = entry.usage();
         let _ = writeln!(
             text,
-            "{number:>8}  {label:<13} {lived:>9.3} {:>9.3} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}",
+            "{number:>8}  {label:<13} {lived:>9.3} {:>9.3} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}{}",
             usage.cpu.as_secs_f64(),
             size_text(usage.memory_bytes),
             size_text(usage.sent_bytes),
@@ -218,6 +231,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
             usage.calls_served,
             entry.lines,
             entry.thread_errors,
+            options.group_of(number).map_or(String::new(), |group| format!("  {group}")),
         );
     }
     let mut errors = String::new();
@@ -241,6 +255,9 @@ struct Summary<'a> {
     status: u8,
     stopped_by: Option<StopCause>,
     instances: u32,
+    mean_live: f64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    groups: BTreeMap<&'a str, GroupTotals>,
     ended_well: u32,
     failed: u32,
     never_started: u32,
@@ -254,9 +271,29 @@ struct Summary<'a> {
     per_instance: Vec<Row<'a>>,
 }
 
+/// Sums over the members of a group.
+#[derive(Debug, Default, Serialize)]
+pub struct GroupTotals {
+    instances: u32,
+    mean_live: f64,
+    sent_bytes: u64,
+    calls_made: u64,
+}
+
+impl GroupTotals {
+    pub fn add(&mut self, live_share: f64, sent_bytes: u64, calls_made: u64) {
+        self.instances += 1;
+        self.mean_live += live_share;
+        self.sent_bytes += sent_bytes;
+        self.calls_made += calls_made;
+    }
+}
+
 #[derive(Debug, Serialize)]
 struct Row<'a> {
     instance: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a str>,
     /// `null`: the instance never started.
     ending: Option<&'a Ending>,
     started_at: Option<f64>,
@@ -271,6 +308,7 @@ struct Row<'a> {
 fn summary<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp) -> Summary<'a> {
     let row = |(instance, entry): (u32, &'a InstanceState)| Row {
         instance,
+        group: options.group_of(instance),
         ending: entry.ended.as_deref().map(|(_, ending)| ending),
         started_at: entry.started.map(rounded_seconds),
         ended_at: entry.ended.as_deref().map(|(at, _)| rounded_seconds(*at)),
@@ -280,6 +318,13 @@ fn summary<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
         threads_died: entry.thread_errors,
         first_thread_error: entry.first_thread_error.as_deref(),
     };
+    let mut groups: BTreeMap<_, _> =
+        options.groups.sizes().map(|(group, _)| (group.name(), GroupTotals::default())).collect();
+    for (number, entry) in run_state.instances() {
+        if let Some(totals) = options.group_of(number).and_then(|name| groups.get_mut(name)) {
+            totals.add(run_state.live_share(number), entry.usage().sent_bytes, entry.usage().calls_made);
+        }
+    }
     Summary {
         app: &options.app,
         started_at: started.to_string(),
@@ -287,6 +332,8 @@ fn summary<'a>(run_state: &'a RunState, options: &'a Options, started: Timestamp
         status: run_state.status(),
         stopped_by: run_state.cause(),
         instances: run_state.total(),
+        mean_live: (1..=run_state.total()).map(|number| run_state.live_share(number)).sum(),
+        groups,
         ended_well: run_state.exited(),
         failed: run_state.failed(),
         never_started: run_state.never_started(),

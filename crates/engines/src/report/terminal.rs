@@ -250,7 +250,8 @@ impl Terminal {
             | EventKind::Churn { .. }
             | EventKind::Checked { .. }
             | EventKind::Measured { .. }
-| EventKind::Counted { .. }
+            | EventKind::Counted { .. }
+            | EventKind::Sent { .. }
             | EventKind::Call { .. } => {
                 return Ok(false);
             },
@@ -402,6 +403,7 @@ impl Reporter for Terminal {
             | EventKind::Checked { .. }
             | EventKind::Measured { .. }
             | EventKind::Counted { .. }
+            | EventKind::Sent { .. }
             | EventKind::Call { .. } => {}
             EventKind::Violated { instance, name, message } => {
                 let by = instance.map_or(String::new(), |instance| format!(" in [{instance}]"));

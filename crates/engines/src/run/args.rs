@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum, ValueHint};
 use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
+use splay_model::topology::Generator;
 use splay_protocol::submission::PlaceOrder;
 
 use crate::failure::STATUSES;
@@ -101,6 +102,10 @@ pub struct RunArgs {
     /// Files are ModelNet XML, GraphML, GML, BRITE or tables of latencies. See `splay topology --help`.
     #[arg(long, value_name = "FILE|SPEC", help_heading = "Network")]
     pub topology: Option<String>,
+    /// Delay each packet by this one-way latency.
+    #[arg(long = "latency", value_name = "TIME", value_parser = Generator::of_latency)]
+    #[arg(conflicts_with = "topology", help_heading = "Network")]
+    pub topology_of_latency: Option<String>,
     /// Assign instances to the sites of the topology in this order.
     #[arg(long, value_name = "ORDER", default_value = "ordered", requires = "topology")]
     #[arg(help_heading = "Network", hide_short_help = true)]

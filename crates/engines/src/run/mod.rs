@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
-use splay_model::topology::{Topology, placement};
+use splay_model::topology::Topology;
 use splay_model::{Job, Node, NodeLists, loopback_nodes};
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
@@ -26,12 +26,13 @@ use splay_services::etcd::job_store;
 
 use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
-use crate::input::network_options::{check_sites, load_topology};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource};
+use crate::input::topology::{PlacedTopology, check_generator_units};
 use crate::interrupt;
 use crate::report::counters::RunCounters;
 use crate::report::draw::draw;
 use crate::report::options::{MANY_INSTANCES, Options, sandbox};
+use crate::report::places::places_table;
 use crate::report::profile;
 use crate::report::results::Results;
 use crate::report::run_folder::RunFolder;
@@ -145,6 +146,7 @@ pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>),
         churn_seed: *churn_seed,
         run_seed: args.seed(),
         initial: args.initial_instances(),
+        groups: &args.instance.groups,
     })?;
     scenario.check_real(args.instance.sandbox)?;
     check_size(scenario.churn.as_ref())?;
@@ -157,9 +159,14 @@ pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>),
 /// Checks the options and the files that they name. Runs nothing.
 pub fn check(args: &RunArgs) -> Result<(), Failure> {
     let (_, options, _) = prepare(args)?;
-    let Some(name) = &options.topology else { return Ok(()) };
-    let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
-    check_sites(name, &loaded.topology, options.instances)
+    options.topology.iter().try_for_each(|name| placed_topology(name, &options).map(drop))
+}
+
+/// Reads or generates the topology of a run.
+pub fn placed_topology(name: &str, options: &Options) -> Result<PlacedTopology, Failure> {
+    check_generator_units(name)?;
+    let is_shuffled = options.topology_places == PlaceOrder::Shuffled;
+    PlacedTopology::new(name, options.instances, &options.groups, options.seed, is_shuffled)
 }
 
 /// Creates the emulated network.
@@ -184,17 +191,9 @@ pub fn place_instances(
     options: &Options,
     results: &Results,
 ) -> Result<(Arc<Topology>, Vec<u32>), Failure> {
-    let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
-    check_sites(name, &loaded.topology, options.instances)?;
-    results.write("topology.txt", loaded.text.as_bytes())?;
-    let shuffled = (options.topology_places == PlaceOrder::Shuffled).then_some(options.seed);
-    let sites = placement(options.instances as usize, loaded.topology.sites(), shuffled);
-    let mut table = String::from("position,place\n");
-    for (position, site) in (1..).zip(&sites) {
-        let site = loaded.topology.site_name(*site as usize);
-        table.push_str(&format!("{position},\"{}\"\n", site.replace('"', "\"\"")));
-    }
-    results.write("places.csv", table.as_bytes())?;
+    let PlacedTopology { loaded, sites, .. } = placed_topology(name, options)?;
+    results.write("topology.txt", loaded.text.unwrap_or_else(|| loaded.topology.to_text()).as_bytes())?;
+    results.write("places.csv", places_table(&loaded.topology, &sites, options).as_bytes())?;
     Ok((Arc::new(loaded.topology), sites))
 }
 

@@ -6,7 +6,7 @@ use splay_protocol::submission::PlaceOrder;
 use super::args::{Jit, RunArgs};
 use crate::failure::Failure;
 use crate::input::churn::{ExpandedChurn, Origin};
-use crate::input::groups::{check_regions, divide};
+use crate::input::groups::{check_pins, divide};
 use crate::pool::cores;
 use crate::report::options::{MANY_INSTANCES, Options, SANDBOX_MEMORY_BYTES, check_only};
 
@@ -18,12 +18,12 @@ impl Options {
     pub fn resolve(args: &RunArgs, churn: Option<&ExpandedChurn>) -> Result<Options, Failure> {
         let (instances, groups) = divide(&args.instance.groups, args.instances, churn, u16::MAX.into())?;
         let topology_places = args.topology_places.into();
-        check_regions(&groups, args.topology.as_deref(), topology_places == PlaceOrder::Shuffled)?;
+        check_pins(&groups, args.topology.as_deref(), topology_places == PlaceOrder::Shuffled)?;
         check_only(args.output.only.as_ref(), instances)?;
         let name = args.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
         let mut options = Options {
             machines: None,
-            twins: 0,
+            twins: Vec::new(),
             groups,
             version: env!("CARGO_PKG_VERSION"),
             command_line: Vec::new(),
@@ -46,7 +46,7 @@ impl Options {
             time_limit: args.time_limit,
             check_time: args.results.check_time,
             sandbox: args.instance.sandbox,
-            topology: args.topology.clone(),
+            topology: args.topology.clone().or_else(|| args.topology_of_latency.clone()),
             topology_places,
             workers: args.workers.unwrap_or(cores() as u32).min(instances),
             jit: match args.jit {

@@ -16,7 +16,7 @@ use splay_simulator::{NetworkConfig, simulation};
 use super::args::SimArgs;
 use super::folders::InstanceFolders;
 use crate::failure::Failure;
-use crate::input::groups::{check_regions, divide};
+use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
 
@@ -49,13 +49,14 @@ impl Options {
             churn_seed: *churn_seed,
             run_seed: seed,
             initial,
+            groups: &world.instance.groups,
         })?;
         let (nodes, groups) =
             divide(&world.instance.groups, world.instances, loaded.churn.as_ref(), MAX_INSTANCES)?;
-        check_regions(&groups, world.network.topology(), false)?;
+        check_pins(&groups, world.network.topology(), false)?;
         let loaded = loaded.with_groups(&groups)?;
         let twins = loaded.twins(nodes)?;
-        let instances = nodes + twins;
+        let instances = nodes + twins.len() as u32;
         check_only(args.output.only.as_ref(), instances)?;
         loaded.fault_plan(instances, seed)?;
         let shares_state =
@@ -151,6 +152,7 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
         churn_seed: options.churn_seed,
         run_seed: options.seed,
         initial: options.initial_instances,
+        groups: &options.groups.sizes().map(|(group, _)| group.clone()).collect::<Vec<_>>(),
     })?
     .with_groups(&options.groups)
 }
@@ -158,7 +160,13 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
 /// Creates the simulated network; reads or generates its topology.
 pub fn network(options: &Options) -> Result<NetworkConfig, Failure> {
     let simulated = options.simulation.as_ref().expect("options of a simulated run");
-    simulated.network.config(options.instances, &options.groups, options.seed)
+    let mut network = simulated.network.config(options.nodes(), &options.groups, options.seed)?;
+    if let Some(model) = &mut network.model {
+        for node in &options.twins {
+            model.sites.extend(model.sites.get(*node as usize - 1).copied());
+        }
+    }
+    Ok(network)
 }
 
 /// Reads an order of messages and timers: a move on each line, and comments that begin with `#`.
@@ -182,7 +190,7 @@ pub fn configuration(
 ) -> Result<SimulationConfig, Failure> {
     let simulated = options.simulation.as_ref().expect("options of a simulated run");
     let faults = scenario.fault_plan(options.instances, options.seed)?;
-    if faults.as_ref().map_or(0, |plan| plan.twins().len()) != options.twins as usize {
+    if faults.as_ref().map_or(0, |plan| plan.twins().len()) != options.twins.len() {
         return Err(Failure::Usage(
             "twins cannot be added to a run: give them to `splay sim --faults`".into(),
         ));

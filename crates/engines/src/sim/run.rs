@@ -8,6 +8,7 @@ use splay_model::quantity::duration_text;
 use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
+use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::observer::Observer;
 use splay_simulator::recording::{Entry, Recorder};
 use splay_simulator::simulation::{Progress, nodes};
@@ -25,6 +26,7 @@ use crate::interrupt::Interrupt;
 use crate::report::draw::draw;
 use crate::report::event::{Event, EventKind, StopCause};
 use crate::report::options::{Options, shell_line};
+use crate::report::places::places_table;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
@@ -78,6 +80,9 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     }
     let folder = RunFolder::create(&args.world.results, &options, scenario.churn.as_ref())?;
     let results = &folder.results;
+    if let Some(ModelConfig { base: DelaySource::Topology(topology), sites, .. }) = &network.model {
+        results.write("places.csv", places_table(topology, sites, &options).as_bytes())?;
+    }
     let mut reporters = folder.reporters(&args.world.results, &args.output, &options)?;
     if let Some(path) = &args.trace {
         reporters.add_trace(path, &nodes(options.instances, options.first_port))?;

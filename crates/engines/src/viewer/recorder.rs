@@ -86,7 +86,8 @@ pub struct PageHead<'a> {
 impl PageHead<'_> {
     /// Fails if the words beside the program are wrong.
     pub fn new(options: &Options) -> Result<PageHead<'_>, Failure> {
-        let faults = options.faults.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
+        let faults =
+            options.faults.as_ref().and_then(|path| Some(crate::input::churn::read_script(path).ok()?.1));
         let (faults, words) = (faults.unwrap_or_default(), Words::beside(&options.app)?);
         Ok(PageHead { options, title: None, faults, served: false, words, explanation: None })
     }
@@ -200,7 +201,8 @@ impl ViewerRecorder {
         let ring = page.ring(options);
         let node = |(&number, node): (&u32, &ShownNode)| {
             let ring = ring.as_ref().and_then(|ring| ring[number as usize - 1]);
-            json!({ "number": number, "lives": node.lives, "exits": node.exits, "ring": ring, "changes": node.states })
+            let group = options.group_of(number);
+            json!({ "number": number, "group": group, "lives": node.lives, "exits": node.exits, "ring": ring, "changes": node.states })
         };
         let plain = Words::default();
         let words = page.words.as_ref().or(head.words.as_ref()).unwrap_or(&plain);

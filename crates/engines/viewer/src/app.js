@@ -32,6 +32,7 @@ export class App {
     const looks = Object.fromEntries(this.run.census.styles);
     const others = data.runs.slice(1).map((run) => new Run({ ...run, words: { ...run.words, looks } }));
     this.runs = [this.run, ...others];
+    this.runs.forEach((run) => run.colourKinds(this.run));
     this.branches = data.branches;
     this.summaries = new Map(this.runs.map((run) => [run, summarize(run)]));
     /** From here on the second run differs from the first; null: there is one run. */
@@ -98,6 +99,9 @@ export class App {
     const first = this.run.messages.find((message) => !message.isQuiet)?.sent ?? end;
     const isBusy = first < AROUND_EVENT.after * latency;
     const times = [...this.summaries.values()].flat().flatMap(({ at }) => (at > 0 || isBusy ? [at] : []));
+    // Only a program that describes its messages has told which events matter.
+    const undescribed = this.run.words.messages.length > 0 ? [] : this.runs.flatMap((run) => run.messages);
+    undescribed.filter((message) => !message.isQuiet).forEach((message) => times.push(message.sent));
     const folded = new TimeAxis(end, latency, times.map(around(AROUND_EVENT.before, AROUND_EVENT.after)));
     return size > MAX_NAMED_NODES || folded.unfoldedFraction > MAX_UNFOLDED_FRACTION ? even : folded;
   }

@@ -7,6 +7,7 @@
 /**
  * @typedef {object} NodeData
  * @property {number} number
+ * @property {string | null} group
  * @property {[number, number | null][]} lives Starts and ends.
  * @property {[number, number][]} exits Times at which its program ends by itself, each with the exit status. After 0 the
  * life goes on, with the last state.

@@ -5,7 +5,7 @@ import { html } from "#dom";
 import { linkKinds } from "#layout";
 import { LINK_STYLES } from "#overlay";
 import { MAX_DRAWN_NODES, MAX_LABELLED_NODES, MAX_NAMED_NODES } from "#run";
-import { DOWN, isStrong } from "#styles";
+import { DOWN, GROUP_SHAPES, isStrong } from "#styles";
 
 /** Further labels of messages with one colour are left out. */
 const MAX_LABELS = 2;
@@ -79,5 +79,11 @@ export function legend(app) {
     isNamed && run.data.lines.length > 0 && { style: "output", text: "output" },
   ].filter((entry) => entry !== false);
   const distinct = new Map(entries.map((entry) => [`${entry.style} ${entry.text}`, entry]));
-  return [...distinct.values()].map(({ style, text }) => html("span", {}, html("i", { class: style }), text));
+  const groups = run.groups.length > 1 && run.size <= MAX_DRAWN_NODES ? run.groups : [];
+  return [
+    ...groups.map((name, rank) =>
+      html("span", {}, `${GROUP_SHAPES[Math.min(rank, GROUP_SHAPES.length - 1)].sign} ${name ?? "no group"}`),
+    ),
+    ...[...distinct.values()].map(({ style, text }) => html("span", {}, html("i", { class: style }), text)),
+  ];
 }

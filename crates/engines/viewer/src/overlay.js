@@ -9,7 +9,7 @@ import { SECOND, shortened } from "#format";
 import { broadcasts, placeLabels } from "#labels";
 import { circlePlaces, graphPlaces, isGraph, linkKinds, linkTargets, nodeOrder } from "#layout";
 import { MAX_LABELLED_NODES } from "#run";
-import { DOWN } from "#styles";
+import { DOWN, groupCorners } from "#styles";
 
 /** The radius of a node in pixels, by the number of nodes. */
 const SIZES = [
@@ -138,6 +138,9 @@ export class Overlay {
     const hasEnded = node.finishedAt(app.time) !== undefined;
     const words = this.isLarge ? this.drawWords(node) : undefined;
     const arm = 0.7 * radius;
+    const corners = groupCorners(run.groups.indexOf(node.group))
+      .flat()
+      .map((length) => length * radius);
     const shape = svg(
       "g",
       {
@@ -150,7 +153,9 @@ export class Overlay {
       hasFault && svg("circle", { class: "faulty", r: radius + 3 }),
       run.twinOf(node.number) !== undefined && svg("circle", { class: "twinned", r: radius + 4 }),
       this.isLarge && this.drawTimer(node),
-      svg("circle", { class: "body", r: radius }),
+      corners.length > 0
+        ? svg("polygon", { class: "body", points: corners.join(" ") })
+        : svg("circle", { class: "body", r: radius }),
       run.styleOf(node, app.time) === DOWN &&
         svg("path", { class: "cross", d: `M${-arm} ${-arm}L${arm} ${arm}M${-arm} ${arm}L${arm} ${-arm}` }),
       svg("text", { class: "number", dy: ".35em" }, String(node.number)),

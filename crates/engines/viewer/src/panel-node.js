@@ -63,6 +63,7 @@ export function nodePanel(app, run, number) {
   const section = (title, items, list) => (items.length > 0 ? [html("h3", {}, title), list] : []);
   return [
     html("h2", {}, `Node ${number} at ${seconds(time)}`, chip),
+    node.group !== null && html("p", { class: "dim" }, `It is in the group ${node.group}.`),
     twin !== undefined &&
       html("p", { class: "failed" }, `It has the address and the key of its twin, node ${twin}.`),
     ...faults,

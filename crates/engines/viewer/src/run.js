@@ -3,7 +3,7 @@
 /** @import { Change, NodeData, RunData, State } from "#data" */
 import { Census } from "#census";
 import { addTo, countUntil, latest } from "#sorted";
-import { DOWN, PLAIN_MESSAGE, messageWords } from "#styles";
+import { DOWN, PLAIN_MESSAGE, kindStyles, messageWords } from "#styles";
 
 /** Up to this number of nodes, the picture has room for words beside each. */
 export const MAX_LABELLED_NODES = 8;
@@ -47,6 +47,7 @@ export class Node {
   /** @param {NodeData} data */
   constructor(data) {
     this.number = data.number;
+    this.group = data.group;
     this.lives = data.lives;
     this.exits = data.exits;
     this.ring = data.ring;
@@ -118,6 +119,8 @@ export class Run {
     this.words = data.words;
     this.census = new Census(data.census, data.words);
     this.nodes = new Map(data.nodes.map((node) => [node.number, new Node(node)]));
+    /** Their names, with null for the nodes of none. */
+    this.groups = [...new Set(data.nodes.map((node) => node.group))];
     this.hasRing = data.nodes.some((node) => node.ring !== null);
     const took = data.messages.took.filter((time) => time > 0).sort((a, b) => a - b);
     /** The median time of a message. */
@@ -132,6 +135,17 @@ export class Run {
       if (message.call >= 0) addTo(this.calls, message.call, message);
       if (!message.isQuiet) this.causesOf(message).forEach((cause) => addTo(this.effects, cause, message));
     }
+  }
+
+  /**
+   * Gives each kind a colour, unless the program has chosen them.
+   * @param {Run} first A kind has one colour in all runs.
+   */
+  colourKinds(first) {
+    if (this.words.messages.length > 0) return;
+    const drawn = first.messages.filter((message) => !message.isQuiet);
+    const styles = kindStyles(new Set(drawn.map((message) => message.kind)), first.census.styles);
+    for (const message of this.messages) message.style = styles.get(message.kind) ?? PLAIN_MESSAGE;
   }
 
   /** @returns {Message[]} */

@@ -8,6 +8,15 @@ const STRONG_STYLES = ["has", "wants", "third", "fourth", "fifth", "sixth"];
 /** A program that plays a crash by itself mostly has one of these words for it. */
 const DOWN_STATUSES = ["down", "crashed", "dead"];
 
+/** The sign for the legend; the number of corners, their distance, and the turn of the first. Further groups have the last. */
+export const GROUP_SHAPES = [
+  { sign: "○", polygon: [0, 1, 0] },
+  { sign: "□", polygon: [4, 1.25, 0.5] },
+  { sign: "◇", polygon: [4, 1.25, 0] },
+  { sign: "△", polygon: [3, 1.45, 0] },
+  { sign: "▽", polygon: [3, 1.45, 0.5] },
+];
+
 export const REST = "rest";
 export const DOWN = "down";
 export const PLAIN_MESSAGE = "plain";
@@ -32,6 +41,29 @@ export function statusStyles(weights, given) {
   const free = STRONG_STYLES.filter((style) => !taken.has(style));
   open.forEach(([status], rank) => styles.set(status, free[rank] ?? REST));
   return styles;
+}
+
+/**
+ * Kinds take the colours that no status has first. A single kind needs none.
+ * @param {Set<string>} kinds
+ * @param {Map<string, string>} ofStatuses
+ * @returns {Map<string, string>}
+ */
+export function kindStyles(kinds, ofStatuses) {
+  const taken = new Set(ofStatuses.values());
+  const styles = STRONG_STYLES.toSorted((a, b) => Number(taken.has(a)) - Number(taken.has(b)));
+  return new Map([...kinds].map((kind, rank) => [kind, (kinds.size > 1 && styles[rank]) || PLAIN_MESSAGE]));
+}
+
+/**
+ * The corners of the nodes of a group, whose radius is 1. The first group has circles.
+ * @param {number} rank
+ * @returns {[number, number][]}
+ */
+export function groupCorners(rank) {
+  const [count, radius, turn] = GROUP_SHAPES[Math.min(rank, GROUP_SHAPES.length - 1)].polygon;
+  const angles = Array.from({ length: count }, (_, corner) => (2 * Math.PI * (corner + turn)) / count);
+  return angles.map((angle) => [radius * Math.sin(angle), -radius * Math.cos(angle)]);
 }
 
 /**

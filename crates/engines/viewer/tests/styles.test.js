@@ -46,3 +46,35 @@ test("between snapshots, counts have the time of the last one", () => {
   census.exactUntil = 20;
   assert.deepEqual(census.at(45), { at: 40, counts: [1, 0, 4], finished: 0 });
 });
+
+/** Two nodes without a change of status, which send these kinds in turn at these times. */
+function appWith(kinds, gaps) {
+  const each = (value) => gaps.map(() => value);
+  const messages = {
+    ...{
+      sent: gaps,
+      took: each(10),
+      from: each(1),
+      to: each(2),
+      text: each(0),
+      call: each(-1),
+      cause: each(0),
+    },
+    kind: gaps.map((_, index) => index % kinds.length),
+    kinds: kinds.map((kind) => [kind, false]),
+    texts: [""],
+    whole: null,
+  };
+  return new App({ runs: [runOf(2, all(2, "up"), { messages, end: 10_000 }).data], branches: [] });
+}
+
+test("each kind has its own colour", () => {
+  const { messages } = appWith(["a", "b", "c", "d", "e"], Array(10).fill(10)).run;
+  assert.equal(new Set(messages.map((message) => message.style)).size, 5);
+  assert.equal(messages[1].style, messages[6].style);
+});
+
+test("only time without messages is quiet", () => {
+  assert.equal(appWith(["a"], Array(500).fill(20)).player.axis.hasFolds, false);
+  assert.equal(appWith(["a"], [20, 5000]).player.axis.hasFolds, true);
+});

@@ -12,6 +12,7 @@ export function runOf(size, changes, more = {}) {
     times.map((time) => numbers.filter((node) => statusAt(node, time) === status).length);
   const nodes = numbers.map((number) => ({
     number,
+    group: null,
     ring: null,
     exits: more.exits?.[number] ?? [],
     lives: more.lives?.[number] ?? [[0, null]],

@@ -6,13 +6,20 @@ use super::Report;
 use crate::metrics::{self, Series};
 use crate::plot::{Plot, PlotKind};
 use crate::statistic::Statistic;
+use crate::traffic;
+
+const NEEDS_TRAFFIC: &str = "is not counted on a testbed, nor in runs of releases up to 0.3.0";
 
 impl Report<'_> {
     /// Plots and tables of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
     pub fn unmeasured(&self, who: &str) -> Vec<(usize, String)> {
         let Some(first) = self.records.iter().find(|record| record.succeeded()) else { return Vec::new() };
         let counters = metrics::counters(&self.store.run(&first.id));
-        let counters: Vec<&str> = counters.keys().map(String::as_str).collect();
+        let mut counters: Vec<&str> = counters.keys().map(String::as_str).collect();
+        if traffic::is_counted(&self.store.run(&first.id)) {
+            let of_engine = self.metric_names().into_iter().filter_map(metrics::without_prefix);
+            counters.extend(of_engine.filter(|name| traffic::is_traffic(name) && name.contains(['/', ':'])));
+        }
         let plots = self.experiment.plots.iter().flat_map(Plot::parts);
         let of_plots =
             plots.filter_map(|plot| Some((plot.line, self.check_plot(&plot, &counters, who).err()?)));
@@ -52,6 +59,11 @@ impl Report<'_> {
             _ if measures.contains(name) => Ok(()),
             (PlotKind::Time { .. } | PlotKind::Key { .. }, Some(Series::Samples(..))) => Ok(()),
             (PlotKind::Time { .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => Ok(()),
+            (PlotKind::Time { .. }, Some(Series::Counter(counter)))
+                if traffic::is_traffic(counter) && names.contains(name) =>
+            {
+                Err(format!("`{name}` over time {NEEDS_TRAFFIC}"))
+            }
             _ if names.contains(name) || self.undefined.contains(name) => Err(format!(
                 "`{name}` is a metric with one value for each run, and this plot needs samples or a counter"
             )),
@@ -65,14 +77,24 @@ impl Report<'_> {
         if names.contains(name) || self.undefined.contains(name) {
             return Ok(());
         }
+        if let (Some(group), rest) = traffic::split_group(name)
+            && traffic::is_traffic(name)
+            && names.contains(rest)
+            && names.contains(format!("{group}/bytes").as_str())
+        {
+            return Err(format!("`{name}` {NEEDS_TRAFFIC}"));
+        }
         let measure = Statistic::split(name).map_or(name, |(measure, _)| measure);
         let is_empty = metrics::measures_in(&names).contains(measure) && !names.contains(measure);
         if is_empty && !self.experiment.warm_up.is_zero() {
             return Err(format!("{who} `{measure}` after the warm-up"));
         }
-        let is_listed =
-            |known: &&str| name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none();
-        Err(unknown(who, name, &names.into_iter().filter(is_listed).collect::<Vec<_>>()))
+        let is_listed = |known: &&str| {
+            let is_of_group = |group: &str| names.contains(format!("{group}/live").as_str());
+            (name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none())
+                && (name.contains('/') || !traffic::split_group(known).0.is_some_and(is_of_group))
+        };
+        Err(unknown(who, name, &names.iter().copied().filter(is_listed).collect::<Vec<_>>()))
     }
 }
 

@@ -176,6 +176,7 @@ mod tests {
             measure: String::new(),
             value: f64::from(value),
             key: String::new(),
+            group: None,
         };
         (1..).zip(times).map(sample).collect()
     }

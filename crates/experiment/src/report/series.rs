@@ -48,9 +48,11 @@ fn combined(plot: &Plot, mut charts: Vec<Chart>) -> Chart {
     let mut labels: Vec<&str> = charts.iter().map(|chart| chart.y.label.as_str()).collect();
     labels.dedup();
     let y = ChartAxis { label: labels.join(", "), ..chart_axis("value", "", &plot.y, None) };
-    let mut all = Chart { y, ..charts.remove(0) };
-    for chart in charts {
-        all.panels.iter_mut().zip(chart.panels).for_each(|(panel, more)| panel.lines.extend(more.lines));
+    let lines_per_colour = if plot.by.is_empty() { 1 } else { charts.len() };
+    let mut all = Chart { y, lines_per_colour, ..charts[0].clone() };
+    for (number, panel) in all.panels.iter_mut().enumerate() {
+        let of_level = |line: usize| charts.iter().map(move |chart| chart.panels[number].lines[line].clone());
+        panel.lines = (0..panel.lines.len()).flat_map(of_level).collect();
     }
     all
 }
@@ -91,7 +93,9 @@ impl View<'_> {
             legend: plot.by.join(", "),
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
+            lines_per_colour: 1,
             style: match plot.kind {
+                _ if self.x_axis.has_names() => Style::Columns,
                 PlotKind::Metric { .. } | PlotKind::Versus { .. } | PlotKind::Key { .. } => Style::Points,
                 PlotKind::Time { .. } => Style::Curve,
                 PlotKind::Distribution { .. } => Style::Steps,

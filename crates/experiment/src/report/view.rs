@@ -110,9 +110,9 @@ impl<'a> View<'a> {
     }
 
     fn samples(&self, record: &RunRecord, measure: &str) -> Vec<Sample> {
-        let mut samples = metrics::samples(&self.report.store.run(&record.id));
-        samples.retain(|sample| sample.measure == measure && sample.is_after(self.warm_up));
-        samples
+        metrics::measures(&self.report.store.run(&record.id), self.warm_up)
+            .remove(measure)
+            .unwrap_or_default()
     }
 
     /// The points of a line, in the units of the axes.
@@ -189,8 +189,7 @@ impl<'a> View<'a> {
                 intervals.of_samples(&self.samples(record, measure), statistic, duration_of(record))
             }
             Series::Counter(name) => {
-                let rows =
-                    metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
+                let rows = metrics::counter(&self.report.store.run(&record.id), name);
                 if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
             }
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::UptimeOptions;
 use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
-use super::states::{is_state_by_place, is_up};
+use super::states::is_up;
 use crate::table::cell::{flag, is_missing, is_text, is_total, number, unit_name};
 use crate::table::header::{Header, Word};
 use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
@@ -233,9 +233,7 @@ impl<'a> UptimeReading<'a> {
             self.check_names([node, time, state])?;
         }
         let before = if nodes.begin_up_if_all_fail_first() { ", up before the first failure" } else { "" };
-        let is_assumed = is_state_by_place(state, self.options)
-            && !state.has(&[Word::Up, Word::State])
-            && state.values().all(|cell| flag(cell).is_some());
+        let is_assumed = !state.has(&[Word::Up]) && state.values().all(|cell| flag(cell).is_some());
         let meaning = match (self.options.up.is_empty(), state.has(&[Word::Down])) {
             (true, true) => ", where true is down",
             (true, false) if is_assumed => ", where true is up (otherwise use `--up` and `--down`)",

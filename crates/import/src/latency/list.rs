@@ -267,7 +267,7 @@ impl<'a> List<'a> {
             let value = values.read(row, self.value.cell(row), unit.transpose()?);
             let value = value.map_err(|problem| self.value.error(row, problem))?;
             let [from, to] = self.ends.map(|end| positions[end.cell(row)]);
-            if from != to && !value.is_nan() {
+            if value > 0.0 || from != to && !value.is_nan() {
                 pairs.entry([from, to]).or_default().push((value.into(), row));
             }
         }

@@ -80,12 +80,12 @@ impl Latencies {
         Some(TopologyError::new(None, "latencies", problem))
     }
 
-    /// Takes missing values from the other direction. The delay from a site to itself is 0.
+    /// Takes missing values from the other direction. A missing delay within a site is 0.
     fn mirror(&mut self) -> Result<(), TopologyError> {
         let (sites, values) = (self.sites, &mut self.milliseconds);
         let (mut first_unknown, mut unknown) = (None, 0);
         for from in 0..sites {
-            values[from * sites + from] = 0.0;
+            values[from * sites + from] = values[from * sites + from].max(0.0);
             for to in 0..from {
                 let (there, back) = (from * sites + to, to * sites + from);
                 match (values[there].is_nan(), values[back].is_nan()) {

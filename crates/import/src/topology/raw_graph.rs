@@ -134,11 +134,14 @@ impl RawGraph {
             (link.latency, Reverse(link.bandwidth_bps.unwrap_or(u64::MAX)), (link.loss * 1e9) as u64)
         };
         let mut links: BTreeMap<(u32, u32), Link> = BTreeMap::new();
-        for (edge, (from, to)) in self.edges.iter().zip(ends).filter(|(_, (from, to))| from != to) {
+        for (edge, (from, to)) in self.edges.iter().zip(ends) {
             let is_unread = |name: &str| *meanings.of(name) == Property::Unknown;
             note_unread(&mut unread, &edge.origin, &edge.attributes, is_unread);
             let at = [from, to].map(|end| located[end as usize]);
             let reader = LinkReader { edge, found: meanings.find(edge.attributes.iter()) };
+            if from == to && reader.found.latency.is_none() {
+                continue;
+            }
             let link = reader.read(from, to, at, &mut unread)?;
             let guesses = [from, to].iter().any(|&end| vertices[end as usize].at.is_none());
             from_guess |= guesses && reader.found.latency.is_none();
@@ -156,7 +159,13 @@ impl RawGraph {
             warnings.push(TopologyError::new(None, format!("{guessed} nodes"), problem));
         }
         warnings.extend(unread.into_values());
-        Graph::new(vertices, links.into_values().collect(), sites)
+        let (loops, links): (Vec<Link>, _) = links.into_values().partition(|link| link.from == link.to);
+        if let Some(link) = loops.iter().find(|link| link.loss > 0.0 || link.bandwidth_bps.is_some()) {
+            let element = format!("edge from {} to itself", vertices[link.from as usize].name);
+            warnings.push(TopologyError::new(None, element, "only its latency has an effect"));
+        }
+        let within = loops.iter().map(|link| (link.from, link.latency)).collect();
+        Ok(Graph::new(vertices, links, sites)?.with_latencies_within(within))
     }
 }
 

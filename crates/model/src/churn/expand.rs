@@ -36,7 +36,7 @@ const MIN_PART_SECONDS: f64 = 10.0;
 const MIN_PART_PERCENT: f64 = 2.0;
 
 /// Seed where neither the options nor the script set one.
-const DEFAULT_SEED: u64 = 1;
+pub(super) const DEFAULT_SEED: u64 = 1;
 
 /// Options of [`expand()`].
 #[derive(Debug, Clone, Default)]
@@ -71,6 +71,9 @@ pub struct ExpandedScript {
 
 /// Executes the churn rules of a script on a population, and returns the trace.
 pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript, SourceError> {
+    if let Some((rule, name)) = script.churn.iter().find_map(|rule| Some((rule, rule.group.as_ref()?))) {
+        return Err(rule.span.error(format!("the job has no group `{name}`: see --groups")));
+    }
     let OrderedRules { rules, warnings } = order_rules(script, options)?;
     let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
     let population = Population::new(

@@ -6,6 +6,7 @@
 
 mod expand;
 mod live_set;
+mod of_job;
 mod population;
 mod progress;
 mod rule_order;
@@ -20,6 +21,7 @@ mod tests;
 
 pub use expand::{ExpandOptions, ExpandedScript, expand};
 pub use live_set::LiveSet;
+pub use of_job::expand_for_job;
 pub use progress::{ChurnProgress, SeatAssignment};
 pub use rule_order::{OrderedRules, order_rules};
 pub use schedule::{ChurnEvent, ChurnSchedule, NodeAction};

@@ -44,6 +44,7 @@ fn rule() -> impl Strategy<Value = ChurnRule> {
         when,
         action,
         churn,
+        group: None,
         span: span.clone(),
     })
 }

@@ -103,7 +103,7 @@ impl FaultPlan {
         for rule in &script.faults {
             rule.fault.targets().into_iter().try_for_each(|set| plan.check(set, &rule.span))?;
             let fixed = rule.fault.try_map(|set| match set {
-                NodeSelector::Random(_) | NodeSelector::Rest => Err(()),
+                NodeSelector::Random(..) | NodeSelector::Rest => Err(()),
                 set => Ok(plan.choose(set, &all, &mut SplitMix64::new(0))),
             });
             // Random nodes need no check: a node is chosen for one part of a partition only.
@@ -271,7 +271,7 @@ impl FaultPlan {
         let sets = fault.targets();
         let mut drawn: Vec<Option<NodeSet>> = Vec::new();
         let mut taken = BTreeSet::new();
-        let fixed = |set: &NodeSelector| !matches!(set, NodeSelector::Random(_) | NodeSelector::Rest);
+        let fixed = |set: &NodeSelector| !matches!(set, NodeSelector::Random(..) | NodeSelector::Rest);
         for set in sets.iter().filter(|set| fixed(set)) {
             if let NodeSet::Numbers(nodes) = self.choose(set, live, &mut random) {
                 taken.extend(nodes);
@@ -280,7 +280,7 @@ impl FaultPlan {
         for set in &sets {
             let nodes = match set {
                 NodeSelector::Rest => None,
-                NodeSelector::Random(_) => {
+                NodeSelector::Random(..) => {
                     let free: Vec<u32> = live.iter().copied().filter(|node| !taken.contains(node)).collect();
                     Some(self.choose(set, &free, &mut random))
                 }
@@ -309,7 +309,11 @@ impl FaultPlan {
                 NodeSet::Numbers(ranges.iter().flat_map(|&(from, to)| from..=to).collect())
             }
             NodeSelector::Named(name) => self.groups.get(name).cloned().unwrap_or(NodeSet::All),
-            NodeSelector::Random(quantity) => {
+            NodeSelector::Random(quantity, group) => {
+                let mut from = from.to_vec();
+                if let Some(members) = group.as_ref().and_then(|name| self.groups.get(name)) {
+                    from.retain(|node| members.contains(*node));
+                }
                 let there = from.len();
                 let count = match *quantity {
                     NodeAmount::Nodes(count) => count.round(),
@@ -319,7 +323,6 @@ impl FaultPlan {
                     }
                     NodeAmount::Percent(_) => 0.0,
                 };
-                let mut from = from.to_vec();
                 let count = (count as usize).min(there);
                 for index in 0..count {
                     let other = index + random.below((there - index) as u32) as usize;

@@ -14,6 +14,8 @@ pub struct ChurnRule {
     pub action: ChurnAction,
     /// Replacement of nodes during the same period.
     pub churn: Option<ChurnRate>,
+    /// `of clients`: the group of the job whose members join and leave.
+    pub group: Option<String>,
     /// The action's place in the script, for messages.
     pub span: SourceSpan,
 }
@@ -65,30 +67,34 @@ impl LeaveMode {
     }
 }
 
-impl fmt::Display for ChurnRule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.when, self.action)?;
-        self.churn.iter().try_for_each(|churn| write!(f, " {churn}"))
-    }
-}
-
-impl fmt::Display for ChurnAction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ChurnAction::MaxPopulation(amount) => write!(f, "set max population to {amount}"),
-            ChurnAction::ReplacementRatio(percent) => write!(f, "set replacement ratio to {percent}%"),
-            ChurnAction::Join(amount) => write!(f, "join {amount}"),
-            ChurnAction::Leave(amount, leave) => write!(f, "leave {amount}{}", leave.suffix()),
-            ChurnAction::Const => f.write_str("const"),
-            ChurnAction::Stop(leave) => write!(f, "stop{}", leave.suffix()),
+impl ChurnRule {
+    /// A rule for the start of the run that no line of the script has.
+    pub fn at_start(action: ChurnAction) -> ChurnRule {
+        ChurnRule {
+            when: RuleTime::At(Duration::ZERO),
+            action,
+            churn: None,
+            group: None,
+            span: SourceSpan::default(),
         }
     }
 }
 
-impl fmt::Display for ChurnRate {
+impl fmt::Display for ChurnRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "churn {}", self.amount)?;
-        self.per.iter().try_for_each(|per| write!(f, " per {}s", seconds_text(*per)))?;
-        f.write_str(self.leave.suffix())
+        let of = self.group.as_ref().map_or(String::new(), |group| format!(" of {group}"));
+        write!(f, "{} ", self.when)?;
+        match self.action {
+            ChurnAction::MaxPopulation(amount) => write!(f, "set max population to {amount}"),
+            ChurnAction::ReplacementRatio(percent) => write!(f, "set replacement ratio to {percent}%"),
+            ChurnAction::Join(amount) => write!(f, "join {amount}{of}"),
+            ChurnAction::Leave(amount, leave) => write!(f, "leave {amount}{of}{}", leave.suffix()),
+            ChurnAction::Const => f.write_str("const"),
+            ChurnAction::Stop(leave) => write!(f, "stop{}", leave.suffix()),
+        }?;
+        let Some(ChurnRate { amount, per, leave }) = self.churn else { return Ok(()) };
+        write!(f, " churn {amount}{of}")?;
+        per.iter().try_for_each(|per| write!(f, " per {}s", seconds_text(*per)))?;
+        f.write_str(leave.suffix())
     }
 }

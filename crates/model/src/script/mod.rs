@@ -25,6 +25,12 @@ pub use source::{SourceError, SourceSpan};
 /// clocks overflow.
 pub const MAX_TIME: Duration = Duration::from_secs(1_000_000_000);
 
+/// Whether the value of an option is a script itself, and not the name of a file.
+pub fn is_script_text(value: &str) -> bool {
+    let is_first_word = |word: &str| ["at", "from"].iter().any(|known| known.eq_ignore_ascii_case(word));
+    value.contains('\n') || value.trim().split_once(' ').is_some_and(|(word, _)| is_first_word(word))
+}
+
 /// A parsed script.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Script {
@@ -55,7 +61,7 @@ impl Script {
         let in_rules = self.faults.iter().flat_map(|rule| rule.fault.targets());
         let mut added: Vec<NodeGroup> = Vec::new();
         for selector in self.groups.iter().map(|group| &group.nodes).chain(in_rules) {
-            if let NodeSelector::Named(name) = selector
+            if let Some(name) = selector.group()
                 && self.groups.iter().chain(&added).all(|group| group.name != *name)
                 && let Ok(members) = of_job.members(name)
             {

@@ -79,20 +79,41 @@ impl Cursor<'_> {
     fn rule(&mut self, when: RuleTime) -> Parsed<ChurnRule> {
         self.blanks();
         let from = self.at;
-        let action = self.action()?;
+        let mut group = None;
+        let action = self.action(&mut group)?;
         let to = self.at;
-        let churn = if self.keyword(&["churn"]) { Some(self.churn()?) } else { None };
+        let churn = if self.keyword(&["churn"]) { Some(self.churn(&mut group)?) } else { None };
         let span = SourceSpan { line: self.number, text: self.original.to_owned(), from, to };
-        Ok(ChurnRule { when, action, churn, span })
+        Ok(ChurnRule { when, action, churn, group, span })
     }
 
-    fn action(&mut self) -> Parsed<ChurnAction> {
+    /// Parses `of clients` after an amount, if it is there.
+    pub(super) fn of_group(&mut self) -> Parsed<Option<String>> {
+        if !self.keyword(&["of"]) {
+            return Ok(None);
+        }
+        self.blanks();
+        self.name().map(Some).ok_or_else(|| self.unexpected("the name of a group"))
+    }
+
+    /// Parses an amount of a rule, and notes the group that it names.
+    fn amount_of(&mut self, group: &mut Option<String>) -> Parsed<NodeAmount> {
+        let (amount, begin) = (self.amount()?, self.at);
+        match self.of_group()? {
+            Some(name) if *group.get_or_insert_with(|| name.clone()) != name => {
+                Err(self.error(begin, "a rule has one group: write a rule for each"))
+            }
+            _ => Ok(amount),
+        }
+    }
+
+    fn action(&mut self, group: &mut Option<String>) -> Parsed<ChurnAction> {
         if self.keyword(&["set"]) {
             self.setting()
         } else if self.keyword(&["join", "add", "increase", "inc"]) {
-            self.amount().map(ChurnAction::Join)
+            self.amount_of(group).map(ChurnAction::Join)
         } else if self.keyword(&["leave", "remove", "decrease", "dec"]) {
-            let amount = self.amount()?;
+            let amount = self.amount_of(group)?;
             Ok(ChurnAction::Leave(amount, self.manner()))
         } else if self.keyword(&["const", "keep"]) {
             Ok(ChurnAction::Const)
@@ -137,8 +158,8 @@ impl Cursor<'_> {
         }
     }
 
-    fn churn(&mut self) -> Parsed<ChurnRate> {
-        let amount = self.amount()?;
+    fn churn(&mut self, group: &mut Option<String>) -> Parsed<ChurnRate> {
+        let amount = self.amount_of(group)?;
         self.blanks();
         let per = if self.take('/') || self.keyword(&["per", "each"]) {
             self.blanks();

@@ -335,7 +335,7 @@ impl Cursor<'_> {
             return self.numbers_set();
         }
         if self.rest().starts_with(|c: char| c.is_ascii_digit() || c == '(') {
-            return self.amount().map(NodeSelector::Random);
+            return Ok(NodeSelector::Random(self.amount()?, self.of_group()?));
         }
         if self.keyword(&["node"]) {
             self.blanks();
@@ -401,7 +401,7 @@ impl Cursor<'_> {
         }
     }
 
-    fn name(&mut self) -> Option<String> {
+    pub(super) fn name(&mut self) -> Option<String> {
         let rest = self.rest();
         if !rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
             return None;
@@ -450,7 +450,7 @@ impl Cursor<'_> {
 fn unfit_for_step(rule: &FaultRule) -> Option<&'static str> {
     let interrupts = rule.fault.kills()
         || matches!(rule.fault, Fault::Pause(_) | Fault::Partition(_) | Fault::Drop(_) | Fault::Delay(..));
-    let is_random = rule.fault.targets().iter().any(|set| matches!(set, NodeSelector::Random(_)));
+    let is_random = rule.fault.targets().iter().any(|set| matches!(set, NodeSelector::Random(..)));
     if !interrupts {
         Some("pause, partition, drop, delay, or a crash or restart that is not graceful")
     } else if rule.stepping_node().is_none() || is_random {
@@ -482,8 +482,8 @@ pub fn check_names(groups: &[NodeGroup], rules: &[FaultRule]) -> Result<(), Sour
 }
 
 fn known(groups: &[NodeGroup], set: &NodeSelector, span: &SourceSpan) -> Result<(), SourceError> {
-    match set {
-        NodeSelector::Named(name) if !groups.iter().any(|group| group.name == *name) => {
+    match set.group() {
+        Some(name) if !groups.iter().any(|group| group.name == *name) => {
             Err(span.error(format!("the script has no group `{name}`: `group {name} = {{1..5}}` makes one")))
         }
         _ => Ok(()),

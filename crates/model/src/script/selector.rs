@@ -31,10 +31,20 @@ pub enum NodeSelector {
     Rest,
     /// `{1..5, 9}`: ranges with both ends, in the order of the text. `node 9` is short for `{9}`.
     Numbers(Vec<(u32, u32)>),
-    /// `3` or `10%`: random live nodes, chosen when the fault begins.
-    Random(NodeAmount),
+    /// `3` or `10%`: random live nodes, chosen when the fault begins. `3 of replicas` takes them from a group.
+    Random(NodeAmount, Option<String>),
     /// The name of a [`super::NodeGroup`].
     Named(String),
+}
+
+impl NodeSelector {
+    /// The group that it names.
+    pub(super) fn group(&self) -> Option<&String> {
+        match self {
+            NodeSelector::Named(name) | NodeSelector::Random(_, Some(name)) => Some(name),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for NodeSelector {
@@ -43,7 +53,8 @@ impl fmt::Display for NodeSelector {
             NodeSelector::All => f.write_str("all"),
             NodeSelector::Rest => f.write_str("rest"),
             NodeSelector::Numbers(ranges) => NodeSet::write_ranges(f, ranges),
-            NodeSelector::Random(amount) => write!(f, "{amount}"),
+            NodeSelector::Random(amount, None) => write!(f, "{amount}"),
+            NodeSelector::Random(amount, Some(group)) => write!(f, "{amount} of {group}"),
             NodeSelector::Named(name) => f.write_str(name),
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{Graph, TopologyError};
 use crate::groups::Groups;
-use crate::quantity::{duration, rate, share};
+use crate::quantity::{check_delay_unit, duration, duration_text, positive_duration, rate, share};
 use crate::seed::Seed;
 
 pub use shapes::{REGIONS, region_rtt_ms};
@@ -97,6 +97,17 @@ impl Generator {
     pub fn is_named(text: &str) -> bool {
         let name = text.split(':').next().unwrap_or("");
         Shape::ALL.iter().any(|(known, _)| *known == name)
+    }
+
+    /// The text of the topology that stands for `--latency` on real sockets.
+    pub fn of_latency(latency: &str) -> Result<String, String> {
+        if latency.contains('(') {
+            return Err(format!(
+                "`{latency}` needs a simulation: real sockets take a constant, such as 20ms"
+            ));
+        }
+        check_delay_unit(latency)?;
+        Ok(format!("star:latency={}", duration_text(positive_duration(latency)? / 2)))
     }
 
     fn of(shape: Shape) -> Generator {

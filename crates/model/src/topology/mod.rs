@@ -1,7 +1,7 @@
 //! Topologies: graphs of vertices and directed links, or matrices of latencies. Their own text forms,
 //! generators, and the shortest paths. `splay-import` reads all other formats. Pure.
 //!
-//! A *site* is a vertex that hosts an instance: the instance at position 1 is at the first site and so on.
+//! A *site* is a vertex that hosts instances.
 
 mod branches;
 mod generate;
@@ -9,16 +9,20 @@ mod matrix;
 mod modelnet;
 mod paths;
 mod routes;
+mod search;
 mod sharing;
+mod sites;
 pub mod xml;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use generate::{Generator, Link as LinkQuality, REGIONS, Shape, region_rtt_ms};
 pub use matrix::Matrix;
-pub use paths::{DEFAULT_QUEUE_PACKETS, NetworkPath, PathTable, placement};
+pub use paths::{DEFAULT_QUEUE_PACKETS, NetworkPath, PathTable};
 pub use routes::{Route, Routes};
 pub use sharing::{LinkLoad, shared};
+pub use sites::{Pins, SITES_VARIABLE};
 
 /// An error in a topology.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -90,6 +94,8 @@ pub struct Graph {
     vertices: Vec<Vertex>,
     links: Vec<Link>,
     sites: Vec<u32>,
+    /// By vertex: the latency between two of its instances.
+    within: BTreeMap<u32, Duration>,
     /// The links from vertex v are `leaving[first[v]..first[v + 1]]`.
     first: Vec<u32>,
     leaving: Vec<u32>,
@@ -131,7 +137,12 @@ impl Graph {
             leaving[*slot as usize] = number as u32;
             *slot += 1;
         }
-        Ok(Graph { vertices, links, sites, first, leaving })
+        Ok(Graph { vertices, links, sites, within: BTreeMap::new(), first, leaving })
+    }
+
+    /// Sets the latency between two instances at each of these vertices.
+    pub fn with_latencies_within(self, within: BTreeMap<u32, Duration>) -> Graph {
+        Graph { within, ..self }
     }
 
     /// All vertices.
@@ -230,6 +241,34 @@ impl Topology {
         match self {
             Topology::Graph(graph) => graph.vertices[graph.sites[site] as usize].name.clone(),
             Topology::Matrix(matrix) => matrix.name(site),
+        }
+    }
+
+    /// Finds a site by its name, or else by its number from 1.
+    pub fn find_site(&self, name: &str) -> Result<usize, String> {
+        let names: Vec<String> = (0..self.sites()).map(|site| self.site_name(site)).collect();
+        let mut named = (0..names.len()).filter(|&site| names[site] == name);
+        let number = name.parse().ok().filter(|number| (1..=names.len()).contains(number));
+        match (named.next(), named.next(), number) {
+            (Some(one), Some(other), _) => {
+                Err(format!("the sites {} and {} are both called `{name}`", one + 1, other + 1))
+            }
+            (Some(site), ..) => Ok(site),
+            (None, _, Some(number)) => Ok(number - 1),
+            (None, _, None) => {
+                let near = crate::similarity::most_similar(name, names.iter().map(String::as_str));
+                let first = || format!("its first is `{}`", names[0]);
+                let hint = near.map_or_else(first, |near| format!("did you mean `{near}`?"));
+                Err(format!("the topology has no site `{name}`; {hint}"))
+            }
+        }
+    }
+
+    /// The latency between two instances at a site; zero if the topology has none.
+    pub fn latency_within(&self, site: usize) -> Duration {
+        match self {
+            Topology::Graph(graph) => graph.within.get(&graph.sites[site]).copied().unwrap_or_default(),
+            Topology::Matrix(matrix) => matrix.latency(site, site),
         }
     }
 

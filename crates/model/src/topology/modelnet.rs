@@ -76,6 +76,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
     let mut seen = BTreeMap::new();
     let mut removed = Repeated::default();
     let mut replaced = Repeated::default();
+    let mut within = BTreeMap::new();
     for edge in section("edges")?.children("edge") {
         let end = |name: &str| -> Result<(u32, Option<u32>), TopologyError> {
             edge.required(name)?;
@@ -92,9 +93,6 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
             continue;
         };
         // Measurements of PlanetLab have an edge from each site to itself.
-        if from == to {
-            continue;
-        }
         let named = match edge.text("specs") {
             None => Spec::default(),
             Some(name) => {
@@ -103,6 +101,10 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
         };
         let spec = Spec::read(edge)?.or(named);
         let delay = spec.delay_ms;
+        if from == to {
+            within.extend(delay.map(|delay| (from, Duration::from_secs_f64(delay / 1e3))));
+            continue;
+        }
         let delay = delay.ok_or_else(|| edge.wrong("neither it nor its spec tells `int_delayms`"))?;
         let link = Link {
             from,
@@ -132,7 +134,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
         }
     }
     let linked: HashSet<u32> = links.iter().flat_map(|link| [link.from, link.to]).collect();
-    let graph = Graph::new(vertices, links, sites)?;
+    let graph = Graph::new(vertices, links, sites)?.with_latencies_within(within);
     // If a site has lost its links, the edge has a wrong number, and no vertex was removed.
     let is_complete =
         || graph.sites().iter().all(|site| linked.contains(site)) && graph.unreachable().is_none();
@@ -223,7 +225,15 @@ pub(super) fn write(graph: &Graph) -> String {
         text.push_str("/>\n");
     }
     text.push_str("</vertices>\n<edges>\n");
-    for (index, link) in graph.links().iter().enumerate() {
+    let as_link = |(&at, &latency)| Link {
+        from: at,
+        to: at,
+        latency,
+        bandwidth_bps: None,
+        loss: 0.0,
+        queue_packets: None,
+    };
+    for (index, link) in graph.links().iter().cloned().chain(graph.within.iter().map(as_link)).enumerate() {
         let roles = [link.from, link.to].map(|end| position[end as usize] > 0);
         let specs = match roles {
             [true, true] => "client-client",

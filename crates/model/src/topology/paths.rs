@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Routes, Topology};
-use crate::seed::{Purpose, Seed};
 
 /// Datagrams that a limited link queues, where neither the topology nor an option says how many.
 pub const DEFAULT_QUEUE_PACKETS: u32 = 100;
@@ -66,6 +65,9 @@ impl PathTable {
 
     /// Returns the path from one site to another. Sites are numbered from 0.
     pub fn between(&mut self, from: usize, to: usize) -> NetworkPath {
+        if from == to {
+            return NetworkPath { latency: self.topology.latency_within(from), ..NetworkPath::DIRECT };
+        }
         let Some(routes) = &mut self.routes else {
             let Topology::Matrix(matrix) = &*self.topology else { unreachable!("graphs have routes") };
             let latency = matrix.latency(from, to);
@@ -78,19 +80,6 @@ impl PathTable {
         let links = route.links.iter().filter_map(|link| Some((*link, rate(link)?))).collect();
         NetworkPath { latency: route.latency, loss: route.loss, links, queue_packets: route.queue_packets }
     }
-}
-
-/// Assigns sites, numbered from 0, to the positions from 1 on. Position n gets site n; with more instances than
-/// sites, the sites repeat. `shuffled_by`: the sites are shuffled by this seed first.
-pub fn placement(instances: usize, sites: usize, shuffled_by: Option<Seed>) -> Vec<u32> {
-    let mut order: Vec<u32> = (0..sites as u32).collect();
-    if let Some(seed) = shuffled_by {
-        let mut random = seed.stream(Purpose::Sites);
-        for index in (1..order.len()).rev() {
-            order.swap(index, random.below(index as u32 + 1) as usize);
-        }
-    }
-    order.iter().copied().cycle().take(if sites == 0 { 0 } else { instances }).collect()
 }
 
 #[cfg(test)]
@@ -118,18 +107,5 @@ mod tests {
         let mut paths = PathTable::new(Arc::new(Topology::parse("0,7\n9,0").unwrap()));
         assert_eq!(paths.between(1, 0).latency, Duration::from_millis(9));
         assert_eq!((paths.sites(), paths.name(1)), (2, "2".to_owned()));
-    }
-
-    #[test]
-    fn sites_are_in_order_or_shuffled_by_the_seed() {
-        assert_eq!(placement(5, 3, None), [0, 1, 2, 0, 1]);
-        assert_eq!(placement(5, 0, None), [0u32; 0]);
-        let shuffled = placement(20, 40, Some(Seed::new(7)));
-        assert_eq!(shuffled, placement(20, 40, Some(Seed::new(7))));
-        assert_ne!(shuffled, placement(20, 40, Some(Seed::new(8))));
-        let mut distinct = shuffled.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
-        assert_eq!(distinct.len(), 20);
     }
 }

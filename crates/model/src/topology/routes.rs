@@ -1,18 +1,18 @@
-//! Routes of least delay through a graph. They are computed for a source in the core of the graph when they are first
-//! needed, and a bounded number of sources is stored.
+//! Routes of least delay through a graph. Each is searched when it is needed. Once the searches of a source have cost as much
+//! as all its routes would, these are computed, and stored for a bounded number of sources.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::Graph;
 use super::branches::{Branches, Ends};
+use super::search::{NO_LINK, Search};
 
 /// Bound of the stored links over all sources: at four bytes each, 512 MiB. All sources of a core of 11,500 vertices fit.
 const MAX_STORED_LINKS: usize = 128 << 20;
 
-/// Marks a vertex that no link leads to.
-const NONE: u32 = u32::MAX;
+/// A tree costs about as much as searches that open each vertex this often: they settle few of those that they open.
+const TREE_EFFORT: usize = 2;
 
 /// The route between two vertices, and the sum of its links.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,9 +34,12 @@ pub struct Route {
 pub struct Routes {
     graph: Graph,
     branches: Branches,
+    search: Search,
+    /// By source: the vertices that its searches have opened. Sources have their numbers in the core.
+    effort: Vec<usize>,
     /// By source: the last link of the route to each vertex of the core.
-    trees: BTreeMap<u32, Box<[u32]>>,
-    order: VecDeque<u32>,
+    trees: BTreeMap<usize, Box<[u32]>>,
+    order: VecDeque<usize>,
     most: usize,
     computed: u64,
 }
@@ -46,7 +49,17 @@ impl Routes {
     pub fn new(graph: Graph) -> Routes {
         let branches = Branches::of(&graph);
         let most = (MAX_STORED_LINKS / branches.core_size().max(1)).max(16);
-        Routes { graph, branches, trees: BTreeMap::new(), order: VecDeque::new(), most, computed: 0 }
+        let (search, effort) = (Search::new(&graph, &branches), vec![0; branches.core_size()]);
+        Routes {
+            graph,
+            branches,
+            search,
+            effort,
+            trees: BTreeMap::new(),
+            order: VecDeque::new(),
+            most,
+            computed: 0,
+        }
     }
 
     /// Starts with room for this many sources, at least one.
@@ -74,12 +87,19 @@ impl Routes {
     pub fn route(&mut self, from: u32, to: u32) -> Option<Route> {
         let Ends { mut up, entry, exit, mut down } = self.branches.ends(&self.graph, from, to);
         if entry != exit {
-            self.compute(entry);
-            let tree = &self.trees[&entry];
+            let source = self.branches.core_number(entry)?;
+            if self.effort[source] >= TREE_EFFORT * self.branches.core_size() {
+                self.compute(source);
+            }
+            let (tree, effort) = match self.trees.get(&source) {
+                Some(tree) => (&tree[..], 0),
+                None => self.search.route(source, self.branches.core_number(exit)?),
+            };
+            self.effort[source] += effort;
             let mut at = exit;
             while at != entry {
                 let via = tree[self.branches.core_number(at)?];
-                if via == NONE {
+                if via == NO_LINK {
                     return None;
                 }
                 down.push(via);
@@ -90,17 +110,15 @@ impl Routes {
         Some(summary(&self.graph, up))
     }
 
-    /// Stores the routes from a vertex of the core, unless they are stored.
-    fn compute(&mut self, from: u32) {
-        if self.trees.contains_key(&from) {
-            return;
-        }
+    /// Stores the routes from a vertex of the core.
+    fn compute(&mut self, from: usize) {
+        self.effort[from] = 0;
         if self.trees.len() >= self.most
             && let Some(oldest) = self.order.pop_front()
         {
             self.trees.remove(&oldest);
         }
-        self.trees.insert(from, shortest(&self.graph, &self.branches, from));
+        self.trees.insert(from, self.search.tree(from).into());
         self.order.push_back(from);
         self.computed += 1;
     }
@@ -117,29 +135,4 @@ fn summary(graph: &Graph, links: Vec<u32>) -> Route {
         queue_packets: slowest.and_then(|link| link.queue_packets),
         links,
     }
-}
-
-/// Dijkstra's algorithm in the core. Among equal delays fewer links win, then the lower vertex.
-fn shortest(graph: &Graph, branches: &Branches, from: u32) -> Box<[u32]> {
-    let number = |vertex| branches.core_number(vertex).expect("the search stays in the core");
-    let mut best = vec![(u128::MAX, u32::MAX); branches.core_size()];
-    let mut via = vec![NONE; best.len()].into_boxed_slice();
-    let mut heap = BinaryHeap::from([Reverse((0u128, 0u32, from))]);
-    best[number(from)] = (0, 0);
-    while let Some(Reverse((delay, hops, vertex))) = heap.pop() {
-        if (delay, hops) > best[number(vertex)] {
-            continue;
-        }
-        for &leaving in graph.leaving(vertex) {
-            let link = &graph.links()[leaving as usize];
-            let Some(next) = branches.core_number(link.to) else { continue };
-            let reached = (delay + link.latency.as_nanos(), hops + 1);
-            if reached < best[next] {
-                best[next] = reached;
-                via[next] = leaving;
-                heap.push(Reverse((reached.0, reached.1, link.to)));
-            }
-        }
-    }
-    via
 }

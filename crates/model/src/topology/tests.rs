@@ -155,7 +155,7 @@ fn random_graph(seed: u64) -> Graph {
     let mut random = SplitMix64::new(seed);
     let count = 2 + random.below(24);
     let vertex = |number: u32| Vertex { name: number.to_string(), role: Role::Host, at: None };
-    let mut links = std::collections::BTreeMap::new();
+    let mut links = BTreeMap::new();
     for _ in 0..count + random.below(count) {
         let (from, to, latency) = (random.below(count), random.below(count), ms(random.below_u64(3)));
         let link = Link { from, to, latency, bandwidth_bps: None, loss: 0.0, queue_packets: None };
@@ -205,6 +205,8 @@ fn routes_are_the_shortest_and_break_ties_by_one_rule() {
                     at = link.from as usize;
                 }
                 let found = routes.route(from as u32, to as u32).map(|route| (route.latency, route.links));
+                let alone = Routes::new(graph.clone()).route(from as u32, to as u32);
+                assert_eq!(alone.map(|route| (route.latency, route.links)), found, "seed {seed}");
                 assert_eq!(
                     found,
                     best[to].map(|(delay, _)| (delay, expected)),

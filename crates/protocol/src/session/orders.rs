@@ -231,7 +231,7 @@ impl EtcdAccess {
 pub struct TopologyOrder {
     /// Path of the topology among the job's files ([`splay_model::topology::Topology::to_text`]).
     pub path: String,
-    /// 1: sites are shuffled by the job's seed ([`splay_model::topology::placement`]); 0: position n is at site
+    /// 1: sites are shuffled by the job's seed ([`splay_model::topology::Pins::place`]); 0: position n is at site
     /// n.
     #[serde(default)]
     pub shuffled: u8,

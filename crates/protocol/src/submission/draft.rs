@@ -7,6 +7,8 @@ use super::{Near, PlaceOrder, Submission};
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{duration, positive_duration, size, size_limit};
+use splay_model::script::is_script_text;
+use splay_model::topology::Generator;
 
 /// A value in a file or on the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -159,7 +161,7 @@ impl Draft {
             "seed" => asked.seed = Some(whole(value)?),
             "seeding" => asked.seeding = Some(value.parse()?),
             "churn" => {
-                if value.contains('\n') {
+                if is_script_text(value) {
                     self.set_churn(value.to_owned());
                 } else {
                     self.churn_file = Some(value.to_owned());
@@ -170,6 +172,7 @@ impl Draft {
                 asked.topology = is_text.then(|| value.to_owned());
                 self.topology_file = (!is_text).then(|| value.to_owned());
             }
+            "latency" => (asked.topology, self.topology_file) = (None, Some(Generator::of_latency(value)?)),
             "topology_places" => {
                 asked.topology_places = match value.to_ascii_lowercase().as_str() {
                     "ordered" => PlaceOrder::Ordered,

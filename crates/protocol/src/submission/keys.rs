@@ -142,6 +142,13 @@ pub const KEYS: &[Key] = &[
     ),
     one(
         NETWORK,
+        "latency",
+        "latency",
+        "TIME",
+        "Delay each packet by this one-way latency, instead of a topology",
+    ),
+    one(
+        NETWORK,
         "topology_places",
         "topology-places",
         "ORDER",

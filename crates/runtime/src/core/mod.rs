@@ -12,6 +12,7 @@ mod disk;
 mod errno;
 mod events;
 mod graph;
+mod groups;
 mod http;
 pub(crate) mod job;
 mod json;
@@ -54,6 +55,7 @@ pub(crate) static MODULES: &[NativeModule] = &[
     errno::MODULE,
     graph::MODULE,
     http::MODULE,
+    groups::MODULE,
     job::MODULE,
     json::MODULE,
     lists::MODULE,
@@ -72,12 +74,13 @@ pub(crate) static MODULES: &[NativeModule] = &[
 
 /// Modules of functions alone, whose tables stay in the libraries that require them. The instances of a shared state
 /// have the same tables.
-pub const COMMON_MODULES: [&str; 15] = [
+pub const COMMON_MODULES: [&str; 16] = [
     "splay.base_core",
     "splay.benc_core",
     "splay.dht_core",
     "splay.disk_core",
     "splay.events_core",
+    "splay.groups_core",
     "splay.lists_core",
     "splay.measure_core",
     "splay.messages_core",

@@ -1,15 +1,13 @@
 //! `splay.signatures_core`: signatures with keys that follow from the job's seed and the node's position.
 
-use std::net::SocketAddr;
-
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use sha2::{Digest, Sha256, Sha512};
-use splay_model::Job;
 
 use super::function_table;
 use crate::codec::message::encode_canonical;
+use crate::core::job::position_of;
 use crate::native;
-use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
+use crate::vm::{Ctx, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.signatures_core",
@@ -53,28 +51,6 @@ fn encoded(stack: Stack, index: i32) -> Result<Vec<u8>, String> {
     Ok(message)
 }
 
-/// The position of the first argument, which is a position, a node value or a table with `ip` and `port`.
-fn signer(job: &Job, stack: Stack) -> Option<u32> {
-    if stack.kind(1) == LuaType::Number {
-        let is_position = |number: &f64| number.fract() == 0.0 && (1.0..=job.total().into()).contains(number);
-        return stack.number(1).filter(is_position).map(|number| number as u32);
-    }
-    if !stack.has_node_fields(1) {
-        return None;
-    }
-    stack.field(1, c"ip");
-    stack.field(1, c"port");
-    let (ip, port) =
-        (String::from_utf8_lossy(stack.bytes(-2)?), u16::try_from(stack.number(-1)? as i64).ok()?);
-    match ip.parse() {
-        Ok(ip) => job.lists.position(SocketAddr::new(ip, port)),
-        Err(_) => (1..=job.total()).find(|position| {
-            let node = job.lists.node(*position);
-            node.ip == ip && node.port == port
-        }),
-    }
-}
-
 native! {
     /// `sign(value, position) -> signature`. The position counts only if no engine has given the instance one.
     fn sign(cx, stack) {
@@ -92,7 +68,7 @@ native! {
     /// `verify(node, value, signature) -> boolean`
     fn verify(cx, stack) {
         let message = encoded(stack, 2)?;
-        let signer = cx.job.as_ref().map_or_else(|| stated_position(stack, 1), |job| signer(job, stack));
+        let signer = cx.job.as_ref().map_or_else(|| stated_position(stack, 1), |job| position_of(job, stack));
         let signature = stack.bytes(3).unwrap_or_default();
         let is_valid = signer.is_some_and(|position| {
             if cx.driver().is_virtual() {

@@ -216,7 +216,8 @@ impl EmulatedNetwork {
     /// The way between two instances.
     pub(super) fn way(&self, from: u32, to: u32) -> NetworkPath {
         let site = |position: u32| self.sites[position as usize - 1] as usize;
-        self.ways.as_ref().map_or(NetworkPath::DIRECT, |ways| lock(ways).between(site(from), site(to)))
+        let ways = self.ways.as_ref().filter(|_| from != to);
+        ways.map_or(NetworkPath::DIRECT, |ways| lock(ways).between(site(from), site(to)))
     }
 
     /// Whether connections are emulated even if their path has no effect.

@@ -8,6 +8,7 @@ use splay_model::NodeLists;
 
 use super::WorkerActivity;
 use super::node_value::HostTable;
+use super::traffic::TrafficTable;
 use crate::core::messages::KindTable;
 use crate::core::rpc::observe::Observation;
 use crate::host::{Report, Sample};
@@ -65,6 +66,7 @@ pub struct WorkerTotals {
     pub live_changes: Cell<u32>,
     /// The kinds of messages, with the counts of the instances that have ended.
     pub(crate) kinds: RefCell<KindTable>,
+    pub(crate) traffic: RefCell<TrafficTable>,
     /// The hosts of node values.
     pub(crate) hosts: RefCell<HostTable>,
     /// Microseconds to add to the machine's clock for programs.
@@ -74,9 +76,17 @@ pub struct WorkerTotals {
 impl WorkerTotals {
     /// Reports the messages of the instances that have ended since the last call.
     pub(super) fn report_counts(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
+        self.report_traffic(at, sink);
         let kinds = self.kinds.borrow_mut().take_counts();
         if !kinds.is_empty() {
             sink(Report::Counted { at, kinds });
+        }
+    }
+
+    pub(crate) fn report_traffic(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
+        let rows = self.traffic.borrow_mut().take(&self.kinds.borrow());
+        if !rows.is_empty() {
+            sink(Report::Sent { at, rows });
         }
     }
 

@@ -457,6 +457,7 @@ impl Ctx {
     pub fn count_sent(&self, bytes: usize) {
         add(&self.counters.sent_bytes, bytes as u64);
         self.totals.activity.count_message(bytes);
+        self.add_traffic(None, 1, bytes);
     }
 
     /// Resources that the instance has used so far.

@@ -55,6 +55,7 @@ mod string_cache;
 mod templates;
 mod thread_clock;
 mod thread_info;
+mod traffic;
 mod view;
 mod waits;
 mod watchdog;

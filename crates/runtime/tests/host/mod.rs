@@ -42,6 +42,7 @@ pub fn run(file: &Path, arguments: &[&str], jobs: Vec<Option<Job>>, limit: Durat
             | Report::Check { .. }
             | Report::Measured { .. }
             | Report::Counted { .. }
+            | Report::Sent { .. }
             | Report::Call { .. } => {}
         }
     });

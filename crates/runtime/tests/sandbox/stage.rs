@@ -150,6 +150,7 @@ impl Stage {
                 | Report::Check { .. }
                 | Report::Measured { .. }
                 | Report::Counted { .. }
+                | Report::Sent { .. }
                 | Report::Call { .. } => return,
             };
             heard.borrow_mut().push(line);

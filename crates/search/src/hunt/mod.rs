@@ -265,7 +265,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
     }
     let Options { instances: nodes, groups, .. } = Options::simulated(&args.simulation())?;
     let loaded = loaded.with_groups(&groups)?;
-    let twins = loaded.twins(nodes)?;
+    let twins = loaded.twins(nodes)?.len() as u32;
     if twins > 0 && (args.twins.is_some() || args.world.scenario.churn.churn.is_some()) {
         return Err(Failure::Usage(format!(
             "{}: a script with twins excludes --twins and --churn",

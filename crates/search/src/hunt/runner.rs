@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use splay_engines::failure::{Failure, STATUS_MACHINE};
-use splay_engines::input::network_options::be_silent_about_topologies;
 use splay_engines::input::scenario::Scenario;
+use splay_engines::input::topology::be_silent_about_topologies;
 use splay_engines::pool::write_line;
 use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
@@ -56,7 +56,7 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     let mut options = Options::simulated(&sim)?;
     let scenario = with_faults(options::scenario(&options)?, &request)?;
     options.twins = scenario.twins(options.instances)?;
-    options.instances += options.twins;
+    options.instances += options.twins.len() as u32;
     let files = InstanceFolders::temporary("hunt", true)?;
     let config =
         options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;

@@ -18,8 +18,9 @@ use splay_model::faults::{Fault, packets};
 use splay_model::seed::{Purpose, Seed, SplitMix64};
 use splay_model::topology::{NetworkPath, PathTable, Topology};
 use splay_runtime::driver::Owner;
+use splay_transport::fifo::{Crossing, FifoLink, Passage};
 use splay_transport::link_queue::datagram_loss;
-use splay_transport::tcp::CONNECTION_TIMEOUT;
+use splay_transport::tcp::{CONNECTION_TIMEOUT, DEFAULT_QUEUE_SEGMENTS};
 
 pub use fair_share::{FairShares, FlowId, LinkId};
 pub use latency::Latency;
@@ -27,7 +28,7 @@ pub use nodes::FaultId;
 use nodes::nodes;
 pub(crate) use nodes::{covers, is_modelled, node};
 
-use crate::network::NO_OWNER;
+use crate::network::{LOOPBACK_LATENCY, NO_OWNER};
 use crate::time::{Time, nanoseconds};
 
 /// Source of delays.
@@ -35,7 +36,7 @@ use crate::time::{Time, nanoseconds};
 pub enum DelaySource {
     /// One distribution for every pair.
     AllPairs(Latency),
-    /// Paths through a topology. The instance of owner n is at site n.
+    /// Paths through a topology.
     Topology(Arc<Topology>),
 }
 
@@ -44,6 +45,8 @@ pub enum DelaySource {
 pub struct ModelConfig {
     /// Source of delays.
     pub base: DelaySource,
+    /// By owner: its site in the topology. Without an entry, owner n is at site n.
+    pub sites: Vec<u32>,
     /// Standard deviation of a normal distribution that is added to every delay.
     pub jitter: Duration,
     /// Probability that a packet is lost, in addition to the topology's.
@@ -57,11 +60,21 @@ pub struct ModelConfig {
     /// Packets of a flow that a limited link queues, where the topology sets no number; `None`: the default of the
     /// transport.
     pub queue_packets: Option<u32>,
+    /// Each limited link has one queue for all flows.
+    pub is_fifo: bool,
     /// Time without an acknowledgement after which a stream gives up its connection.
     pub give_up: Duration,
 }
 
 impl ModelConfig {
+    fn site(&self, topology: &Topology, host: Owner) -> usize {
+        match self.sites.get(host.0 as usize) {
+            Some(site) => *site as usize,
+            None if host == NO_OWNER => 0,
+            None => host.0 as usize % topology.sites(),
+        }
+    }
+
     /// Makes a network with these delays and nothing else.
     pub fn new(base: DelaySource) -> ModelConfig {
         ModelConfig {
@@ -72,6 +85,8 @@ impl ModelConfig {
             reorder: (0.0, Duration::ZERO),
             bandwidth_bps: None,
             queue_packets: None,
+            is_fifo: false,
+            sites: Vec::new(),
             give_up: CONNECTION_TIMEOUT,
         }
     }
@@ -127,11 +142,6 @@ impl Generators {
     }
 }
 
-/// The site of a host in a topology.
-fn site(topology: &Topology, host: Owner) -> usize {
-    if host == NO_OWNER { 0 } else { host.0 as usize % topology.sites() }
-}
-
 /// Distribution of a fault's delay. A constant takes nothing from the generator.
 fn more(least: Duration, most: Duration) -> Latency {
     if least == most { Latency::Constant(least) } else { Latency::Uniform(least, most) }
@@ -178,7 +188,7 @@ impl NetworkModel {
         let (DelaySource::Topology(topology), Some(paths)) = (&self.config.base, &mut self.paths) else {
             return None;
         };
-        let (from, to) = (site(topology, from), site(topology, to));
+        let (from, to) = (self.config.site(topology, from), self.config.site(topology, to));
         Some(self.known_paths.entry((from as u32, to as u32)).or_insert_with(|| paths.between(from, to)))
     }
 
@@ -187,10 +197,17 @@ impl NetworkModel {
         let plain = |latency| Way { latency, loss: 0.0, is_limited: false };
         let way = match &self.config.base {
             DelaySource::AllPairs(latency) => plain(*latency),
+            DelaySource::Topology(topology)
+                if self.config.site(topology, from) == self.config.site(topology, to) =>
+            {
+                // Without a delay, requests and their answers would stop the clock.
+                let within = topology.latency_within(self.config.site(topology, from));
+                plain(Latency::Constant(if within.is_zero() { LOOPBACK_LATENCY } else { within }))
+            }
             DelaySource::Topology(topology) => match &**topology {
-                Topology::Matrix(matrix) => {
-                    plain(Latency::Constant(matrix.latency(site(topology, from), site(topology, to))))
-                }
+                Topology::Matrix(matrix) => plain(Latency::Constant(
+                    matrix.latency(self.config.site(topology, from), self.config.site(topology, to)),
+                )),
                 Topology::Graph(_) => {
                     let path = self.path(from, to).expect("a graph has paths");
                     Way {
@@ -343,6 +360,36 @@ impl NetworkModel {
             passed = passed.max(*until);
         }
         passed
+    }
+
+    pub(crate) fn is_fifo(&self) -> bool {
+        self.config.is_fifo
+    }
+
+    /// Lets a packet enter the shared queues of its path, up to the first in which it must wait.
+    pub(crate) fn cross(&mut self, from: Owner, to: Owner, now: Time, crossing: &mut Crossing) -> Passage {
+        let mut route = self.route(from, to);
+        // The links of faults come and go. At the end, they leave the others their numbers.
+        route.sort_by_key(|(link, _)| (matches!(link, LinkId::Fault(..)), matches!(link, LinkId::Down(_))));
+        while let Some(&(link, bits_per_second)) = route.get(crossing.links_entered()) {
+            let room_packets =
+                self.own_queue_packets(link).or(self.config.queue_packets).unwrap_or(DEFAULT_QUEUE_SEGMENTS);
+            let busy_until = self.reserved_until.entry(link).or_default();
+            match crossing.enter(now, FifoLink { bits_per_second, room_packets, busy_until }) {
+                None => return Passage::Dropped,
+                Some(turn) if turn > now => return Passage::Waits(turn),
+                Some(_) => {}
+            }
+        }
+        Passage::Passed(crossing.passed_at().max(now))
+    }
+
+    fn own_queue_packets(&self, link: LinkId) -> Option<u32> {
+        let (DelaySource::Topology(topology), LinkId::Link(number)) = (&self.config.base, link) else {
+            return None;
+        };
+        let Topology::Graph(graph) = &**topology else { return None };
+        graph.links()[number as usize].queue_packets
     }
 
     /// Adds a fault.

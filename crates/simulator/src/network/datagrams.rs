@@ -3,6 +3,7 @@
 use rustc_hash::FxHashMap;
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
 use splay_runtime::driver::{Mark, Owner};
+use splay_transport::fifo::{Crossing, Passage};
 use splay_transport::link_queue::{LinkQueue, datagram_size};
 
 use super::connections::TURN_BYTES;
@@ -22,6 +23,13 @@ pub(super) struct Datagram {
     pub(super) at: Option<HostId>,
     pub(super) mark: Option<Mark>,
     pub(super) bytes: Box<[u8]>,
+}
+
+/// A datagram in the shared queues of links.
+#[derive(Debug, Clone)]
+pub(super) struct CrossingDatagram {
+    crossing: Crossing,
+    pub(super) datagram: Datagram,
 }
 
 /// The queues of datagrams from one host to another.
@@ -77,6 +85,10 @@ impl Network {
         if is_paused {
             return self.paused.push((here, Event::DepartDatagram(Box::new(datagram))));
         }
+        if model.is_fifo() {
+            let crossing = Crossing::new(datagram_size(datagram.bytes.len()));
+            return self.cross_links(Box::new(CrossingDatagram { crossing, datagram }));
+        }
         let queue = self.datagram_queues.of(hosts, now);
         if queue.is_full(now, model.queue_packets(here, there).unwrap_or(DEFAULT_QUEUE_PACKETS)) {
             return self.lose_datagram(hosts, &datagram);
@@ -85,6 +97,16 @@ impl Network {
         queue.push(datagram_size(datagram.bytes.len()), datagram);
         if !has_turn_ahead {
             self.take_datagram_turn(hosts);
+        }
+    }
+
+    pub(super) fn cross_links(&mut self, mut packet: Box<CrossingDatagram>) {
+        let hosts @ (here, there) = self.datagram_ends(&packet.datagram);
+        let Some(model) = &mut self.model else { return };
+        match model.cross(here, there, self.now, &mut packet.crossing) {
+            Passage::Dropped => self.lose_datagram(hosts, &packet.datagram),
+            Passage::Waits(at) => self.events.schedule(at, Event::CrossLinks(packet)),
+            Passage::Passed(at) => self.datagram_departs(hosts, at, packet.datagram),
         }
     }
 

@@ -127,6 +127,10 @@ impl Network {
                 }
                 return Some(self.sent_by(*from, view));
             }
+            Event::CrossLinks(packet) => {
+                view.what = "link";
+                return Some(of_datagram(&packet.datagram, view));
+            }
             Event::DepartDatagram(datagram) => {
                 view.what = "departure";
                 return Some(of_datagram(datagram, view));

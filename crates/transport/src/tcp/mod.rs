@@ -23,6 +23,7 @@ use std::time::Duration;
 pub use connection::Connection;
 
 use crate::Nanos;
+use crate::fifo::{Crossing, Passage};
 use crate::link_queue::MTU_BYTES;
 
 const MILLISECOND: Nanos = 1_000_000;
@@ -164,6 +165,16 @@ pub trait Path {
 
     /// Reserves the limited links for a packet. Returns the time at which it has passed them.
     fn reserve(&mut self, from: Side, now: Nanos, bytes: usize) -> Nanos;
+
+    /// Whether the limited links have one queue for all flows. [`Path::cross`] then replaces the two functions above.
+    fn is_fifo(&mut self, _from: Side) -> bool {
+        false
+    }
+
+    /// Takes a packet through those queues, as far as it gets at this time.
+    fn cross(&mut self, _from: Side, now: Nanos, _crossing: &mut Crossing) -> Passage {
+        Passage::Passed(now)
+    }
 
     /// Draws whether a packet is lost.
     fn loses(&mut self, from: Side) -> bool;

@@ -21,9 +21,9 @@ end
 
 -- Whether all nodes have heard it, and the round of the last one.
 local function property()
-  local heard, count = parallel.ask(rpc, job.nodes, "rounds")
+  local heard, count = parallel.ask(rpc, messages.nodes(), "rounds")
   local last, missing = 0, 0
-  for i = 1, #job.nodes do
+  for i = 1, job.total do
     if heard[i] then last = math.max(last, heard[i]) else missing = missing + 1 end
   end
   if missing > 0 then return false, missing .. " have heard nothing" end
@@ -31,7 +31,7 @@ local function property()
 end
 
 events.run(function()
-  assert(rpc.server(job.me))
+  assert(rpc.server(messages.me()))
   events.sleep(0.3)
   if job.position == 1 then messages.on.rumor(nil, 0) end
   proof.judge {

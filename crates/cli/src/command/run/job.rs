@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::network_options::{check_sites, load_topology};
 use splay_engines::input::program_files::read_file;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::report::check_results::DEFAULT_CHECK_TIME;
@@ -67,10 +66,9 @@ fn refuse_local_options(args: &RunArgs, scenario: &Scenario) -> Result<(), Failu
 }
 
 fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Failure> {
-    let topology = |name: &str| {
-        let loaded = load_topology(name, options.instances, &options.groups, options.seed)?;
-        check_sites(name, &loaded.topology, options.instances).map(|()| loaded.topology.to_text())
-    };
+    let mut environment = options.groups.environment();
+    let topology = options.topology.as_deref().map(|name| run::placed_topology(name, options)).transpose()?;
+    let topology = topology.map(|placed| placed.submit(&mut environment));
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
     let has_leaves = scenario
         .schedule()
@@ -98,9 +96,9 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         // A running job gets no more seats, so it reserves those for the instances of a lost machine.
         factor: if scenario.churn.is_some() { 2.0 } else { 1.0 },
         arguments: options.arguments.clone(),
-        environment: options.groups.environment(),
+        environment,
         churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
-        topology: options.topology.as_deref().map(topology).transpose()?,
+        topology,
         topology_places: options.topology_places,
         seed: Some(options.seed.number),
         seeding: Some(options.seed.seeding),

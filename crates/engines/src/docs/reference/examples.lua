@@ -164,17 +164,46 @@ end
 
 local count = {}
 
-function example(name, begin, code)
+-- Returns arguments with node values at the places where the annotations have nodes.
+local function with_values(places, ...)
+  local given, changed, value_of = pack(...), { n = 0 }, require("splay.messages").node
+  local function at(ip, port) return value_of { ip = ip == "*" and "0.0.0.0" or ip, port = port } end
+  local index = 1
+  while index <= given.n do
+    local argument, kind = given[index], places[index] and type(given[index])
+    if kind == "string" and tonumber(given[index + 1]) then
+      argument, index = at(argument, tonumber(given[index + 1])), index + 1
+    elseif kind == "number" then
+      argument = job.nodes[argument] and value_of(job.nodes[argument]) or at(job.me.ip, argument)
+    elseif kind == "table" and argument.ip then
+      argument = value_of(argument)
+    elseif kind == "table" then
+      argument = {}
+      for i, node in ipairs(given[index]) do argument[i] = value_of(node) end
+    end
+    changed[changed.n + 1], changed.n, index = argument, changed.n + 1, index + 1
+  end
+  return unpack(changed, 1, changed.n)
+end
+
+-- With `taker`, the calls of that function get node values at `places`.
+function example(name, begin, code, taker, places)
   count[name] = (count[name] or 0) + 1
   test.it(("%s, example %d"):format(name, count[name]), function()
     local expectations = {}
     local text = program((begin and begin .. "\n" or "") .. code, expectations)
-    local source = "local _check, printed = ...\n" .. text
+    if taker then
+      local calls
+      text = text:gsub("([.:]" .. taker .. ") (%b{})", "%1(%2)")
+      text, calls = text:gsub("([.:]" .. taker .. ")(%b())", "%1(_values%2)")
+      assert(calls > 0, "the first example must call the function")
+    end
+    local source = "local _check, printed, _values = ...\n" .. text
     local run, reason = loadstring(source, "=example")
     if not run then error(reason .. "\n" .. source, 0) end
     printed, print = {}, keep
     local ok, failure = pcall(run, function(i, from, ...) check(expectations[i], from, ...) end,
-      function() return #printed end)
+      function() return #printed end, function(...) return with_values(places, ...) end)
     print = console
     if not ok then error(failure, 0) end
     test.expect(true).is_true() -- it has run to its end

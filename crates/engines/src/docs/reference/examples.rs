@@ -28,28 +28,46 @@ pub fn examples(catalogue: &[Named]) -> Vec<File> {
 
 fn tests(name: &str, module: &Module) -> String {
     let mut text = String::new();
-    let mut add = |title: &str, begin: Option<&Example>, example: &Example| {
+    let mut add = |title: &str, begin: Option<&Example>, example: &Example, nodes: &str| {
         let runs = |example: &Example| example.not_run.is_none();
         if runs(example) && begin.is_none_or(runs) {
             let begin = begin.map_or("nil".to_owned(), |begin| quoted(&begin.lines));
-            writeln!(text, "example({title:?}, {begin}, {})", quoted(&example.lines)).expect("to a string");
+            writeln!(text, "example({title:?}, {begin}, {}{nodes})", quoted(&example.lines))
+                .expect("to a string");
         }
     };
     for example in &module.about.examples {
-        add(name, None, example);
+        add(name, None, example, "");
     }
     for kind in &module.types {
         for example in &kind.about.examples {
-            add(kind.classes.first().map_or(name, |class| &class.name), None, example);
+            add(kind.classes.first().map_or(name, |class| &class.name), None, example, "");
         }
     }
     let own = |entry: &&Entry| entry.same_as.is_none();
     for entry in module.entries.iter().filter(own) {
         for example in &entry.about.examples {
-            add(&full_name(name, entry), class_example(module, entry), example);
+            add(&full_name(name, entry), class_example(module, entry), example, "");
+        }
+        if let (Some(example), Some(nodes)) = (entry.about.examples.first(), node_parameters(entry)) {
+            add(
+                &format!("{} with node values", full_name(name, entry)),
+                class_example(module, entry),
+                example,
+                &nodes,
+            );
         }
     }
     text
+}
+
+/// Further arguments of `example` for a function that takes nodes: its name, and the numbers of these parameters.
+fn node_parameters(entry: &Entry) -> Option<String> {
+    let is_node = |kind: &str| kind.contains("splay.Node") && !kind.contains("fun(");
+    let numbers = (1..).zip(&entry.params).filter(|(_, parameter)| is_node(&parameter.kind));
+    let numbers: Vec<String> = numbers.map(|(number, _)| format!("[{number}] = true")).collect();
+    let name = entry.name.rsplit([':', '.']).next()?;
+    (!numbers.is_empty()).then(|| format!(", {name:?}, {{ {} }}", numbers.join(", ")))
 }
 
 /// Quotes lines as a Lua string.

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 use splay_import::text;
-use splay_model::churn::{ChurnTrace, ExpandOptions, expand, order_rules};
+use splay_model::churn::{ChurnTrace, ExpandOptions, expand_for_job, order_rules};
+use splay_model::groups::Group;
 use splay_model::quantity::duration;
-use splay_model::script::{ChurnAction, ChurnRule, NodeAmount, RuleTime, Script, SourceError, SourceSpan};
+use splay_model::script::{Script, SourceError, is_script_text};
 
 use crate::failure::{Failure, print_status};
 use crate::input::run_args::SeedingArgs;
@@ -16,6 +17,12 @@ use crate::input::run_args::SeedingArgs;
 /// Settings for the expansion of a script. A trace needs none.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct SettingsArgs {
+    /// Begin with N nodes, as a run does.
+    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..))]
+    pub instances: Option<u32>,
+    /// Use the groups of a run, such as replicas=4,clients=600.
+    #[arg(long, value_name = "NAME=SIZE", value_delimiter = ',')]
+    pub groups: Vec<Group>,
     /// Seed the script's random choices [default: `seed` of the script, or 1].
     #[arg(long, value_name = "S")]
     pub seed: Option<u64>,
@@ -78,9 +85,18 @@ pub enum Origin {
 }
 
 /// Reads a trace, or reads and expands a script.
-pub fn load(path: &Path, settings: &ExpandOptions) -> Result<ExpandedChurn, Failure> {
-    let text = read(path)?;
-    interpret(&text, None, settings).map_err(|error| Failure::Source { path: path.to_owned(), error })
+pub fn load(path: &Path, settings: &SettingsArgs) -> Result<ExpandedChurn, Failure> {
+    let (path, text) = read_script(path)?;
+    let expanded = interpret(&text, settings.instances, &settings.groups, &settings.into());
+    expanded.map_err(|error| Failure::Source { path: path.to_owned(), error })
+}
+
+/// The name for messages and the text of a script, which the user has given as a file or as text.
+pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
+    match value.to_str().filter(|text| is_script_text(text) && !value.exists()) {
+        Some(text) => Ok((Path::new("script"), format!("{text}\n"))),
+        None => Ok((value, read(value)?)),
+    }
 }
 
 /// Parses a script. If the line of an error looks like a row of a table, the error names the command that reads tables.
@@ -98,26 +114,22 @@ pub fn parse_script(text: &str) -> Result<Script, SourceError> {
 pub fn interpret(
     text: &str,
     initial: Option<u32>,
+    groups: &[Group],
     settings: &ExpandOptions,
 ) -> Result<ExpandedChurn, SourceError> {
     if splay_import::churn::trace::is_trace(text) {
         let trace = splay_import::churn::trace::parse(text)?;
         return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new() });
     }
-    let mut script = parse_script(text)?;
+    let script = parse_script(text)?;
     if script.churn.is_empty() {
         let rule = &script.faults[0];
         return Err(rule.span.error("the script has only faults: no node joins or leaves"));
     }
     let rules = script.churn.len();
-    if let Some(nodes) = initial {
-        let (when, action) =
-            (RuleTime::At(Duration::ZERO), ChurnAction::Join(NodeAmount::Nodes(nodes.into())));
-        script.churn.insert(0, ChurnRule { when, action, churn: None, span: SourceSpan::default() });
-    }
     let churn = order_rules(&script, settings)?.rules;
     let ordered = Script { churn, seed: None, ..script.clone() }.to_string();
-    let expansion = expand(&script, settings)?;
+    let expansion = expand_for_job(&script, initial, groups, settings)?;
     let origin = Origin::Script { rules, seed: expansion.seed, ordered };
     Ok(ExpandedChurn { trace: expansion.trace, origin, warnings: expansion.warnings })
 }

@@ -49,6 +49,12 @@ impl Kind {
     pub const RPCQ_CALL: Kind = Kind(8);
     pub const RPCQ_REPLY: Kind = Kind(9);
     pub const RPCQ_RETRANSMISSION: Kind = Kind(10);
+
+    /// Its place among [`KindTable::names`].
+    #[inline]
+    pub fn index(self) -> usize {
+        self.0 as usize
+    }
 }
 
 #[derive(Debug)]
@@ -136,6 +142,10 @@ impl KindTable {
         self.entries.push(KindEntry::new(&String::from_utf8_lossy(name)));
         self.numbers.insert(name.into(), kind);
         kind
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().map(|entry| &*entry.name)
     }
 
     pub fn name(&self, kind: Kind) -> &str {

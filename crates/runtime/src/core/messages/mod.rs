@@ -196,7 +196,7 @@ fn with_message(
 fn send_datagram(cx: &Ctx, socket: SocketId, to: SocketAddr, kind: Kind, bytes: &[u8]) {
     match link::check_peer(cx, &to).and_then(|()| link::try_send_to(cx, socket, bytes, to)) {
         Ok(()) => {
-            cx.kinds.count_sent(kind, bytes.len());
+            cx.count_kind(kind, bytes.len());
             spans::message_sent(cx, to, bytes);
         }
         Err(error) => mailbox::warn_of_drop(cx, kind, format_args!("to {to}: {error}")),
@@ -393,11 +393,11 @@ native! {
         let (name, _) = Reader::new(message).header().map_err(|error| error.to_string())?;
         let kind = cx.totals.kinds.borrow_mut().of_program(name)?;
         if stack.is_nil(3) {
-            cx.kinds.count_sent(kind, message.len());
+            cx.count_kind(kind, message.len());
             cx.totals.kinds.borrow_mut().count_on_link(kind);
             spans::message_sent(cx, to, message);
         } else {
-            cx.kinds.count_unsent(kind, message.len());
+            cx.count_unsent(kind, message.len());
         }
         Ok(Return::Values(0))
     }

@@ -141,7 +141,7 @@ pub fn check_peer(cx: &Ctx, peer: &SocketAddr) -> Result<(), String> {
 /// Sends a datagram of a kind; one that cannot or may not be sent is lost, as datagrams are.
 pub fn send_to(cx: &Ctx, socket: SocketId, kind: Kind, data: &[u8], to: SocketAddr) {
     match try_send_to(cx, socket, data, to) {
-        Ok(()) => cx.kinds.count_sent(kind, data.len()),
+        Ok(()) => cx.count_kind(kind, data.len()),
         Err(error) => {
             cx.kinds.count_dropped(kind);
             tracing::debug!(%to, %error, "datagram lost");

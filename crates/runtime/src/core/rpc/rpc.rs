@@ -181,7 +181,7 @@ impl Carrier for Rpc {
             out: RefCell::default(),
             incoming: RefCell::default(),
         });
-        cx.kinds.count_sent(Kind::RPC_CALL, outgoing.message.len());
+        cx.count_kind(Kind::RPC_CALL, outgoing.message.len());
         std::mem::swap(caller.out.borrow_mut().buffer(), &mut outgoing.message);
         self.calls.borrow_mut().insert(outgoing.number, caller.clone());
         if self.common.setting(cx.main_stack(), c"nodelay").is_some() {

@@ -213,7 +213,7 @@ impl Connection {
             write(out);
             Ok::<(), Infallible>(())
         });
-        cx.kinds.count_sent(Kind::RPC_REPLY, self.out.borrow_mut().buffer().len());
+        cx.count_kind(Kind::RPC_REPLY, self.out.borrow_mut().buffer().len());
         self.flush(cx);
     }
 

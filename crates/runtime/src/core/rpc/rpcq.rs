@@ -211,7 +211,7 @@ impl Peer {
             } else {
                 Kind::RPCQ_CALL
             };
-            cx.kinds.count_sent(kind, call.frame.len());
+            cx.count_kind(kind, call.frame.len());
             self.in_flight.set(self.in_flight.get() + 1);
             self.out.borrow_mut().buffer().extend_from_slice(&call.frame);
         }

@@ -233,7 +233,7 @@ impl Connection {
             && let Some(known) = known()
         {
             cx.kinds.count_received(Kind::RPCQ_RETRANSMISSION);
-            cx.kinds.count_sent(Kind::RPCQ_RETRANSMISSION, known.len());
+            cx.count_kind(Kind::RPCQ_RETRANSMISSION, known.len());
             self.out.borrow_mut().buffer().extend_from_slice(&known);
             self.plan_flush(cx);
             return Some(());
@@ -287,7 +287,7 @@ impl Connection {
             Ok(())
         })
         .expect("writing to memory cannot fail");
-        cx.kinds.count_sent(Kind::RPCQ_REPLY, out.buffer().len() - start);
+        cx.count_kind(Kind::RPCQ_REPLY, out.buffer().len() - start);
         if keep {
             let frame = out.buffer()[start..].to_vec();
             self.session.borrow().keep(number, frame);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use splay_runtime::driver::Owner;
+use splay_transport::fifo::{Crossing, Passage};
 use splay_transport::tcp::{Admission, DEFAULT_QUEUE_SEGMENTS, Handshake, Path, Side};
 
 use super::{Attachments, ConnectionEnd};
@@ -116,6 +117,15 @@ impl Path for Route<'_> {
 
     fn reserve(&mut self, from: Side, now: Time, bytes: usize) -> Time {
         self.model(from).map_or(now, |(model, here, there)| model.reserve(here, there, now, bytes))
+    }
+
+    fn is_fifo(&mut self, from: Side) -> bool {
+        self.model(from).is_some_and(|(model, ..)| model.is_fifo())
+    }
+
+    fn cross(&mut self, from: Side, now: Time, crossing: &mut Crossing) -> Passage {
+        self.model(from)
+            .map_or(Passage::Passed(now), |(model, here, there)| model.cross(here, there, now, crossing))
     }
 
     fn loses(&mut self, from: Side) -> bool {

@@ -1,0 +1,48 @@
+"""Computes the plots and the table of the guide's evaluation from its raw tables, in their folder."""
+
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+from numpy.testing import assert_allclose
+
+runs = pd.read_csv("runs.csv", dtype={"id": str}).rename(columns={"id": "run"})[["run", "protocol"]]
+samples, instances, traffic = (
+    pd.read_csv(f"{name}.csv.gz", dtype={"run": str}).merge(runs) for name in ("samples", "instances", "traffic")
+)
+bars, rates, answers = (pd.read_csv(f"plot-{number}.tidy.csv") for number in (1, 2, 3))
+table = pd.read_csv("table-1.csv").set_index("protocol")
+assert set(samples.group) == {"clients"} and len(bars) == 12 and len(rates) == 6 * 25 and len(answers) == 3 * 25
+samples = samples[samples.seconds >= 5]
+
+
+def of_runs(protocol, measure):
+    return samples[(samples.protocol == protocol) & (samples.measure == measure)].groupby("run")
+
+
+def live_clients(run):
+    lines = Path(f"runs/{run}/churn.trace").read_text().splitlines()[100:]
+    times = [[*map(float, line.split()), 30] for line in lines]
+    return sum(end - start for own in times for start, end in zip(own[::2], own[1::2])) / 30
+
+
+for bar in bars.itertuples():
+    measure, statistic = bar.line.rsplit(".", 1)
+    compute = np.median if statistic == "median" else lambda values: np.percentile(values, 95, method="inverted_cdf")
+    values = 1000 * of_runs(bar.protocol, measure).value.apply(compute)
+    # Student's quantile for three runs.
+    assert_allclose([bar.value, bar.margin], [values.mean(), 4.30265273 * values.sem()], atol=1e-6)
+
+for point in rates.itertuples():
+    protocol, measure = point.line.replace("throughput", "latency").split(", ")
+    assert_allclose(point.value, (of_runs(protocol, measure).obj.seconds // 1 == point.seconds).sum() / 3)
+
+sent = traffic[(traffic.group == "replicas") & (traffic.kind == "answer")].groupby(["protocol", "seconds"]).messages
+assert_allclose(answers["replicas/messages:answer"], sent.mean()[list(zip(answers.line, answers.seconds))])
+
+for protocol, row in table.iterrows():
+    assert_allclose(row["writes.throughput"], of_runs(protocol, "writes.latency").size().mean() / 25)
+    assert_allclose(row["writes.failed.count"], of_runs(protocol, "writes.failed").size().sum() / 3)
+    sums = instances[instances.protocol == protocol].groupby(["group", "run"]).sent_bytes.sum()
+    assert_allclose(row["replicas/bytes"], sums["replicas"].mean() / (100 - 20 * 5 / 30))
+    assert_allclose(row["clients/bytes"], np.mean([sent / live_clients(run) for run, sent in sums["clients"].items()]))

@@ -1,0 +1,122 @@
+//! Each metric against a computation by hand, with churn, groups and a warm-up.
+
+use super::*;
+use crate::support::testbed::inside;
+
+/// A second after its start, a client sends ten messages, makes one call, and measures ten values.
+const BURST: &str = r#"
+require "splay.base"
+local groups, measure = require "splay.groups", require "splay.measure"
+local messages, rpc = require "splay.messages", require "splay.rpc"
+function messages.on.tick(from) end
+events.run(function()
+  if groups.is("servers") then return rpc.server(job.me) end
+  events.sleep(1)
+  for value = 1, 10 do
+    messages.send(groups.members("servers")[1], "tick")
+    measure("size", value * job.position)
+  end
+  rpc.ping(groups.members("servers")[1])
+end)"#;
+
+/// Of 8 s, the server is up for all, client 2 twice for 3 s, and client 3 for 4 s. Two bursts come after the warm-up.
+const TRACE: &str = "0 8\n0 3 5 8\n4 8\n";
+
+/// MessagePack: the head of an array, that of a string, and four letters.
+const TICK_BYTES: f64 = 6.0;
+
+fn check_engine(engine: &str, tolerance: f64) {
+    let workspace = Workspace::with(BURST);
+    workspace.write("nodes.trace", TRACE);
+    let keys =
+        "app = 'app.lua'\nchurn = 'nodes.trace'\nwarm_up = '3.5s'\ngroups = { servers = 1, clients = 2 }";
+    workspace.write(
+        "e.toml",
+        &format!(
+            "engine = '{engine}'\n{keys}\n[[table]]\ncolumns = ['clients/size.p90', 'servers/size.count']"
+        ),
+    );
+    match engine {
+        "testbed" => inside(&workspace, 2, "splay experiment run e.toml").ended(0),
+        _ => splay(&workspace, "experiment run e.toml", &[]).ended(0),
+    };
+    let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
+    let metric = |name: &str| number(run, name);
+    for (name, expected) in [("duration", 8.0), ("live", 2.25), ("servers/live", 1.0), ("clients/live", 1.25)]
+    {
+        assert!((metric(name) / expected - 1.0).abs() <= tolerance, "{name}: {}", metric(name));
+    }
+    // Real times vary, so the other metrics are compared with the measured denominators.
+    let (live, clients) = (metric("live"), metric("clients/live"));
+    let (calls, replies) = (metric("bytes:rpc.call") * live, metric("bytes:rpc.reply") * live);
+    let mut expected = vec![
+        ("messages", 36.0 / live),
+        ("messages:tick", 30.0 / live),
+        ("bytes:tick", 30.0 * TICK_BYTES / live),
+        ("bytes", (30.0 * TICK_BYTES + calls + replies) / live),
+        ("calls", 3.0 / live),
+        ("clients/calls", 3.0 / clients),
+        ("clients/bytes", (30.0 * TICK_BYTES + calls) / clients),
+        ("servers/calls", 0.0),
+        ("size", 13.75),
+        ("size.count", 20.0),
+        ("size.rate", 20.0 / (metric("duration") - 3.5)),
+        ("size.median", 13.0),
+        ("size.p99", 30.0),
+        ("clients/size.p90", 24.0),
+        ("servers/size.count", 0.0),
+    ];
+    if engine != "testbed" {
+        expected.extend([
+            ("clients/messages", 33.0 / clients),
+            ("clients/messages:tick", 30.0 / clients),
+            ("servers/messages:tick", 0.0),
+        ]);
+    }
+    expected.retain(|(name, value)| (metric(name) - value).abs() > 1e-9);
+    assert!(expected.is_empty(), "{expected:?} in {run:?}");
+}
+
+#[test]
+fn in_a_simulation() {
+    check_engine("sim", 1e-9);
+}
+
+#[test]
+fn on_real_sockets() {
+    check_engine("run", 0.1);
+}
+
+#[test]
+fn on_a_testbed() {
+    check_engine("testbed", 0.1);
+}
+
+/// Four clients with eight requests a second each, for 10 of 18 s.
+#[test]
+fn the_throughput_is_that_of_the_service_while_it_has_load() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        events.run(function()
+          local function request() events.sleep(0.125) end
+          local clients = require("splay.load").closed { clients = 1, warm_up = 0.05, request = request }
+          events.sleep(10.1)
+          clients.stop()
+          events.sleep(8)
+        end)"#,
+    );
+    workspace.write("e.toml", "app = 'app.lua'\nwarm_up = '2s'\ngroups = { near = 1, far = 3 }");
+    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
+    assert_eq!(
+        ["throughput", "far/throughput", "throughput.count"].map(|name| number(run, name)),
+        [32.0, 24.0, 8.0]
+    );
+    let printed = splay(&workspace, "sim app.lua -n 4", &[]).ended(0).err;
+    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        printed.contains("throughput 10 32 32 32 32") && printed.contains("latency 320 0.125"),
+        "{printed}"
+    );
+}

@@ -1,0 +1,45 @@
+//! Tests groups, load, churn, faults, topologies and metrics with each other.
+
+mod folders;
+mod metrics;
+mod pairs;
+mod queues;
+mod scripts;
+mod sites;
+
+use std::collections::BTreeMap;
+
+use assert_cmd::Command;
+
+use crate::support::testbed::app;
+use crate::support::{Outcome, Workspace, python_with};
+
+type Row = BTreeMap<String, String>;
+
+fn rows(table: &str) -> Vec<Row> {
+    csv::Reader::from_reader(table.as_bytes()).deserialize().map(|row| row.expect("a row")).collect()
+}
+
+fn number(row: &Row, column: &str) -> f64 {
+    row.get(column).and_then(|cell| cell.parse().ok()).unwrap_or_else(|| panic!("no `{column}` in {row:?}"))
+}
+
+/// Runs a command with the words of a line, and with further ones that can have spaces.
+fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
+    Outcome::of(workspace.splay(&line.split_whitespace().chain(more.iter().copied()).collect::<Vec<_>>()))
+}
+
+#[test]
+fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
+    let Some(python) = python_with("pandas, matplotlib") else { return };
+    let (workspace, file) = (Workspace::new(), app("docs/guide/code/evaluation/evaluation.toml"));
+    assert!(std::fs::read_to_string(&file).unwrap().lines().count() <= 30);
+    splay(&workspace, "experiment run --matplotlib", &[&file]).ended(0);
+    for script in [&app("crates/cli/tests/together/evaluation.py"), "plot-1.py"] {
+        let mut check = Command::new(&python);
+        check.arg(script).current_dir(workspace.path().join("runs/experiments/evaluation"));
+        Outcome::of(check).ended(0);
+    }
+    splay(&workspace, "experiment pack", &[&file]).ended(0);
+    splay(&workspace, "experiment verify evaluation.tar.gz --runs 1", &[]).ended(0);
+}

@@ -1,0 +1,29 @@
+-- Nodes that greet each other, with the features that the arguments name.
+require "splay.base"
+local groups, measure = require "splay.groups", require "splay.measure"
+local messages, signatures = require "splay.messages", require "splay.signatures"
+local has = {}
+for _, name in ipairs(arg or {}) do has[name] = true end
+
+function leave() end -- a fault calls it
+
+function messages.on.push(from, signature)
+  if has.signatures and not signatures.verify(from, "push", signature) then return end
+  measure("from", from.position, (groups.of(from)))
+  messages.send(from, "reply")
+end
+
+function messages.on.reply() events.fire("reply") end
+
+local function greet()
+  messages.broadcast(messages.nodes(2), "push", has.signatures and signatures.sign("push"))
+  return events.wait("reply", 0.3)
+end
+
+events.run(function()
+  if has.links then messages.reliable() end
+  for _, node in ipairs(groups.members("a")) do assert(groups.is("a", node)) end
+  measure("me", job.position, (groups.of()))
+  if has.load then return require("splay.load").open { rate = 4, request = greet } end
+  messages.every(0.25, greet)
+end)

@@ -1,0 +1,81 @@
+//! Nodes that share the sites of a topology.
+
+use super::*;
+use crate::support::testbed::inside;
+
+/// Each other node prints its shortest round trip to node 1, in whole steps of 100 ms.
+const TRIPS: &str = r#"
+require "splay.base"
+local rpc = require "splay.urpc"
+events.run(function()
+  rpc.server(job.me)
+  if job.position == 1 then return end
+  local least = math.huge
+  for _ = 1, 4 do least = math.min(least, rpc.ping(job.nodes[1]) or least) end
+  print(("node %d has %d"):format(job.position, least * 10 + 0.1))
+end)"#;
+
+fn workspace() -> Workspace {
+    let workspace = Workspace::with(TRIPS);
+    workspace.write("net.csv", "rtt,Oslo,Paris,Rome\nOslo,2,200,500\nParis,200,100,300\nRome,500,300,2\n");
+    workspace
+}
+
+#[track_caller]
+fn assert_trips(outcome: Outcome, trips: &[u32]) {
+    for (node, trip) in (2..).zip(trips) {
+        assert!(outcome.out.contains(&format!("node {node} has {trip}\n")), "{node}: {outcome:#?}");
+    }
+}
+
+const PINNED: (&str, &[u32]) =
+    ("app.lua -n 7 --topology net.csv --groups a=2@Paris,b=2@Oslo+Rome", &[1, 2, 3, 1, 3, 2]);
+const CONSTANT: (&str, &[u32]) = ("app.lua -n 3 --latency 100ms", &[2, 2]);
+
+#[test]
+fn in_a_simulation() {
+    let workspace = workspace();
+    workspace.write("one.gml", "graph [ node [ id 0 ] edge [ source 0 target 0 latency \"150 ms\" ] ]");
+    workspace.write("list.csv", "from,to,rtt_ms\na,a,100\na,b,400\n");
+    let many = [2, 5, 0].repeat(333);
+    for (options, trips) in [
+        PINNED,
+        CONSTANT,
+        ("app.lua -n 1000 --topology net.csv", &many),
+        ("app.lua -n 3 --topology one.gml", &[3, 3]),
+        ("app.lua -n 3 --topology list.csv", &[4, 1]),
+    ] {
+        assert_trips(splay(&workspace, &format!("sim {options} --for 5s"), &[]).ended(0), trips);
+    }
+}
+
+#[test]
+fn on_real_sockets_and_on_a_testbed() {
+    let workspace = workspace();
+    for (options, trips) in [PINNED, CONSTANT] {
+        assert_trips(splay(&workspace, &format!("run {options} --for 4s"), &[]), trips);
+        assert_trips(inside(&workspace, 2, &format!("splay submit {options} --max-time 4s --wait")), trips);
+    }
+}
+
+#[test]
+fn a_twin_is_at_the_site_of_its_node() {
+    let line = "sim app.lua -n 3 --topology net.csv --for 5s --faults";
+    let out = splay(&workspace(), line, &["at 0s twin {3}"]).ended(0).out;
+    assert_eq!(out.matches("node 3 has 5").count(), 2, "{out}");
+}
+
+#[test]
+fn sites_have_their_names() {
+    let workspace = workspace();
+    assert!(
+        splay(&workspace, "topology show net.csv Paris Rome", &[])
+            .ended(0)
+            .out
+            .contains("round trip 300.000 ms")
+    );
+    let error = splay(&workspace, "sim app.lua --topology net.csv --groups a=1@Pariss", &[]).ended(2).err;
+    assert!(error.contains("no site `Pariss`; did you mean `Paris`?"), "{error}");
+    let warning = splay(&workspace, "sim app.lua -n 3 --topology star:n=2 --for 1s", &[]).ended(0).err;
+    assert!(warning.contains("no latency within the site p1"), "{warning}");
+}

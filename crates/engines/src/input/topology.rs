@@ -1,0 +1,161 @@
+//! `--topology` for all engines: reads or generates it, and places the nodes of a job.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Mutex;
+
+use splay_import::latency::LatencyOptions;
+use splay_import::text::decode;
+use splay_model::groups::Groups;
+use splay_model::quantity::check_delay_unit;
+use splay_model::seed::Seed;
+use splay_model::topology::{Generator, Pins, REGIONS, SITES_VARIABLE, Shape, Topology};
+
+use crate::failure::{Failure, print_status};
+
+/// A topology with the nodes of a job.
+#[derive(Debug)]
+pub struct PlacedTopology {
+    pub loaded: LoadedTopology,
+    /// The site of each node.
+    pub sites: Vec<u32>,
+    pins: Pins,
+}
+
+impl PlacedTopology {
+    /// The seed determines a generated topology, and the order of shuffled sites.
+    pub fn new(
+        name: &str,
+        nodes: u32,
+        groups: &Groups,
+        seed: Seed,
+        is_shuffled: bool,
+    ) -> Result<PlacedTopology, Failure> {
+        let usage = |problem| Failure::Usage(format!("--groups: {problem}"));
+        let regions = name.parse::<Generator>().ok().filter(|made| made.shape == Shape::Regions);
+        regions.iter().try_for_each(|made| check_regions(groups, made, nodes)).map_err(usage)?;
+        let loaded = read_topology(name, nodes, groups, seed)?;
+        let topology = &loaded.topology;
+        // There each node has a site of its own, within its region.
+        let pins =
+            if regions.is_some() { Pins::default() } else { Pins::find(groups, topology).map_err(usage)? };
+        let sites = pins.place(groups, nodes as usize, topology.sites(), is_shuffled.then_some(seed));
+        let mut is_taken = vec![false; topology.sites()];
+        let mut shared = sites
+            .iter()
+            .map(|site| *site as usize)
+            .filter(|site| std::mem::replace(&mut is_taken[*site], true));
+        if let Some(site) = shared.find(|site| topology.latency_within(*site).is_zero()) {
+            tell_once(format!(
+                "warning: {name} has no latency within the site {}, so its nodes are as close as on one machine",
+                topology.site_name(site)
+            ));
+        }
+        Ok(PlacedTopology { loaded, sites, pins })
+    }
+
+    /// Returns the text for a testbed, and adds to a job's environment what splayds need to place the nodes.
+    pub fn submit(&self, environment: &mut BTreeMap<String, String>) -> String {
+        if !self.pins.is_empty() || self.sites.len() > self.loaded.topology.sites() {
+            environment.insert(SITES_VARIABLE.to_owned(), self.pins.to_string());
+        }
+        self.loaded.topology.to_text()
+    }
+}
+
+fn check_regions(groups: &Groups, generator: &Generator, nodes: u32) -> Result<(), String> {
+    let known = &REGIONS.map(|region| region.0)[..generator.regions as usize];
+    for group in groups.pinned() {
+        if let Some(name) = group.sites().iter().find(|name| !known.contains(&name.as_str())) {
+            return Err(format!("`{group}`: the region `{name}` is not one of {}", known.join(", ")));
+        }
+        if generator.sites.is_some_and(|sites| sites < nodes) {
+            return Err(format!("`{group}` needs a site for each node: leave out the topology's `n`"));
+        }
+    }
+    Ok(())
+}
+
+#[derive(Debug)]
+pub struct LoadedTopology {
+    pub topology: Topology,
+    /// The file's text; `None`: the topology is generated.
+    pub text: Option<String>,
+}
+
+/// Refuses latencies in `star:latency=20` that have no unit.
+pub fn check_generator_units(topology: &str) -> Result<(), Failure> {
+    let settings = topology.split([':', ',']).filter_map(|setting| setting.split_once('='));
+    for (key, value) in settings.filter(|(key, _)| Generator::is_named(topology) && key.ends_with("latency"))
+    {
+        check_delay_unit(value).map_err(|message| Failure::Usage(format!("{key}: {message}")))?;
+    }
+    Ok(())
+}
+
+/// Messages about topologies that were printed; `None`: another process prints them.
+static TOLD: Mutex<Option<BTreeSet<String>>> = Mutex::new(Some(BTreeSet::new()));
+
+/// Leaves messages about topologies to the process that started this one.
+pub fn be_silent_about_topologies() {
+    *TOLD.lock().expect("nothing panics while it is locked") = None;
+}
+
+/// Prints a message, unless it was printed before: the runs of a hunt read the same file.
+fn tell_once(message: String) {
+    let mut told = TOLD.lock().expect("nothing panics while it is locked");
+    if let Some(told) = told.as_mut()
+        && !told.contains(&message)
+    {
+        print_status(&message);
+        told.insert(message);
+    }
+}
+
+/// Reads a topology's file, or makes the one that a text like `star:n=5` describes.
+pub fn read_topology(
+    topology: &str,
+    sites: u32,
+    groups: &Groups,
+    seed: Seed,
+) -> Result<LoadedTopology, Failure> {
+    if Generator::is_named(topology) {
+        let generate = |generator| Generator { groups: groups.clone(), ..generator }.generate(sites, seed);
+        let made = topology.parse().and_then(generate);
+        let graph = made.map_err(|error| Failure::Usage(error.to_string()))?;
+        return Ok(LoadedTopology { text: None, topology: Topology::Graph(graph) });
+    }
+    read_topology_file(Path::new(topology), &LatencyOptions::default())
+}
+
+/// Reads a topology's file, and prints its warnings and how a table was understood.
+pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<LoadedTopology, Failure> {
+    let (loaded, reading) = parse_topology_file(path, options)?;
+    reading.into_iter().for_each(tell_once);
+    Ok(loaded)
+}
+
+/// Reads a topology's file, and prints its warnings. For a table, it also returns the line that says how it was understood.
+pub fn parse_topology_file(
+    path: &Path,
+    options: &LatencyOptions,
+) -> Result<(LoadedTopology, Option<String>), Failure> {
+    let text = std::fs::read(path).map_err(|source| Failure::Topology { path: path.into(), source })?;
+    let wrong = |problem: String, line: Option<u32>| {
+        let line = line.map_or(String::new(), |line| format!(":{line}"));
+        Failure::TopologyInvalid { place: format!("{}{line}", path.display()), problem }
+    };
+    let text = decode(text).map_err(|problem| wrong(problem, None))?;
+    let mut warnings = Vec::new();
+    let parsed = splay_import::topology::read(&text, &path.to_string_lossy(), options, &mut warnings);
+    for warning in warnings {
+        tell_once(format!("warning: {}: {warning}", path.display()));
+    }
+    match parsed {
+        Ok((topology, note)) => Ok((
+            LoadedTopology { topology, text: Some(text) },
+            note.map(|note| format!("{}: {note}", path.display())),
+        )),
+        Err(error) => Err(wrong(format!("{}: {}", error.element, error.problem), error.line)),
+    }
+}

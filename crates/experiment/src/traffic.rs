@@ -1,0 +1,107 @@
+//! The engine's metrics of a run, for all its nodes and for each group, and its traffic by group and kind over time.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::Value;
+use splay_engines::report::results::read_json;
+use splay_engines::report::traffic::NAME;
+use splay_model::churn::{ChurnTrace, NodeSession};
+use splay_model::message_kind::ALL_TRAFFIC;
+
+use crate::parts;
+
+/// A row of traffic.csv.
+#[derive(Deserialize)]
+struct Row {
+    seconds: f64,
+    group: String,
+    kind: String,
+    messages: f64,
+    bytes: f64,
+}
+
+impl Row {
+    /// Its values, under the names of their metrics without a group.
+    fn values(&self) -> [(String, f64); 2] {
+        let kind = if self.kind == ALL_TRAFFIC { String::new() } else { format!(":{}", self.kind) };
+        [(format!("messages{kind}"), self.messages), (format!("bytes{kind}"), self.bytes)]
+    }
+}
+
+fn rows(folder: &Path) -> impl Iterator<Item = Row> {
+    parts::read_part(folder, NAME).into_deserialize().flatten()
+}
+
+/// Whether a run has traffic.csv. Those on a testbed and those of releases up to 0.3.0 have none.
+pub fn is_counted(folder: &Path) -> bool {
+    folder.join(format!("{NAME}.gz")).exists()
+}
+
+/// Splits `replicas/bytes` into group and metric.
+pub fn split_group(name: &str) -> (Option<&str>, &str) {
+    name.split_once('/').map_or((None, name), |(group, rest)| (Some(group), rest))
+}
+
+/// Whether a name is `messages` or `bytes`, perhaps with a group and a kind.
+pub fn is_traffic(name: &str) -> bool {
+    matches!(split_group(name).1.split(':').next(), Some("messages" | "bytes"))
+}
+
+/// The traffic of such a name in the periods that end at these seconds.
+pub fn over_time(folder: &Path, name: &str, ends: impl Iterator<Item = f64>) -> Vec<(f64, f64)> {
+    let (group, name) = split_group(name);
+    let mut periods: Vec<(f64, f64)> = ends.map(|end| (end, 0.0)).collect();
+    let Some(last) = periods.len().checked_sub(1) else { return periods };
+    for row in rows(folder).filter(|row| group.is_none_or(|group| group == row.group)) {
+        let period = periods.partition_point(|(end, _)| *end < row.seconds).min(last);
+        periods[period].1 +=
+            row.values().iter().find(|(own, _)| own == name).map_or(0.0, |(_, value)| *value);
+    }
+    periods
+}
+
+/// The metrics without their prefix. `messages` is the sum of that counter.
+pub fn metrics(folder: &Path, messages: Option<f64>) -> Vec<(String, f64)> {
+    let summary = read_json(&folder.join("summary.json"));
+    let mut metrics =
+        Vec::from_iter(summary["duration_seconds"].as_f64().map(|seconds| ("duration".to_owned(), seconds)));
+    let mut add = |prefix: &str, live: Option<f64>, usage: &Value, mut sums: BTreeMap<String, f64>| {
+        let Some(live) = live else { return };
+        metrics.push((format!("{prefix}live"), live));
+        for (name, field) in [("bytes", "sent_bytes"), ("calls", "calls_made")] {
+            sums.extend(usage[field].as_f64().map(|sum| (name.to_owned(), sum)));
+        }
+        metrics.extend(
+            sums.iter().filter(|_| live > 0.0).map(|(name, sum)| (format!("{prefix}{name}"), sum / live)),
+        );
+    };
+    let mut sums = BTreeMap::from_iter(messages.map(|sum| ("messages".to_owned(), sum)));
+    for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
+        for (name, field) in [("messages", "sent"), ("bytes", "bytes")] {
+            sums.extend(counts[field].as_f64().map(|sum| (format!("{name}:{kind}"), sum)));
+        }
+    }
+    for (group, totals) in summary["groups"].as_object().into_iter().flatten() {
+        let mut own: BTreeMap<_, _> =
+            sums.keys().filter(|_| is_counted(folder)).map(|name| (name.clone(), 0.0)).collect();
+        for (name, value) in rows(folder).filter(|row| row.group == *group).flat_map(|row| row.values()) {
+            *own.entry(name).or_default() += value;
+        }
+        add(&format!("{group}/"), totals["mean_live"].as_f64(), totals, own);
+    }
+    let live = summary["mean_live"].as_f64().or_else(|| mean_of_trace(folder, &summary));
+    add("", live.or(summary["instances"].as_f64()), &summary["usage"], sums);
+    metrics
+}
+
+/// The mean number of live nodes in a run with churn of a release up to 0.3.0.
+fn mean_of_trace(folder: &Path, summary: &Value) -> Option<f64> {
+    let trace = ChurnTrace::parse(&std::fs::read_to_string(folder.join("churn.trace")).ok()?).ok()?;
+    let end = summary["duration_seconds"].as_f64().filter(|end| *end > 0.0)?;
+    let length = |session: &NodeSession| {
+        session.end.map_or(end, |(at, _)| at.as_secs_f64().min(end)) - session.start.as_secs_f64().min(end)
+    };
+    Some(trace.lines().iter().flatten().map(length).sum::<f64>() / end)
+}

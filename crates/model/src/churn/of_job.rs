@@ -1,0 +1,106 @@
+//! Expands a script for a job with initial nodes or groups. A group keeps its members: they leave and return, and no new node
+//! joins it. So its size, from which programs compute quorums, is the one that the user has written.
+
+use super::expand::DEFAULT_SEED;
+use super::{ChurnTrace, ExpandOptions, ExpandedScript, expand};
+use crate::groups::{Group, Groups};
+use crate::script::{ChurnAction, ChurnRule, NodeAmount, Script, SourceError};
+use crate::seed::Purpose;
+
+/// Expands a script that has rules of churn. `initial` is the value of `-n`.
+pub fn expand_for_job(
+    script: &Script,
+    initial: Option<u32>,
+    groups: &[Group],
+    options: &ExpandOptions,
+) -> Result<ExpandedScript, SourceError> {
+    let names_groups = script.churn.iter().any(|rule| rule.group.is_some());
+    if groups.is_empty() || !names_groups && (initial.is_some() || starts_nodes(&script.churn)) {
+        return expand_open(script, initial, groups, options);
+    }
+    let wrong = |problem: String| script.churn[0].span.error(problem);
+    let nodes = Groups::instances(groups, initial.unwrap_or(1)).map_err(wrong)?;
+    let groups = Groups::new(groups, nodes).map_err(wrong)?;
+    script.churn.iter().try_for_each(|rule| check_rule(rule, &groups, names_groups))?;
+
+    let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
+    let mut seeds = options.seeding.seed(seed).stream(Purpose::Churn);
+    let (mut lines, mut warnings) = (vec![Vec::new(); nodes as usize], Vec::new());
+    let group_of = |position: u32| groups.member(position).map(|(name, _)| name).filter(|_| names_groups);
+    for name in groups.sizes().map(|(group, _)| Some(group.name())).chain([None]) {
+        let options = ExpandOptions { seed: Some(seeds.below_u64(u64::MAX)), ..options.clone() };
+        let members: Vec<u32> = (1..=nodes).filter(|position| group_of(*position) == name).collect();
+        if members.is_empty() {
+            continue;
+        }
+        let own = script.churn.iter().filter(|rule| rule.group.is_none() || rule.group.as_deref() == name);
+        let rules: Vec<ChurnRule> = own.map(|rule| ChurnRule { group: None, ..rule.clone() }).collect();
+        let mut part = expand_members(&rules, members.len(), &options)?;
+        warnings.append(&mut part.warnings);
+        for (position, sessions) in members.iter().zip(part.trace.lines()) {
+            lines[*position as usize - 1].clone_from(sessions);
+        }
+    }
+    Ok(ExpandedScript {
+        trace: ChurnTrace::new(lines).expect("each node has the line of a trace"),
+        seed,
+        warnings,
+    })
+}
+
+/// Whether rules begin without nodes: a number of them joins before any leaves.
+fn starts_nodes(rules: &[ChurnRule]) -> bool {
+    let changes =
+        rules.iter().filter(|rule| matches!(rule.action, ChurnAction::Join(_) | ChurnAction::Leave(..)));
+    let first = changes.min_by_key(|rule| rule.when.start());
+    first.is_some_and(|rule| matches!(rule.action, ChurnAction::Join(NodeAmount::Nodes(_))))
+}
+
+fn check_rule(rule: &ChurnRule, groups: &Groups, names_groups: bool) -> Result<(), SourceError> {
+    let problem = match (&rule.group, rule.action) {
+        (_, ChurnAction::MaxPopulation(_) | ChurnAction::ReplacementRatio(_)) => {
+            "groups keep their members, so no new node joins, and this setting does not apply"
+        }
+        (Some(name), _) => return groups.members(name).map(drop).map_err(|problem| rule.span.error(problem)),
+        (None, action) if !names_groups || matches!(action, ChurnAction::Stop(_)) => return Ok(()),
+        (None, _) => "another rule names a group, so this one needs `of GROUP` after its amount",
+    };
+    Err(rule.span.error(problem))
+}
+
+/// Expands rules for exactly `count` nodes.
+fn expand_members(
+    rules: &[ChurnRule],
+    count: usize,
+    options: &ExpandOptions,
+) -> Result<ExpandedScript, SourceError> {
+    let all = NodeAmount::Nodes(count as f64);
+    // Members that have not been up yet join first.
+    let settings = [ChurnAction::MaxPopulation(all), ChurnAction::ReplacementRatio(100.0)];
+    let start = settings.into_iter().chain((!starts_nodes(rules)).then_some(ChurnAction::Join(all)));
+    let churn = start.map(ChurnRule::at_start).chain(rules.iter().cloned()).collect();
+    let expanded = expand(&Script { churn, ..Script::default() }, options)?;
+    match expanded.trace.lines().len() {
+        started if started == count => Ok(expanded),
+        started => Err(rules[0].span.error(format!("only {started} of the {count} members are ever up"))),
+    }
+}
+
+/// Expands a script in which new nodes can join. The groups divide its nodes afterwards.
+fn expand_open(
+    script: &Script,
+    initial: Option<u32>,
+    groups: &[Group],
+    options: &ExpandOptions,
+) -> Result<ExpandedScript, SourceError> {
+    let start = initial.map(|nodes| ChurnRule::at_start(ChurnAction::Join(NodeAmount::Nodes(nodes.into()))));
+    let churn = start.into_iter().chain(script.churn.iter().cloned()).collect();
+    let mut expanded = expand(&Script { churn, ..script.clone() }, options)?;
+    if let Some(nodes) = initial.filter(|nodes| Groups::instances(groups, 1) == Ok(*nodes))
+        && expanded.trace.nodes() > nodes
+    {
+        let text = "the new nodes that join are in no group; without -n, only members leave and return";
+        expanded.warnings.push(script.churn[0].span.error(text));
+    }
+    Ok(expanded)
+}

@@ -1,0 +1,147 @@
+//! Dijkstra's algorithm in the core of a graph: from one vertex to all, or from both ends of one route. Both find the same
+//! route. Among equal delays fewer links win, then the way over the vertex that is nearer to the source, then the lower one.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::Graph;
+use super::branches::Branches;
+
+/// Marks a vertex that no link leads to.
+pub(super) const NO_LINK: u32 = u32::MAX;
+
+/// Nanoseconds in the upper half, then the number of links. The lowest 32 bits are free for a vertex.
+type Cost = u128;
+
+/// Three of them can be added.
+const UNREACHED: Cost = 1 << 126;
+
+#[derive(Debug, Clone, Copy)]
+struct Step {
+    nanoseconds: u64,
+    to: u32,
+    link: u32,
+}
+
+impl Step {
+    #[inline]
+    fn cost(self) -> Cost {
+        Cost::from(self.nanoseconds) << 64 | 1 << 32
+    }
+}
+
+/// The search from one end. Vertices have their numbers in the core.
+#[derive(Debug)]
+struct Front {
+    /// By vertex, the shortest first.
+    steps: Vec<Vec<Step>>,
+    best: Vec<Cost>,
+    via: Vec<u32>,
+    reached: Vec<u32>,
+    /// Costs with their vertices.
+    open: BinaryHeap<Reverse<Cost>>,
+}
+
+impl Front {
+    fn new(mut steps: Vec<Vec<Step>>) -> Front {
+        steps.iter_mut().for_each(|steps| steps.sort_by_key(|step| step.nanoseconds));
+        let (best, via) = (vec![UNREACHED; steps.len()], vec![NO_LINK; steps.len()]);
+        Front { steps, best, via, reached: Vec::new(), open: BinaryHeap::new() }
+    }
+
+    fn begin(&mut self, vertex: usize) {
+        for earlier in self.reached.drain(..) {
+            (self.best[earlier as usize], self.via[earlier as usize]) = (UNREACHED, NO_LINK);
+        }
+        self.open.clear();
+        self.best[vertex] = 0;
+        self.reached.push(vertex as u32);
+        self.open.push(Reverse(vertex as Cost));
+    }
+
+    /// All vertices below this cost are settled.
+    #[inline]
+    fn radius(&self) -> Cost {
+        self.open.peek().map_or(UNREACHED, |next| next.0 >> 32 << 32)
+    }
+
+    /// Settles the nearest open vertex, and opens the neighbours up to a cost that `is_wanted`.
+    #[inline]
+    fn advance(&mut self, most: Cost, mut is_wanted: impl FnMut(usize, Cost) -> bool) {
+        let Some(Reverse(next)) = self.open.pop() else { return };
+        let (cost, vertex) = (next >> 32 << 32, next as u32 as usize);
+        if cost > self.best[vertex] {
+            return;
+        }
+        for step in &self.steps[vertex] {
+            let (cost, to) = (cost.saturating_add(step.cost()), step.to as usize);
+            if cost > most {
+                break;
+            }
+            if cost < self.best[to] && is_wanted(to, cost) {
+                (self.best[to], self.via[to]) = (cost, step.link);
+                self.reached.push(step.to);
+                self.open.push(Reverse(cost | to as Cost));
+            }
+        }
+    }
+}
+
+/// The tables of searches in one graph. A search clears only what the last one has touched.
+#[derive(Debug)]
+pub(super) struct Search {
+    forward: Front,
+    backward: Front,
+}
+
+impl Search {
+    pub(super) fn new(graph: &Graph, branches: &Branches) -> Search {
+        let mut leaving = vec![Vec::new(); branches.core_size()];
+        let mut entering = leaving.clone();
+        for (link, properties) in (0..).zip(graph.links()) {
+            let ends = branches.core_number(properties.from).zip(branches.core_number(properties.to));
+            let Some((from, to)) = ends else { continue };
+            let nanoseconds = u64::try_from(properties.latency.as_nanos()).unwrap_or(u64::MAX);
+            leaving[from].push(Step { nanoseconds, to: to as u32, link });
+            entering[to].push(Step { nanoseconds, to: from as u32, link });
+        }
+        Search { forward: Front::new(leaving), backward: Front::new(entering) }
+    }
+
+    /// Returns the last link of the route to each vertex.
+    pub(super) fn tree(&mut self, from: usize) -> &[u32] {
+        self.forward.begin(from);
+        while !self.forward.open.is_empty() {
+            self.forward.advance(UNREACHED, |_, _| true);
+        }
+        &self.forward.via
+    }
+
+    /// Returns the same for the vertices of one route, and the number of vertices that the search has opened.
+    pub(super) fn route(&mut self, from: usize, to: usize) -> (&[u32], usize) {
+        let Search { forward, backward } = self;
+        forward.begin(from);
+        backward.begin(to);
+        // Afterwards, each vertex of each shortest route is settled at one of the ends.
+        let mut shortest = UNREACHED - 1;
+        while forward.radius() + backward.radius() <= shortest {
+            let (own, other) = if forward.reached.len() <= backward.reached.len() {
+                (&mut *forward, &*backward)
+            } else {
+                (&mut *backward, &*forward)
+            };
+            let radius = other.radius();
+            own.advance(shortest, |vertex, cost| {
+                shortest = shortest.min(cost + other.best[vertex]);
+                cost + other.best[vertex].min(radius) <= shortest
+            });
+        }
+        // The search from the source goes on along these routes alone, and so breaks ties as that of a tree does.
+        let is_on_a_route = |vertex: usize, cost: Cost| cost + backward.best[vertex] == shortest;
+        forward.open.retain(|next| is_on_a_route(next.0 as u32 as usize, next.0 >> 32 << 32));
+        while !forward.open.is_empty() {
+            forward.advance(shortest, is_on_a_route);
+        }
+        (&forward.via, forward.reached.len() + backward.reached.len())
+    }
+}
