@@ -32,6 +32,7 @@ local M = {}
 --- Returns the first hexadecimal digits of the SHA-1 digest of a string or of a node's address.
 ---
 --- `dht.hex_id("abc", 16)  --> "a999"`
+--- `dht.hex_id(job.me, 16)  --> "ccc2"`
 ---
 --- Errors: raises an error unless `bits` is a multiple of 4 from 4 to 160.
 ---@param what string|splay.Node
@@ -50,6 +51,7 @@ local hex_id = M.hex_id
 --- Returns the first bits of the SHA-1 digest of a string or of a node's address, as a number.
 ---
 --- `dht.id("abc", 16)  --> 43417`
+--- `dht.id(job.me, 16)  --> 52418`
 ---
 --- Errors: raises an error unless `bits` is an integer from 1 to 52.
 ---@param what string|splay.Node

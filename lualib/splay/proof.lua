@@ -27,8 +27,8 @@ local MAX_OVERTIME = 600
 --- Returns the nodes that answer, in the order of the list. If `crash` is above 0, silent nodes
 --- count as crashed. Otherwise a single silent node makes the function fail.
 ---
---- `proof.alive(rpc)        --> nil, "3 of 3 nodes do not answer"`
---- `#proof.alive(rpc, 0.1)  --> 0`
+--- `proof.alive(rpc)  --> nil, "3 of 3 nodes do not answer"`
+--- `#proof.alive(rpc, 0.1, job.nodes)  --> 0`
 ---
 --- Errors: `nil, "N of M nodes do not answer"` if `crash` is 0.
 ---@async

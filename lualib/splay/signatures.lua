@@ -64,7 +64,8 @@ end
 function M.verify(node, value, signature, ...)
   if select("#", ...) > 0 then error("one value expected: put several into a table", 2) end
   if not core.has_job() and type(node) ~= "number" then -- the program has made its own `job`
-    node = type(node) == "table" and require("splay.nodes").find(job.nodes, node)
+    local is_node = type(node) == "table" or type(node) == "userdata"
+    node = is_node and require("splay.nodes").find(job.nodes, node)
   end
   local is_valid = core.verify(node, value, signature)
   charge("verify")

@@ -224,8 +224,7 @@ fn a_key_of_another_engine_is_named_before_the_first_run() {
     let workspace = workspace();
     workspace.write("calls.toml", &format!("engine = \"testbed\"\nloss = \"5%\"\n{EXPERIMENT}"));
     let refused = experiment(&workspace, &["run", "calls.toml"]).ended(4);
-    let message = "calls.toml:2: not with engine = \"testbed\": `loss` (line 2) needs engine = \"sim\"; \
-                   `latency` (line 6) needs engine = \"sim\"";
+    let message = "calls.toml:2: not with engine = \"testbed\": `loss` (line 2) needs engine = \"sim\"\n";
     assert!(refused.err.contains(message), "{refused:#?}");
 }
 

@@ -25,8 +25,8 @@ fn each_metric_and_combination_has_a_line() {
     let workspace = Workspace::with(RAMP);
     run(&workspace, "x = 'instances'\ny = ['delay.median', 'delay.p95']\nby = ['a', 'b']").ended(0);
     let mut expected = "line,instances,value,margin\n".to_owned();
-    for (name, rank) in [("median", 50.5), ("p95", 95.0)] {
-        for (a, b) in [(2.0, 0.0), (2.0, 1.0), (10.0, 0.0), (10.0, 1.0)] {
+    for (a, b) in [(2.0, 0.0), (2.0, 1.0), (10.0, 0.0), (10.0, 1.0)] {
+        for (name, rank) in [("median", 50.5), ("p95", 95.0)] {
             expected += &format!("\"{a}, {b}, delay.{name}\",1,{},\n", rank * a + b);
         }
     }
@@ -55,4 +55,21 @@ fn mistakes_are_named() {
         let err = run(&workspace, &format!("x = 'a'\nby = 'b'\n{keys}")).ended(4).err;
         assert!(err.contains(expected), "{keys}: {err}");
     }
+}
+
+#[test]
+fn names_get_bars_as_high_as_their_values() {
+    let workspace = Workspace::with("require 'splay.measure'('letters', #arg[1])");
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\narguments = { w = ['a', 'abcd'] }\n[[plot]]\nx = 'w'\ny = 'letters'",
+    );
+    Outcome::of(workspace.splay(&["experiment", "run", "e.toml"])).ended(0);
+    let picture = workspace.read("runs/experiments/e/plot-1.svg");
+    let height = |polygon: &str| {
+        let numbers: Vec<f64> = polygon.split(['"', ' ', ',']).filter_map(|word| word.parse().ok()).collect();
+        numbers[1] - numbers[3]
+    };
+    let heights: Vec<f64> = picture.split("<polygon").skip(1).map(height).collect();
+    assert!(heights.len() == 2 && (heights[1] / heights[0] - 2.0).abs() < 0.01, "{heights:?}");
 }

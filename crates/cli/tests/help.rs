@@ -164,7 +164,7 @@ fn options_are_grouped_by_what_they_do() {
         "--topology --latency --jitter --loss --duplicate --bandwidth --queue --tcp --port";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
-        ("run", "Network", "--first-port --topology --topology-places"),
+        ("run", "Network", "--first-port --latency --topology --topology-places"),
         ("run", "Faults", scripts),
         ("sim", "Network", simulated_network),
         ("sim", "Faults", scripts),

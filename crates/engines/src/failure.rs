@@ -22,6 +22,8 @@ pub const STATUS_INSTANCE_FAILED: u8 = 1;
 pub const STATUS_MACHINE: u8 = 5;
 /// Results, a picture or output cannot be written.
 pub const STATUS_UNWRITTEN: u8 = 6;
+/// There is no controller, or it refuses the user.
+pub const STATUS_NOT_LOGGED_IN: u8 = 8;
 /// A history of `splay.check` was too long to check.
 pub const STATUS_UNDECIDED: u8 = 15;
 
@@ -242,10 +244,10 @@ impl Failure {
             | Failure::Output(_) => STATUS_UNWRITTEN,
             Failure::Controller { .. } => 7,
             Failure::Service { status, .. } => *status,
-            Failure::NotLoggedIn(_) => 8,
+            Failure::NotLoggedIn(_) => STATUS_NOT_LOGGED_IN,
             Failure::Refused { code, .. } => match code {
                 ErrorCode::Internal | ErrorCode::Unavailable => 7,
-                ErrorCode::Unauthorized | ErrorCode::Forbidden => 8,
+                ErrorCode::Unauthorized | ErrorCode::Forbidden => STATUS_NOT_LOGGED_IN,
                 _ => 9,
             },
             Failure::Testbed(_) => 14,

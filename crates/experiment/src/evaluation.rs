@@ -55,7 +55,7 @@ fn add_percentiles(experiment: &Experiment, store: &Store, records: &mut [RunRec
         return;
     }
     for record in records {
-        let measures = metrics::measures(&store.run(&record.id), warm_up);
+        let measures = metrics::measures(&store.run(&record.id), &record.figures, warm_up);
         for &(measure, percentile) in &wanted {
             let own = measures.get(measure).into_iter().flatten();
             let value = percentile.of(&mut own.map(|sample| sample.value).collect::<Vec<_>>(), 0.0);
@@ -146,7 +146,7 @@ fn is_of_workload(name: &str, measures: &BTreeSet<String>) -> bool {
 }
 
 /// Whether the source of a program has this name as a string. A measure without any sample leaves no other trace.
-fn is_in_a_program(experiment: &Experiment, name: &str) -> Result<bool, Failure> {
+pub fn is_in_a_program(experiment: &Experiment, name: &str) -> Result<bool, Failure> {
     let literals = [format!("\"{name}\""), format!("'{name}'")];
     for app in experiment.apps() {
         let files = ProgramFiles::load(app)?.files;

@@ -382,6 +382,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         return Err(Failure::NotFound(message));
     }
     loaded.warn_of_default_limit(&report.records);
+    loaded.warn_of_other_machines(&report.records);
     loaded::warn_of_equal_samples(&report.records);
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();

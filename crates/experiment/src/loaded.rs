@@ -9,6 +9,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_engines::report::results::read_json;
 use splay_engines::shipped;
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_engines::sim::release;
@@ -265,6 +266,23 @@ impl Loaded {
             print_status(&format!(
                 "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
             ));
+        }
+    }
+
+    /// Warns of jobs of one size that ran on different numbers of machines, as after a sweep has resumed elsewhere.
+    pub fn warn_of_other_machines(&self, records: &[RunRecord]) {
+        let mut by_size = BTreeMap::new();
+        for record in
+            records.iter().filter(|record| self.experiment.engine == Engine::Testbed && record.succeeded())
+        {
+            let summary = read_json(&self.store.run(&record.id).join("summary.json"));
+            let Some(machines) = summary["machines"].as_array().map(Vec::len) else { continue };
+            let other = *by_size.entry(summary["instances"].as_u64()).or_insert(machines);
+            if other != machines {
+                return print_status(&format!(
+                    "warning: runs of one size have used {other} and {machines} machines; the summary.json of each names them"
+                ));
+            }
         }
     }
 

@@ -64,7 +64,7 @@ pub fn samples(folder: &Path) -> Vec<Sample> {
 
 /// The samples of a run after a warm-up, by measure. Those of a group's members are also the measure `GROUP/NAME`, unless the
 /// program has that name. The throughput of a workload is that of all its instances together.
-pub fn measures(folder: &Path, warm_up: Duration) -> BTreeMap<String, Vec<Sample>> {
+pub fn measures(folder: &Path, of_run: &Metrics, warm_up: Duration) -> BTreeMap<String, Vec<Sample>> {
     let [mut measures, mut own]: [BTreeMap<String, Vec<Sample>>; 2] = Default::default();
     for mut sample in samples(folder) {
         let name = std::mem::take(&mut sample.measure);
@@ -74,10 +74,11 @@ pub fn measures(folder: &Path, warm_up: Duration) -> BTreeMap<String, Vec<Sample
         own.entry(name).or_default().push(sample);
     }
     measures.append(&mut own);
+    let run_end = nanoseconds(seconds_after(of_run, Duration::ZERO)) / CLOCK_TICK;
     for name in measures.keys().cloned().collect::<Vec<_>>() {
         let timed = |sample: &Sample| (nanoseconds(sample.seconds) / CLOCK_TICK, sample.value);
         let samples_of = |name: &str| measures.get(name).into_iter().flatten().map(timed).collect();
-        if let Some(seconds) = service_throughput(&name, samples_of) {
+        if let Some(seconds) = service_throughput(&name, run_end, samples_of) {
             let sample = |(at, value)| Sample { seconds: at as f64 / 1e6, value, ..Sample::default() };
             measures.insert(name, seconds.into_iter().map(sample).collect());
         }
@@ -132,7 +133,7 @@ pub fn with_measures(of_run: &Metrics, folder: &Path, warm_up: Duration) -> Metr
             metrics.extend([(name.clone(), *value), (bare.to_owned(), *value)]);
         }
     }
-    for (measure, samples) in measures(folder, warm_up) {
+    for (measure, samples) in measures(folder, of_run, warm_up) {
         let mut values: Vec<f64> = samples.iter().map(|sample| sample.value).collect();
         add_statistics(&mut metrics, &measure, &mut values, warm_up);
     }

@@ -11,9 +11,12 @@ use splay_engines::pool::own_command;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
+use crate::engine::Engine;
+use crate::evaluation::is_in_a_program;
 use crate::factor::{Factor, Role, Setting};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
+use crate::traffic::{is_traffic, split_group};
 
 /// The program that runs the user's, and writes a [`Refusal`].
 const CHECKER: &str = include_str!("check_parameters.lua");
@@ -47,6 +50,7 @@ impl Loaded {
     pub fn check_levels(&self) -> Result<(), Failure> {
         let (experiment, engine) = (&self.experiment, self.experiment.engine);
         let is_group = |factor: &Factor| factor.role == Role::Group || factor.name == "groups";
+        self.check_metrics_of_groups()?;
         let mut examples = examples(experiment);
         // Other keys are checked beside the groups, and must not get the blame for them.
         examples.sort_by_key(|example| !is_group(example.factor()));
@@ -82,7 +86,30 @@ impl Loaded {
             // A level that needs another key was checked with all of them.
             if let Err(failure) = self.cli.check_files(&self.with_inputs(words)) {
                 let message = self.with_names_of_inputs(failure.to_string());
+                // All groups are checked together.
+                let mut others = example.options.iter().map(|(other, _)| *other);
+                let named =
+                    others.find(|other| is_group(other) && message.contains(&format!("`{}=", other.name)));
+                let factor = named.unwrap_or(factor);
                 return Err(wrong(experiment, factor, format!("`{}`: {message}", factor.name)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses the metrics of groups that a testbed does not count.
+    fn check_metrics_of_groups(&self) -> Result<(), Failure> {
+        let experiment = &self.experiment;
+        for name in
+            experiment.named_metrics().filter(|name| experiment.engine == Engine::Testbed && is_traffic(name))
+        {
+            let (group, metric) = split_group(name);
+            let is_named = |factor: &&Factor| factor.role == Role::Group && group == Some(&factor.name);
+            if let Some(factor) = experiment.factors.iter().find(is_named)
+                && metric != "bytes"
+                && !is_in_a_program(experiment, metric)?
+            {
+                return Err(wrong(experiment, factor, format!("`{name}` is not counted on a testbed")));
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use libc::SIGKILL;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
 use splay_engines::report::results::read_json;
 use splay_engines::report::summary::first_error;
 pub use splay_machines::ERRORS;
@@ -57,6 +57,12 @@ pub fn store_run(
         None => Some(format!("killed by signal {signal}: {}", message())),
     };
     if loaded.experiment.engine == Engine::Testbed {
+        if status == STATUS_NOT_LOGGED_IN {
+            // That says nothing about the run, so it is not stored as a failure.
+            let errors = fs::read_to_string(folder.join(ERRORS)).unwrap_or_default();
+            let reason = errors.rsplit("splay: ").next().unwrap_or_default().trim();
+            return Err(Failure::NotLoggedIn(format!("{reason}; or name machines with --on")));
+        }
         let collected = testbed::collect(folder, testbed_variables)?;
         if collected.reached_its_time {
             (status, why) = (0, None);

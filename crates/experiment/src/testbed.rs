@@ -40,6 +40,7 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     // By instance: its highest number of a line, and the lines that are there. Samples come out of turn.
     let mut lines: BTreeMap<u32, (u32, u32)> = BTreeMap::new();
     let mut notices = BTreeSet::new();
+    let mut thread_error = None;
     let mut events: Vec<JobEvent> = Vec::new();
     let (mut job, mut lacks_results) = (None, false);
     for line in BufReader::new(File::open(folder.join(OUTPUT)).map_err(failed)?).lines() {
@@ -52,6 +53,9 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
                 && notices.insert(line.text.clone())
             {
                 print_status(&line.text);
+            }
+            if let Some((_, error)) = line.text.split_once("DIE (error: ").filter(|_| line.kind == "err") {
+                thread_error.get_or_insert_with(|| error.strip_suffix(')').unwrap_or(error).to_owned());
             }
             if line.kind == "out"
                 && let Some(sample) = SampleLine::parse(&line.text)
@@ -80,9 +84,11 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
         .map(|details| Groups::of_environment(&details.submission.environment, job.instances));
     let groups = groups.unwrap_or_default();
     write_samples(folder, started, &samples, &groups)?;
+    let summary = summary::of_job(&job, details.as_ref(), &events, &groups);
     counters::write_of_job(
         folder,
         &ask::<Vec<JobCounters>>(variables, &job.id, "--counters").unwrap_or_default(),
+        summary["duration_seconds"].as_f64().unwrap_or_default(),
     )?;
     if let Some(overlay) =
         ask::<Overlay>(variables, &job.id, "--plot").filter(|overlay| !overlay.nodes.is_empty())
@@ -91,13 +97,15 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
         let text = serde_json::to_vec(&overlay).expect("plain data always has a JSON form");
         fs::write(&path, text).map_err(|source| Failure::Write { path, source })?;
     }
-    let summary = summary::of_job(&job, details.as_ref(), &events, &groups);
     let path = folder.join("summary.json");
     fs::write(&path, summary.to_string()).map_err(|source| Failure::Write { path, source })?;
     let was_stopped = job.state == JobState::Killed && job.why.starts_with(TIME_LIMIT);
     let broken = job.failed > 0 || job.thread_errors > 0;
     let why = if broken {
-        format!("{} instances failed, {} threads died of an error", job.failed, job.thread_errors)
+        let failed = details.iter().flat_map(|job| &job.members).find(|member| member.failed);
+        let error = thread_error.as_deref().or_else(|| failed?.detail.lines().next());
+        let error = error.map_or(String::new(), |error| format!(": {error}"));
+        format!("{} instances failed, {} threads died of an error{error}", job.failed, job.thread_errors)
     } else if lacks_results && (was_stopped || job.state == JobState::Ended) {
         format!("result files are missing: `splay results {}` says why", job.id)
     } else {

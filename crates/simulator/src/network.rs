@@ -159,6 +159,8 @@ pub struct Network {
     name_latency: Time,
     hosts: HostTable,
     counters: Counters,
+    /// The datagram that is being sent is the copy for a twin, which no program has sent.
+    pub(crate) is_copying: bool,
     /// Records packets, if the run is recorded.
     recorder: Option<SharedRecorder>,
     seed: Seed,
@@ -227,6 +229,7 @@ impl Network {
             sockets: Slab::new(),
             owned: Vec::new(),
             counters: Counters::default(),
+            is_copying: false,
             generations: 0,
             ports: Ports::default(),
             events: EventQueue::default(),

@@ -212,9 +212,11 @@ fn complete_churn(
     let expanded = interpret(&text, initial, groups, &settings);
     let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
     warn(file, &expanded.warnings);
+    let needs_groups =
+        || !interpret(&text, initial, &[], &settings).is_ok_and(|plain| plain.trace == expanded.trace);
     match (initial, &expanded.origin) {
         // The controller knows no groups. It refuses a script with faults.
-        (_, Origin::Script { .. }) if !groups.is_empty() && script.faults.is_empty() => {
+        (_, Origin::Script { .. }) if needs_groups() && script.faults.is_empty() => {
             return Ok((expanded.trace.to_string(), expanded));
         }
         (Some(nodes), Origin::Script { .. }) => return Ok((format!("at 0s join {nodes}\n{text}"), expanded)),

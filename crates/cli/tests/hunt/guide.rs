@@ -11,6 +11,7 @@ subjects! {
     silence: program("docs/guide/code/calls/silence.lua"),
     view: program("docs/guide/code/checking/view.lua"),
     leader: program("docs/guide/code/etcd/leader.lua"),
+    register: program("docs/guide/code/evaluation/register.lua"),
     gossip: program("docs/guide/code/experiment/gossip.lua"),
     death: program("docs/guide/code/failures/death.lua"),
     average: program("docs/guide/code/gossip/average.lua"),

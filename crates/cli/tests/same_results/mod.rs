@@ -181,7 +181,7 @@ fn libraries_in_simulations() {
     let examples = examples();
     assert_right(fs::read_dir(examples.path().join("examples")).unwrap().flatten().map(|file| {
         let mut subject = Subject::read(&file.path());
-        let library = subject.name.strip_suffix("_test").unwrap().to_owned();
+        let library = subject.name.strip_suffix("_test").unwrap().trim_end_matches("_values").to_owned();
         let plain = subject.vary(1, |outcome| totals(outcome).len() == 1);
         let same = |size| {
             let expected = totals(&plain).repeat(size);

@@ -20,6 +20,13 @@ def of_runs(protocol, measure):
     return samples[(samples.protocol == protocol) & (samples.measure == measure)].groupby("run")
 
 
+def throughputs(protocol, measure):
+    """A row for each second, and a column for each run."""
+    times = of_runs(protocol, measure.replace("throughput", "latency")).seconds
+    counts = {run: {at: (own // 1 == at).sum() for at in range(5, 30)} for run, own in times}
+    return pd.DataFrame(counts)
+
+
 def live_clients(run):
     lines = Path(f"runs/{run}/churn.trace").read_text().splitlines()[100:]
     times = [[*map(float, line.split()), 30] for line in lines]
@@ -33,15 +40,14 @@ for bar in bars.itertuples():
     # Student's quantile for three runs.
     assert_allclose([bar.value, bar.margin], [values.mean(), 4.30265273 * values.sem()], atol=1e-6)
 
-for point in rates.itertuples():
-    protocol, measure = point.line.replace("throughput", "latency").split(", ")
-    assert_allclose(point.value, (of_runs(protocol, measure).obj.seconds // 1 == point.seconds).sum() / 3)
+for line, points in rates.groupby("line"):
+    assert_allclose(points.value, throughputs(*line.split(", ")).mean(axis=1))
 
 sent = traffic[(traffic.group == "replicas") & (traffic.kind == "answer")].groupby(["protocol", "seconds"]).messages
 assert_allclose(answers["replicas/messages:answer"], sent.mean()[list(zip(answers.line, answers.seconds))])
 
 for protocol, row in table.iterrows():
-    assert_allclose(row["writes.throughput"], of_runs(protocol, "writes.latency").size().mean() / 25)
+    assert_allclose(row["writes.throughput"], throughputs(protocol, "writes.throughput").mean().mean())
     assert_allclose(row["writes.failed.count"], of_runs(protocol, "writes.failed").size().sum() / 3)
     sums = instances[instances.protocol == protocol].groupby(["group", "run"]).sent_bytes.sum()
     assert_allclose(row["replicas/bytes"], sums["replicas"].mean() / (100 - 20 * 5 / 30))

@@ -1,7 +1,6 @@
 //! Each metric against a computation by hand, with churn, groups and a warm-up.
 
 use super::*;
-use crate::support::testbed::inside;
 
 /// A second after its start, a client sends ten messages, makes one call, and measures ten values.
 const BURST: &str = r#"
@@ -46,6 +45,10 @@ fn check_engine(engine: &str, tolerance: f64) {
     {
         assert!((metric(name) / expected - 1.0).abs() <= tolerance, "{name}: {}", metric(name));
     }
+    let mut unpack = Command::new("gzip");
+    unpack.arg("-dc").arg(workspace.path().join("runs/experiments/e/counters.csv.gz"));
+    let last = rows(&Outcome::of(unpack).out).pop().expect("a row");
+    assert!((number(&last, "seconds") - metric("duration")).abs() < 1e-3, "{last:?}");
     // Real times vary, so the other metrics are compared with the measured denominators.
     let (live, clients) = (metric("live"), metric("clients/live"));
     let (calls, replies) = (metric("bytes:rpc.call") * live, metric("bytes:rpc.reply") * live);
@@ -116,7 +119,7 @@ fn the_throughput_is_that_of_the_service_while_it_has_load() {
     let printed = splay(&workspace, "sim app.lua -n 4", &[]).ended(0).err;
     let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        printed.contains("throughput 10 32 32 32 32") && printed.contains("latency 320 0.125"),
+        printed.contains("throughput 9 32 32 32 32") && printed.contains("latency 320 0.125"),
         "{printed}"
     );
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use assert_cmd::Command;
 
-use crate::support::testbed::app;
+use crate::support::testbed::{app, inside};
 use crate::support::{Outcome, Workspace, python_with};
 
 type Row = BTreeMap<String, String>;
@@ -42,4 +42,23 @@ fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
     }
     splay(&workspace, "experiment pack", &[&file]).ended(0);
     splay(&workspace, "experiment verify evaluation.tar.gz --runs 1", &[]).ended(0);
+}
+
+#[test]
+fn a_sweep_on_a_testbed_names_what_is_wrong() {
+    let workspace = Workspace::with("assert(arg[1] == 'fails=no', 'boom')");
+    let file =
+        "app = 'app.lua'\nengine = 'testbed'\ngroups = { a = 2 }\narguments = { fails = ['no', 'yes'] }\n";
+    workspace.write("e.toml", &format!("{file}[[table]]\ncolumns = ['a/messages']"));
+    assert!(
+        splay(&workspace, "experiment run e.toml", &[]).ended(4).err.contains("not counted on a testbed")
+    );
+    workspace.write("e.toml", file);
+    let mut alone = workspace.splay(&["experiment", "run", "e.toml"]);
+    alone.env_clear().env("HOME", workspace.path());
+    assert!(Outcome::of(alone).ended(8).err.contains("--on"));
+    let first = inside(&workspace, 2, "splay experiment run e.toml 2>&1");
+    assert!(first.out.contains("2 of them missing") && first.out.contains("boom"), "{first:#?}");
+    let resumed = inside(&workspace, 1, "splay experiment run e.toml --seeds 1-2 --only fails=no 2>&1");
+    assert!(resumed.out.contains("have used 2 and 1 machines"), "{resumed:#?}");
 }

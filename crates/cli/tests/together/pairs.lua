@@ -15,7 +15,9 @@ end
 
 function messages.on.reply() events.fire("reply") end
 
+-- The network counts a message when it leaves, so none may wait for a signature at the end.
 local function greet()
+  if misc.time() - job.started > 2.5 then return end
   messages.broadcast(messages.nodes(2), "push", has.signatures and signatures.sign("push"))
   return events.wait("reply", 0.3)
 end

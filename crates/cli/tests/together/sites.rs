@@ -1,7 +1,6 @@
 //! Nodes that share the sites of a topology.
 
 use super::*;
-use crate::support::testbed::inside;
 
 /// Each other node prints its shortest round trip to node 1, in whole steps of 100 ms.
 const TRIPS: &str = r#"

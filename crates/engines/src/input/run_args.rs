@@ -39,7 +39,7 @@ pub struct InstanceArgs {
     /// Divide the instances into groups, such as replicas=4,clients=600 or attackers=20%.
     ///
     /// The program reads them with `splay.groups`. Without -n, there are as many instances as the groups have. With
-    /// `--topology regions`, clients=600@eu-west+us-east pins a group to these regions.
+    /// --topology, clients=600@eu-west+us-east pins a group to these sites or regions.
     #[arg(long, value_name = "NAME=SIZE", value_delimiter = ',')]
     #[arg(help_heading = "Instances", hide_short_help = true)]
     pub groups: Vec<Group>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::time::Duration;
 
 use splay_chart::{number, one_line};
 use splay_model::statistics::{median, percentile};
@@ -9,17 +10,21 @@ use splay_runtime::host::Sample;
 
 const MICROSECONDS: i64 = 1_000_000;
 
-/// On real sockets the timers of a workload are late, so its last second can seem shorter by this many microseconds.
+/// On real sockets, starts and timers miss their times by up to this many microseconds.
 const TIMER_SLACK: i64 = 20_000;
 
 /// The time of a sample in microseconds, and its value.
 pub type Timed = (i64, f64);
 
-/// The successful requests of all instances in each second of a workload, with the start of that second. `None`: the measure
-/// `name` is not the throughput that `splay.load` gives for each instance.
+/// The successful requests of all instances in each whole second of the run that a workload covers, with the start of that
+/// second. `None`: the measure `name` is not the throughput that `splay.load` gives for each instance.
 ///
 /// It counts the latencies, because the seconds of instances begin at different times, and one that stops loses its last.
-pub fn service_throughput(name: &str, samples_of: impl Fn(&str) -> Vec<Timed>) -> Option<Vec<Timed>> {
+pub fn service_throughput(
+    name: &str,
+    run_end: i64,
+    samples_of: impl Fn(&str) -> Vec<Timed>,
+) -> Option<Vec<Timed>> {
     let workload = name.strip_suffix("throughput")?;
     let [own, pending, successes] =
         ["throughput", "pending", "latency"].map(|name| samples_of(&format!("{workload}{name}")));
@@ -28,18 +33,23 @@ pub fn service_throughput(name: &str, samples_of: impl Fn(&str) -> Vec<Timed>) -
     if pending.is_empty() || !counts_successes {
         return None;
     }
-    let start =
-        own.iter().map(|(at, _)| at - MICROSECONDS).chain(successes.iter().map(|(at, _)| *at)).min()?;
-    let end = own.iter().map(|(at, _)| at + TIMER_SLACK).max()?;
-    let mut seconds: Vec<Timed> =
-        (0..(end - start) / MICROSECONDS).map(|second| (start + second * MICROSECONDS, 0.0)).collect();
-    for (at, _) in successes {
-        // Times are truncated.
-        if let Some((_, count)) = seconds.get_mut(((at + 1 - start) / MICROSECONDS) as usize) {
-            *count += 1.0;
-        }
-    }
-    Some(seconds)
+    let mut times: Vec<i64> = successes.iter().map(|(at, _)| *at).collect();
+    times.sort_unstable();
+    let start = own.iter().map(|(at, _)| at - MICROSECONDS).chain(times.first().copied()).min()?;
+    let last = own.iter().map(|(at, _)| *at).max()?;
+    // A run that ends with a second stops the instances before they count it.
+    let has_load_at_end = run_end <= last + MICROSECONDS + TIMER_SLACK
+        && times.last().is_some_and(|&latest| {
+            latest > last && times.windows(2).any(|pair| pair[1] - pair[0] + 1 >= run_end - latest)
+        });
+    let end = if has_load_at_end { run_end } else { last };
+    let seconds =
+        (start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS;
+    // Times are truncated.
+    let before = |second: i64| times.partition_point(|at| at + 1 < second * MICROSECONDS);
+    Some(
+        seconds.map(|second| (second * MICROSECONDS, (before(second + 1) - before(second)) as f64)).collect(),
+    )
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +71,7 @@ impl Measures {
     }
 
     /// A heading, and a line for each measure; none without samples.
-    pub fn table(&self) -> Vec<String> {
+    pub fn table(&self, duration: Duration) -> Vec<String> {
         let width = self.0.keys().map(|name| name.chars().count().max("measure".len())).max();
         let Some(width) = width else { return Vec::new() };
         let line = |name: &str, cells: [String; 5]| {
@@ -72,15 +82,41 @@ impl Measures {
         };
         let mut lines = vec![line("measure", ["samples", "mean", "median", "p95", "max"].map(str::to_owned))];
         for (name, samples) in &self.0 {
-            let of_service = service_throughput(name, |name| self.0.get(name).cloned().unwrap_or_default());
+            let of_service = service_throughput(name, duration.as_micros() as i64, |name| {
+                self.0.get(name).cloned().unwrap_or_default()
+            });
             let mut values: Vec<f64> =
                 of_service.as_ref().unwrap_or(samples).iter().map(|sample| sample.1).collect();
             splay_model::statistics::sort(&mut values);
-            let mean = values.iter().sum::<f64>() / values.len() as f64;
-            let statistics = [Some(mean), median(&values), percentile(&values, 0.95), values.last().copied()];
+            let mean = (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64);
+            let statistics = [mean, median(&values), percentile(&values, 0.95), values.last().copied()];
             let [mean, median, p95, max] = statistics.map(|value| value.map(number).unwrap_or_default());
             lines.push(line(name, [values.len().to_string(), mean, median, p95, max]));
         }
         lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds of a client that has ten successes in each, from `start` until `stop`.
+    fn seconds(start: i64, stop: i64, run_end: i64) -> Vec<Timed> {
+        let every =
+            |first: i64, step, value| (start + first..stop).step_by(step).map(|at| (at, value)).collect();
+        let samples_of = |name: &str| {
+            if name == "latency" { every(50_000, 100_000, 0.1) } else { every(MICROSECONDS, 1_000_000, 10.0) }
+        };
+        service_throughput("throughput", run_end, samples_of).unwrap()
+    }
+
+    #[test]
+    fn all_engines_count_the_same_seconds() {
+        let three = [0, 1, 2].map(|second| (second * MICROSECONDS, 10.0));
+        assert_eq!(seconds(0, 3_000_000, 3_000_000), three, "a simulation");
+        assert_eq!(seconds(-700, 3_015_000, 3_015_000), three, "a splayd whose clock is late");
+        assert_eq!(seconds(4000, 3_001_000, 3_001_000), three, "real sockets");
+        assert_eq!(seconds(0, 3_300_000, 4_000_000), three, "the load stops before the run does");
     }
 }

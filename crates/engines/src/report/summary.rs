@@ -83,7 +83,7 @@ fn endings(run_state: &RunState) -> String {
 /// The summary on the terminal. If `failures_shown`, it leaves out the reasons of failed instances.
 pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) -> String {
     let mut text = String::new();
-    let measures = run_state.measures().table();
+    let measures = run_state.measures().table(run_state.latest());
     text.extend(measures.iter().take(MAX_MEASURE_LINES).map(|line| format!("splay: {line}\n")));
     if measures.len() > MAX_MEASURE_LINES {
         let _ =
@@ -195,7 +195,7 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
     }
     text += &run_state.kinds().table();
     if !run_state.measures().is_empty() {
-        let _ = writeln!(text, "\n{}", run_state.measures().table().join("\n"));
+        let _ = writeln!(text, "\n{}", run_state.measures().table(run_state.latest()).join("\n"));
     }
     let _ = writeln!(
         text,

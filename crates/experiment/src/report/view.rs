@@ -110,7 +110,7 @@ impl<'a> View<'a> {
     }
 
     fn samples(&self, record: &RunRecord, measure: &str) -> Vec<Sample> {
-        metrics::measures(&self.report.store.run(&record.id), self.warm_up)
+        metrics::measures(&self.report.store.run(&record.id), &record.figures, self.warm_up)
             .remove(measure)
             .unwrap_or_default()
     }

@@ -1,6 +1,6 @@
 //! Makes summary.json from a job and its events, with the fields that metrics and tables need. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -35,9 +35,7 @@ impl Usage {
 pub fn of_job(job: &JobSummary, details: Option<&Job>, events: &[JobEvent], groups: &Groups) -> Value {
     let started = job.started_at.unwrap_or(job.submitted_at);
     let members = || details.into_iter().flat_map(|job| &job.members);
-    // The controller ends a job with churn some seconds after its last instance.
-    let ended = members().filter_map(|member| member.ended_at).reduce(f64::max).or(job.ended_at);
-    let duration = ended.map(|ended| ended - started);
+    let duration = details.and_then(Job::duration).or(job.ended_at.map(|ended| ended - started));
 
     let (mut population, mut usages) = (Population::default(), BTreeMap::<u32, Usage>::new());
     population.has_churn = details.is_some_and(|job| job.churn.is_some());
@@ -75,6 +73,7 @@ pub fn of_job(job: &JobSummary, details: Option<&Job>, events: &[JobEvent], grou
     let all = json!(all);
     json!({
         "instances": job.instances,
+        "machines": members().map(|member| &member.splayd_name).collect::<BTreeSet<_>>(),
         "mean_live": all["mean_live"],
         "groups": (!groups.is_empty()).then_some(of_groups),
         "messages": details.map(|job| &job.messages),

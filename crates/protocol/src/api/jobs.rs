@@ -304,3 +304,11 @@ pub struct JobCounters {
     /// CPU time.
     pub cpu_seconds: f64,
 }
+
+impl Job {
+    /// Seconds from the start until the last instance has ended. The controller ends a job with churn some seconds later.
+    pub fn duration(&self) -> Option<f64> {
+        let ended = self.members.iter().filter_map(|member| member.ended_at).reduce(f64::max);
+        Some(ended.or(self.summary.ended_at)? - self.summary.started_at?)
+    }
+}

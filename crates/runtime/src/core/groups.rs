@@ -4,7 +4,7 @@
 use splay_model::groups::Groups;
 
 use super::function_table;
-use super::job::{live_job, position_of};
+use super::job::position_of;
 use crate::native;
 use crate::vm::{NativeModule, Return, Stack};
 
@@ -59,7 +59,7 @@ native! {
 
     /// `position(node) -> integer`; nothing if the job has no such node, or is one of the program's own
     fn position(cx, stack) {
-        let Some(position) = live_job(cx).and_then(|job| position_of(&job, stack)) else { return Ok(Return::Values(0)) };
+        let Some(position) = position_of(cx, stack) else { return Ok(Return::Values(0)) };
         stack.push_int(position.into());
         Ok(Return::Values(1))
     }

@@ -55,7 +55,8 @@ pub(crate) fn position_at(cx: &Ctx, address: SocketAddr) -> Option<u32> {
 }
 
 /// The position of the first argument, which is a node of the job or its position.
-pub(super) fn position_of(job: &Job, stack: Stack) -> Option<u32> {
+pub(super) fn position_of(cx: &Ctx, stack: Stack) -> Option<u32> {
+    let job = cx.job.as_ref()?;
     if stack.kind(1) == LuaType::Number {
         let is_position = |number: &f64| number.fract() == 0.0 && (1.0..=job.total().into()).contains(number);
         return stack.number(1).filter(is_position).map(|number| number as u32);
@@ -68,7 +69,7 @@ pub(super) fn position_of(job: &Job, stack: Stack) -> Option<u32> {
     let (ip, port) =
         (String::from_utf8_lossy(stack.bytes(-2)?), u16::try_from(stack.number(-1)? as i64).ok()?);
     match ip.parse() {
-        Ok(ip) => job.lists.position(SocketAddr::new(ip, port)),
+        Ok(ip) => position_at(cx, SocketAddr::new(ip, port)),
         Err(_) => (1..=job.total()).find(|position| {
             let node = job.lists.node(*position);
             node.ip == ip && node.port == port

@@ -68,7 +68,7 @@ native! {
     /// `verify(node, value, signature) -> boolean`
     fn verify(cx, stack) {
         let message = encoded(stack, 2)?;
-        let signer = cx.job.as_ref().map_or_else(|| stated_position(stack, 1), |job| position_of(job, stack));
+        let signer = if cx.job.is_some() { position_of(cx, stack) } else { stated_position(stack, 1) };
         let signature = stack.bytes(3).unwrap_or_default();
         let is_valid = signer.is_some_and(|position| {
             if cx.driver().is_virtual() {

@@ -65,7 +65,10 @@ impl VirtualDriver {
             }
             Some((pair, _)) => {
                 self.send_datagram(socket, data, seen)?;
-                self.send_datagram(socket, data, at_instance(seen, pair.twin))
+                self.network.is_copying = true;
+                let sent = self.send_datagram(socket, data, at_instance(seen, pair.twin));
+                self.network.is_copying = false;
+                sent
             }
         }
     }

@@ -127,8 +127,13 @@ impl Network {
         let at = self.hosts.host_at(owner, ends.to().ip());
         let datagram =
             Datagram { sender: SocketRef { id, generation }, owner, ends, at, mark, bytes: data.into() };
+        let is_copy = self.is_copying;
         self.depart(owner, move |network| {
             network.note(EntryKind::Datagram, owner, b"", &datagram.ends, &datagram.bytes);
+            if is_copy {
+                network.counters.messages -= 1;
+                network.counters.bytes -= datagram.bytes.len() as u64;
+            }
             if at.is_none() && is_for_many(datagram.ends.to().ip()) {
                 network.send_to_many(datagram);
             } else {

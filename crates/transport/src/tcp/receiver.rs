@@ -44,6 +44,8 @@ pub(super) struct Receiver {
     window_bytes: u64,
     /// Time at which the present round trip began, and the bytes that were read before.
     round: (Nanos, u64),
+    /// The least and the last time that a segment has taken. Their difference is its time in queues.
+    delays: (Nanos, Nanos),
     segment_bytes: u64,
     /// Arrival of the last segment, and whether it was smaller than a full one.
     last: Option<(Nanos, bool)>,
@@ -64,6 +66,7 @@ impl Default for Receiver {
             read: 0,
             window_bytes: INITIAL_WINDOW_BYTES,
             round: (0, 0),
+            delays: (Nanos::MAX, 0),
             segment_bytes: DEFAULT_SEGMENT_BYTES,
             last: None,
             quick_acknowledgements: 0,
@@ -101,6 +104,7 @@ impl Receiver {
     pub(super) fn receive(&mut self, now: Nanos, segment: &Segment, round_trip: &RoundTrip) {
         let part = segment.part;
         (self.report.seen, self.report.echo) = (part.number, segment.sent_at);
+        self.delays = (self.delays.0.min(now - segment.sent_at), now - segment.sent_at);
         let is_duplicate = part.end() <= self.report.next;
         if is_duplicate || self.last.is_none_or(|(at, _)| now - at > round_trip.timeout()) {
             self.quick_acknowledgements = QUICK_ACKNOWLEDGEMENTS;
@@ -132,7 +136,9 @@ impl Receiver {
 
     /// Takes note that the program has read bytes.
     pub(super) fn consume(&mut self, now: Nanos, bytes: usize, options: &Options, round_trip: &RoundTrip) {
-        if now - self.round.0 >= round_trip.least {
+        // Linux measures the present round trip, so a growing queue makes the window grow too.
+        let queued = self.delays.1.saturating_sub(self.delays.0);
+        if now - self.round.0 >= round_trip.least.saturating_add(queued) {
             self.round = (now, self.read);
         }
         self.read += bytes as u64;

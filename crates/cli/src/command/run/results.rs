@@ -18,10 +18,8 @@ use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole}
 /// Returns an exit status: 0 if nothing is missing.
 pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -> Result<u8, Failure> {
     let id = &job.summary.id;
-    let mut rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
-    // A job with churn outlasts its instances by some seconds.
-    rows.truncate(rows.iter().rposition(|row| row.live > 0 || row.messages > 0).map_or(1, |last| last + 2));
-    counters::write_of_job(results.folder(), &rows)?;
+    let rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
+    counters::write_of_job(results.folder(), &rows, job.duration().unwrap_or_default())?;
     if !options.plot.is_empty() || options.instances <= MAX_VIEWS_WITHOUT_PLOT {
         let overlay: Overlay = client.get(&format!("/jobs/{id}/overlay"))?;
         if !overlay.nodes.is_empty() {

@@ -167,20 +167,26 @@ local count = {}
 -- Returns arguments with node values at the places where the annotations have nodes.
 local function with_values(places, ...)
   local given, changed, value_of = pack(...), { n = 0 }, require("splay.messages").node
-  local function at(ip, port) return value_of { ip = ip == "*" and "0.0.0.0" or ip, port = port } end
+  local function at(ip, port) return value_of { ip = ip:gsub("%*", "0.0.0.0"), port = port } end
   local index = 1
   while index <= given.n do
     local argument, kind = given[index], places[index] and type(given[index])
-    if kind == "string" and tonumber(given[index + 1]) then
+    if kind == "string" and argument:find("^[%d.:*]+$") and tonumber(given[index + 1]) then
       argument, index = at(argument, tonumber(given[index + 1])), index + 1
     elseif kind == "number" then
-      argument = job.nodes[argument] and value_of(job.nodes[argument]) or at(job.me.ip, argument)
+      local node = require("splay.nodes").at(argument)
+      argument = node and value_of(node) or at(job.me.ip, argument)
     elseif kind == "table" and argument.ip then
       argument = value_of(argument)
     elseif kind == "table" then
       argument = {}
-      for i, node in ipairs(given[index]) do argument[i] = value_of(node) end
+      for i, node in ipairs(given[index]) do
+        local has_own_fields = type(node) == "table" and misc.size(node) > 2
+        argument[i] = has_own_fields and node or value_of(node)
+      end
     end
+    local first = kind and (type(argument) == "table" and argument[1] or argument)
+    places.is_used = places.is_used or type(first) == "userdata"
     changed[changed.n + 1], changed.n, index = argument, changed.n + 1, index + 1
   end
   return unpack(changed, 1, changed.n)
@@ -193,10 +199,8 @@ function example(name, begin, code, taker, places)
     local expectations = {}
     local text = program((begin and begin .. "\n" or "") .. code, expectations)
     if taker then
-      local calls
       text = text:gsub("([.:]" .. taker .. ") (%b{})", "%1(%2)")
-      text, calls = text:gsub("([.:]" .. taker .. ")(%b())", "%1(_values%2)")
-      assert(calls > 0, "the first example must call the function")
+      text = text:gsub("([.:]" .. taker .. ")(%b())", "%1(_values%2)")
     end
     local source = "local _check, printed, _values = ...\n" .. text
     local run, reason = loadstring(source, "=example")
@@ -206,6 +210,7 @@ function example(name, begin, code, taker, places)
       function() return #printed end, function(...) return with_values(places, ...) end)
     print = console
     if not ok then error(failure, 0) end
+    assert(not taker or places.is_used, "the first example must pass a node")
     test.expect(true).is_true() -- it has run to its end
   end, 100)
 end

@@ -18,44 +18,50 @@ pub fn examples(catalogue: &[Named]) -> Vec<File> {
         writeln!(names, "  [{:?}] = {name:?},", variable(name)).expect("to a string");
     }
     names.push_str("}\n");
-    let file = |name: &str, module: &Module| -> Option<File> {
-        let tests = tests(name, module);
+    let file = |name: &str, ending: &str, tests: String| -> Option<File> {
         let text = format!("{names}names[{:?}] = {name:?}\n{HARNESS}\n{tests}\ntest.run()\n", variable(name));
-        (!tests.is_empty()).then(|| File { path: format!("{name}_test.lua"), text })
+        (!tests.is_empty()).then(|| File { path: format!("{name}{ending}_test.lua"), text })
     };
-    catalogue.iter().filter_map(|(name, module)| file(name, module)).collect()
+    let files = |(name, module): &Named| {
+        [file(name, "", tests(name, module)), file(name, "_values", tests_with_node_values(name, module))]
+    };
+    catalogue.iter().flat_map(files).flatten().collect()
+}
+
+/// A call of the harness, or nothing if the example does not run. `more` are further arguments.
+fn call(title: &str, begin: Option<&Example>, example: &Example, more: &str) -> String {
+    if begin.into_iter().chain([example]).any(|example| example.not_run.is_some()) {
+        return String::new();
+    }
+    let begin = begin.map_or("nil".to_owned(), |begin| quoted(&begin.lines));
+    format!("example({title:?}, {begin}, {}{more})\n", quoted(&example.lines))
+}
+
+/// The first example of each function that takes nodes, with node values in their place.
+fn tests_with_node_values(name: &str, module: &Module) -> String {
+    let test = |entry: &Entry| {
+        let (example, more) = (entry.about.examples.first()?, node_parameters(entry)?);
+        Some(call(&full_name(name, entry), class_example(module, entry), example, &more))
+    };
+    module.entries.iter().filter(|entry| entry.same_as.is_none()).filter_map(test).collect()
 }
 
 fn tests(name: &str, module: &Module) -> String {
     let mut text = String::new();
-    let mut add = |title: &str, begin: Option<&Example>, example: &Example, nodes: &str| {
-        let runs = |example: &Example| example.not_run.is_none();
-        if runs(example) && begin.is_none_or(runs) {
-            let begin = begin.map_or("nil".to_owned(), |begin| quoted(&begin.lines));
-            writeln!(text, "example({title:?}, {begin}, {}{nodes})", quoted(&example.lines))
-                .expect("to a string");
-        }
-    };
+    let mut add =
+        |title: &str, begin: Option<&Example>, example: &Example| text += &call(title, begin, example, "");
     for example in &module.about.examples {
-        add(name, None, example, "");
+        add(name, None, example);
     }
     for kind in &module.types {
         for example in &kind.about.examples {
-            add(kind.classes.first().map_or(name, |class| &class.name), None, example, "");
+            add(kind.classes.first().map_or(name, |class| &class.name), None, example);
         }
     }
     let own = |entry: &&Entry| entry.same_as.is_none();
     for entry in module.entries.iter().filter(own) {
         for example in &entry.about.examples {
-            add(&full_name(name, entry), class_example(module, entry), example, "");
-        }
-        if let (Some(example), Some(nodes)) = (entry.about.examples.first(), node_parameters(entry)) {
-            add(
-                &format!("{} with node values", full_name(name, entry)),
-                class_example(module, entry),
-                example,
-                &nodes,
-            );
+            add(&full_name(name, entry), class_example(module, entry), example);
         }
     }
     text
