@@ -15,13 +15,15 @@
 --- | `failed` | seconds of each request that returned `false`, or `nil` and a reason |
 --- | `throughput` | successful requests of this instance in each second |
 --- | `pending` | requests of this instance without an answer, after each second |
+--- | `warming_up` | as `latency`, during the warm-up of an instance that has started late |
 ---
 --- A workload with `name = "reads"` has the measures `reads.latency`, `reads.failed` and so on.
 --- Workloads with the same name, or with none, count together.
 ---
 --- A `pending` that grows shows an overloaded service, whose slowest requests have no `latency`.
 --- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
---- `request` ends its thread, and so its client.
+--- `request` ends its thread, and so its client. A request that returns nothing, or only `nil`,
+--- has succeeded: return both results of `rpc.call`.
 ---
 --- In experiments and in the summary of a run, `throughput` is that of the whole service: the
 --- successful requests of all instances in each second, for as long as any of them measures.
@@ -65,6 +67,10 @@ local function check(settings, is_required)
   end
 end
 
+-- After a restart the other instances measure already, and the throughput must count all requests.
+local LATE_SECONDS = 0.5
+local is_late = job and job.started and misc.time() > job.started + LATE_SECONDS
+
 -- By the prefix of their measures: the counts of the workloads that run.
 local meters = {}
 
@@ -97,7 +103,11 @@ local function begin(settings)
     meter.pending = meter.pending - 1
     local has_failed = result == false or (result == nil and reason ~= nil)
     local now = misc.time()
-    if not is_running or now < measured_from then return end
+    if not is_running then return end
+    if now < measured_from then
+      if is_late and not has_failed then measure(prefix .. "warming_up", now - start) end
+      return
+    end
     local second = math.floor(now - meter.from) + 1
     if not has_failed then meter.successes[second] = (meter.successes[second] or 0) + 1 end
     measure(prefix .. (has_failed and "failed" or "latency"), now - start)

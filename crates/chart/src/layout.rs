@@ -120,6 +120,9 @@ impl Chart {
             Scale::new(std::iter::empty(), false, false, Some((-0.5, self.categories.len() as f64 - 0.5)))
         };
         let values = self.points().flat_map(|point| ends(point.y, point.margin.unwrap_or(0.0)));
+        // Bars stand on the axis, however wide their intervals are.
+        let stands_on_zero = self.style == Style::Columns && self.points().all(|point| point.y >= 0.0);
+        let values = values.filter(|value| !stands_on_zero || *value >= 0.0);
         // On a logarithmic axis the lowest bar needs a height too.
         let feet = self
             .points()

@@ -44,6 +44,7 @@ mod traffic;
 mod user_metrics;
 mod variant;
 mod verify;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -344,6 +345,9 @@ fn execute_missing(
 fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
     let report = loaded.report()?;
     let mistakes = report.unmeasured("the first run does not measure").into_iter();
+    // Other levels often send other kinds.
+    let mistakes =
+        mistakes.filter(|(_, message)| !message.split('`').nth(1).is_some_and(traffic::is_traffic));
     let path = loaded.experiment.path.display();
     Ok(mistakes.map(|(line, message)| format!("{path}:{line}: {message}")).collect())
 }
@@ -382,8 +386,9 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         return Err(Failure::NotFound(message));
     }
     loaded.warn_of_default_limit(&report.records);
+    loaded.warn_of_lost_kinds(&report.records);
     loaded.warn_of_other_machines(&report.records);
-    loaded::warn_of_equal_samples(&report.records);
+    warnings::warn_of_equal_samples(&report.records);
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();
     }

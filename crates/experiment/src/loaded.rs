@@ -1,22 +1,17 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use sha2::{Digest, Sha256};
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
-use splay_engines::report::results::read_json;
 use splay_engines::shipped;
-use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
-use splay_engines::sim::release;
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
-use crate::engine::Engine;
 use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
@@ -26,13 +21,10 @@ use crate::report::Report;
 use crate::selection::Selection;
 use crate::store::{RunRecord, Store};
 use crate::variant::Variant;
-use crate::{FileArgs, check, metrics};
+use crate::{FileArgs, check};
 
 /// Folder within the store of files that runs read.
 const INPUTS: &str = "inputs/";
-
-/// Most changed files that a warning names.
-const MAX_NAMED_FILES: usize = 5;
 
 /// The option of a testbed that sends a file or a folder with the program.
 const SENT_FILE: &str = "file";
@@ -42,7 +34,7 @@ pub struct Loaded {
     pub experiment: Experiment,
     pub store: Store,
     pub planned: Vec<PlannedRun>,
-    seeding: Seeding,
+    pub seeding: Seeding,
     pub inputs: Vec<Input>,
     pub cli: &'static dyn CommandLine,
 }
@@ -205,120 +197,11 @@ impl Loaded {
         self.finished().map(|(_, record)| record).collect()
     }
 
-    /// Names the files that have made stored runs out of date.
-    pub fn warn_of_changed_files(&self) {
-        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
-        for change in self.planned.iter().filter_map(|run| self.store.changed_file(run)) {
-            *runs.entry(change).or_default() += 1;
-        }
-        for (change, runs) in runs.iter().take(MAX_NAMED_FILES) {
-            print_status(&format!("{runs} stored runs are out of date and count as missing: {change}"));
-        }
-        if runs.len() > MAX_NAMED_FILES {
-            print_status(&format!("{} more files make runs out of date", runs.len() - MAX_NAMED_FILES));
-        }
-    }
-
-    /// Names the programs without a figures.lua, if others have one.
-    pub fn warn_of_programs_without_metrics(&self) {
-        let (with, without): (Vec<&Path>, Vec<&Path>) =
-            self.experiment.apps().into_iter().partition(|app| self.experiment.metrics_file(app).is_some());
-        for app in without.into_iter().filter(|_| !with.is_empty()) {
-            print_status(&format!(
-                "{} has no figures.lua beside it; the key `figures` names one file for all programs",
-                shipped::argument_of(app)
-            ));
-        }
-    }
-
-    /// Warns of stored runs that an earlier release has made: they count beside new runs.
-    pub fn warn_of_earlier_model(&self) {
-        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
-        for record in self.records().into_iter().filter(|record| release::has_earlier_model(&record.version))
-        {
-            *runs.entry(record.version).or_default() += 1;
-        }
-        for (version, runs) in runs {
-            print_status(&format!(
-                "warning: release {version} made {runs} of these runs, with another model of the network and other seeds; to run them \
-                 again, choose another folder with --runs"
-            ));
-        }
-    }
-
-    pub fn warn_of_earlier_seeding(&self) {
-        if self.seeding == Seeding::V1 {
-            print_status(
-                "warning: the stored runs have --seeding 1, whose random numbers are not all independent; \
-                 `splay experiment run` with --seeding 2 runs them again",
-            );
-        }
-    }
-
-    /// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
-    pub fn warn_of_default_limit(&self, records: &[RunRecord]) {
-        let is_cut = |record: &&RunRecord| {
-            record.levels.get("for").is_none_or(String::is_empty)
-                && metrics::seconds_after(&record.figures, Duration::ZERO) == DEFAULT_TIME_LIMIT.as_secs_f64()
-        };
-        let runs = records.iter().filter(is_cut).count();
-        if runs > 0 && self.experiment.engine == Engine::Sim {
-            print_status(&format!(
-                "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
-            ));
-        }
-    }
-
-    /// Warns of jobs of one size that ran on different numbers of machines, as after a sweep has resumed elsewhere.
-    pub fn warn_of_other_machines(&self, records: &[RunRecord]) {
-        let mut by_size = BTreeMap::new();
-        for record in
-            records.iter().filter(|record| self.experiment.engine == Engine::Testbed && record.succeeded())
-        {
-            let summary = read_json(&self.store.run(&record.id).join("summary.json"));
-            let Some(machines) = summary["machines"].as_array().map(Vec::len) else { continue };
-            let other = *by_size.entry(summary["instances"].as_u64()).or_insert(machines);
-            if other != machines {
-                return print_status(&format!(
-                    "warning: runs of one size have used {other} and {machines} machines; the summary.json of each names them"
-                ));
-            }
-        }
-    }
-
     pub fn report(&self) -> Result<Report<'_>, Failure> {
         let mut records = self.records();
         let undefined = evaluate(&self.experiment, &self.store, &self.planned, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         Ok(Report { experiment, store, records, planned, undefined, protocol: Vec::new(), is_silent: false })
-    }
-}
-
-/// Warns of combinations of levels whose samples do not depend on the seed. Their confidence intervals say nothing.
-pub fn warn_of_equal_samples(records: &[RunRecord]) {
-    let mut by_levels: BTreeMap<_, Vec<Vec<_>>> = BTreeMap::new();
-    for record in records.iter().filter(|record| record.succeeded()) {
-        let is_measure =
-            |name: &str| record.figures.get(&format!("{name}.count")).is_some_and(|count| *count > 0.0);
-        // A rate also depends on the duration.
-        let is_of_samples = |name: &str| {
-            is_measure(name)
-                || name.rsplit_once('.').is_some_and(|(measure, kind)| kind != "rate" && is_measure(measure))
-        };
-        by_levels
-            .entry(&record.levels)
-            .or_default()
-            .push(record.figures.iter().filter(|(name, _)| is_of_samples(name)).collect());
-    }
-    let are_equal =
-        |runs: &&Vec<Vec<_>>| runs.len() > 1 && !runs[0].is_empty() && runs.iter().all(|run| *run == runs[0]);
-    let (equal, all) = (by_levels.values().filter(are_equal).count(), by_levels.len());
-    if equal > 0 {
-        let part =
-            if equal < all { format!(" in {equal} of {all} combinations of levels") } else { String::new() };
-        print_status(&format!(
-            "note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"
-        ));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::report::counters::COLUMNS;
-use splay_engines::report::measures::service_throughput;
+use splay_engines::report::measures::{service_throughput, workload_seconds};
 
 use crate::parts;
 use crate::statistic::Statistic;
@@ -66,36 +66,33 @@ pub fn samples(folder: &Path) -> Vec<Sample> {
 /// program has that name. The throughput of a workload is that of all its instances together.
 pub fn measures(folder: &Path, of_run: &Metrics, warm_up: Duration) -> BTreeMap<String, Vec<Sample>> {
     let [mut measures, mut own]: [BTreeMap<String, Vec<Sample>>; 2] = Default::default();
+    let mut prefixes = BTreeSet::from([String::new()]);
     for mut sample in samples(folder) {
         let name = std::mem::take(&mut sample.measure);
         if let Some(group) = sample.group.take() {
+            prefixes.insert(format!("{group}/"));
             measures.entry(format!("{group}/{name}")).or_default().push(sample.clone());
         }
         own.entry(name).or_default().push(sample);
     }
+    let names: Vec<String> = own.keys().cloned().collect();
     measures.append(&mut own);
     let run_end = nanoseconds(seconds_after(of_run, Duration::ZERO)) / CLOCK_TICK;
-    for name in measures.keys().cloned().collect::<Vec<_>>() {
-        let timed = |sample: &Sample| (nanoseconds(sample.seconds) / CLOCK_TICK, sample.value);
-        let samples_of = |name: &str| measures.get(name).into_iter().flatten().map(timed).collect();
-        if let Some(seconds) = service_throughput(&name, run_end, samples_of) {
+    let timed = |sample: &Sample| (nanoseconds(sample.seconds) / CLOCK_TICK, sample.value);
+    let samples_of = |name: &str| measures.get(name).into_iter().flatten().map(timed).collect();
+    let mut throughputs = BTreeMap::new();
+    for name in names {
+        let Some(seconds) = workload_seconds(&name, run_end, samples_of) else { continue };
+        // All groups have the same seconds, so that they add up.
+        for name in prefixes.iter().map(|prefix| format!("{prefix}{name}")) {
+            let counts = service_throughput(&name, seconds.clone(), samples_of).into_iter();
             let sample = |(at, value)| Sample { seconds: at as f64 / 1e6, value, ..Sample::default() };
-            measures.insert(name, seconds.into_iter().map(sample).collect());
+            throughputs.insert(name, counts.map(sample).collect());
         }
     }
+    measures.append(&mut throughputs);
     measures.values_mut().for_each(|samples| samples.retain(|sample| sample.is_after(warm_up)));
     measures
-}
-
-/// The seconds and values of a [`Series::Counter`].
-pub fn counter(folder: &Path, name: &str) -> Vec<(f64, f64)> {
-    let mut counters = counters(folder);
-    match counters.remove(name) {
-        None if is_traffic(name) && traffic::is_counted(folder) => {
-            traffic::over_time(folder, name, counters.get(LIVE).into_iter().flatten().map(|row| row.0))
-        }
-        rows => rows.unwrap_or_default(),
-    }
 }
 
 /// Counters of the engine over time: name, then seconds and value of each row.
@@ -220,8 +217,10 @@ pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
 pub enum Series<'a> {
     /// A statistic of the samples of a measure.
     Samples(&'a str, Statistic),
-    /// A column of counters.csv, or the traffic of a group or a kind.
+    /// A column of counters.csv.
     Counter(&'a str),
+    /// The messages or bytes of a group or a kind.
+    Traffic(&'a str),
 }
 
 impl<'a> Series<'a> {
@@ -233,7 +232,11 @@ impl<'a> Series<'a> {
         }
         let counter = name.strip_prefix(ENGINE).unwrap_or(name);
         let is_column = COLUMNS.split(',').skip(1).any(|column| column == counter);
-        (is_column || is_traffic(counter)).then_some(Series::Counter(counter))
+        if is_column {
+            Some(Series::Counter(counter))
+        } else {
+            is_traffic(counter).then_some(Series::Traffic(counter))
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::tolerance::{Difference, Tolerance};
 pub struct Plot {
     pub line: usize,
     pub kind: PlotKind,
-    /// The further names of a list in `y`. Each has lines of its own.
+    /// The further names of a list in `y` or `cdf`. Each has lines of its own.
     pub further_y: Vec<String>,
     /// Factors with a line for each combination of their levels.
     pub by: Vec<String>,
@@ -170,8 +170,10 @@ impl Plot {
         let first = Plot { further_y: Vec::new(), ..self.clone() };
         let with_y = |name: &String| {
             let mut part = first.clone();
-            if let PlotKind::Metric { y, .. } | PlotKind::Versus { y, .. } | PlotKind::Time { y, .. } =
-                &mut part.kind
+            if let PlotKind::Metric { y, .. }
+            | PlotKind::Versus { y, .. }
+            | PlotKind::Time { y, .. }
+            | PlotKind::Distribution { measure: y } = &mut part.kind
             {
                 y.clone_from(name);
             }
@@ -204,9 +206,9 @@ impl Plot {
             match (key.get_ref().as_ref(), value.get_ref()) {
                 ("differs", _) => differs = Difference::read_all(lines, value)?,
                 ("by", value) => by = names(lines, at, "by", value)?,
-                ("y", value) => {
-                    further_y = names(lines, at, "y", value)?;
-                    texts.insert("y", (at, further_y.remove(0)));
+                (name @ ("y" | "cdf"), value) => {
+                    further_y = names(lines, at, name, value)?;
+                    texts.insert(name, (at, further_y.remove(0)));
                 }
                 ("only", value) => {
                     let DeValue::Table(levels) = value else {

@@ -49,17 +49,16 @@ pub fn is_traffic(name: &str) -> bool {
     matches!(split_group(name).1.split(':').next(), Some("messages" | "bytes"))
 }
 
-/// The traffic of such a name in the periods that end at these seconds.
-pub fn over_time(folder: &Path, name: &str, ends: impl Iterator<Item = f64>) -> Vec<(f64, f64)> {
+/// The traffic of such a name in each whole second of a run; empty if the run has not counted it.
+pub fn by_second(folder: &Path, name: &str, duration: f64) -> Vec<f64> {
     let (group, name) = split_group(name);
-    let mut periods: Vec<(f64, f64)> = ends.map(|end| (end, 0.0)).collect();
-    let Some(last) = periods.len().checked_sub(1) else { return periods };
+    let mut seconds = vec![0.0; if is_counted(folder) { duration as usize } else { 0 }];
     for row in rows(folder).filter(|row| group.is_none_or(|group| group == row.group)) {
-        let period = periods.partition_point(|(end, _)| *end < row.seconds).min(last);
-        periods[period].1 +=
-            row.values().iter().find(|(own, _)| own == name).map_or(0.0, |(_, value)| *value);
+        if let Some(sum) = seconds.get_mut((row.seconds - 1.0) as usize) {
+            *sum += row.values().iter().find(|(own, _)| own == name).map_or(0.0, |(_, value)| *value);
+        }
     }
-    periods
+    seconds
 }
 
 /// The metrics without their prefix. `messages` is the sum of that counter.

@@ -219,14 +219,25 @@ impl Scenario {
     }
 
     /// Returns the order for an event of churn.
-    pub fn apply_churn(&self, event: ChurnEvent) -> Order {
+    pub fn apply_churn(&mut self, event: ChurnEvent) -> Order {
         match event.action {
             _ if self.churn.as_ref().is_some_and(|churn| churn.schedule().ends_run(&event)) => {
                 Order::End(event.node)
             }
             NodeAction::Stop => Order::Stop(event.node),
             NodeAction::Leave => Order::Leave(event.node, self.grace),
-            NodeAction::Start => self.start(event.node, true),
+            NodeAction::Start => {
+                // A node that joins during its crash starts when that ends.
+                for (id, fault) in self.faults.iter().flat_map(FaultPlan::active) {
+                    if matches!(fault, Fault::Crash { nodes, .. } if nodes.contains(event.node))
+                        && let Some(waiting) = self.crashed.get_mut(&id)
+                        && !waiting.contains(&event.node)
+                    {
+                        waiting.push(event.node);
+                    }
+                }
+                self.start(event.node, true)
+            }
         }
     }
 

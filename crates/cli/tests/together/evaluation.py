@@ -44,7 +44,7 @@ for line, points in rates.groupby("line"):
     assert_allclose(points.value, throughputs(*line.split(", ")).mean(axis=1))
 
 sent = traffic[(traffic.group == "replicas") & (traffic.kind == "answer")].groupby(["protocol", "seconds"]).messages
-assert_allclose(answers["replicas/messages:answer"], sent.mean()[list(zip(answers.line, answers.seconds))])
+assert_allclose(answers["replicas/messages:answer"], sent.mean()[list(zip(answers.line, answers.seconds + 1))])
 
 for protocol, row in table.iterrows():
     assert_allclose(row["writes.throughput"], throughputs(protocol, "writes.throughput").mean().mean())

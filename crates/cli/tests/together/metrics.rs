@@ -123,3 +123,41 @@ fn the_throughput_is_that_of_the_service_while_it_has_load() {
         "{printed}"
     );
 }
+
+/// Each client has eight requests a second. One restarts and warms up again, and the other is down for the last four of eight seconds.
+#[test]
+fn throughputs_add_up_under_crashes() {
+    let load = "require('splay.load').closed { clients = 1, warm_up = 2, request = function() events.sleep(0.125) end }";
+    let workspace = Workspace::with(&format!("require 'splay.base' events.run(function() {load} end)"));
+    workspace.write("crashes", "at 5.01s restart a\nat 6s crash b");
+    let keys = "for = '10s'\nfaults = 'crashes'\ngroups = { a = 1, b = 1 }";
+    workspace
+        .write("e.toml", &format!("app = 'app.lua'\n{keys}\n[[plot]]\ncdf = ['a/latency', 'b/latency']"));
+    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
+    assert_eq!(
+        ["a/throughput", "b/throughput", "throughput"].map(|name| number(run, name)),
+        [8.0, 4.0, 12.0]
+    );
+    assert!(workspace.read("runs/experiments/e/plot-1.csv").contains("b/latency,0.125,"));
+}
+
+#[test]
+fn a_message_that_never_leaves_is_no_traffic() {
+    let send = "events.sleep(0.99) require('splay.messages').reliable().send(job.nodes[2], 'snap')";
+    let workspace = Workspace::with(&format!(
+        "require 'splay.base' if job.position == 1 then events.run(function() {send} end) end"
+    ));
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\ninstances = 2\nfor = '3s'\n[[plot]]\nx = 'time'\ny = 'bytes:snap'",
+    );
+    assert!(
+        splay(&workspace, "experiment run e.toml", &[])
+            .ended(0)
+            .err
+            .contains("all messages `snap` were dropped")
+    );
+    let points = rows(&workspace.read("runs/experiments/e/plot-1.csv"));
+    assert_eq!(points.iter().map(|point| number(point, "bytes:snap")).collect::<Vec<_>>(), [0.0; 3]);
+}

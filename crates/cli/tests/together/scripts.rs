@@ -48,3 +48,9 @@ fn rules_that_cannot_apply_are_refused() {
         assert!(error.contains(expected), "{script}: {error}");
     }
 }
+
+#[test]
+fn a_node_that_joins_during_its_crash_starts_afterwards() {
+    let script = "at 1s leave 1 of b\nat 3s join 1 of b\nfrom 2s to 4s crash b";
+    assert_eq!(restarted("--groups a=1,b=1 --churn", script), (vec![2], 2));
+}

@@ -91,7 +91,7 @@ pub struct NetworkOptions {
     #[arg(long, value_name = "RATE", value_parser = |text: &str| OptionValue::read(text, rate))]
     #[arg(help_heading = "Network")]
     bandwidth: Option<OptionValue<u64>>,
-    /// Queue at most this many packets before a link of limited bandwidth [default: 100], for TCP 1000.
+    /// Queue at most this many packets before a link of limited bandwidth [default: 100], for TCP and fifo 1000.
     #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
     #[arg(help_heading = "Network", hide_short_help = true)]
     queue: Option<u32>,

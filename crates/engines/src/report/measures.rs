@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::ops::Range;
 use std::time::Duration;
 
 use splay_chart::{number, one_line};
@@ -16,15 +17,13 @@ const TIMER_SLACK: i64 = 20_000;
 /// The time of a sample in microseconds, and its value.
 pub type Timed = (i64, f64);
 
-/// The successful requests of all instances in each whole second of the run that a workload covers, with the start of that
-/// second. `None`: the measure `name` is not the throughput that `splay.load` gives for each instance.
-///
-/// It counts the latencies, because the seconds of instances begin at different times, and one that stops loses its last.
-pub fn service_throughput(
+/// The whole seconds of the run that a workload covers. `None`: the measure `name` is not the throughput that `splay.load`
+/// gives for each instance.
+pub fn workload_seconds(
     name: &str,
     run_end: i64,
     samples_of: impl Fn(&str) -> Vec<Timed>,
-) -> Option<Vec<Timed>> {
+) -> Option<Range<i64>> {
     let workload = name.strip_suffix("throughput")?;
     let [own, pending, successes] =
         ["throughput", "pending", "latency"].map(|name| samples_of(&format!("{workload}{name}")));
@@ -43,13 +42,27 @@ pub fn service_throughput(
             latest > last && times.windows(2).any(|pair| pair[1] - pair[0] + 1 >= run_end - latest)
         });
     let end = if has_load_at_end { run_end } else { last };
-    let seconds =
-        (start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS;
-    // Times are truncated.
-    let before = |second: i64| times.partition_point(|at| at + 1 < second * MICROSECONDS);
-    Some(
-        seconds.map(|second| (second * MICROSECONDS, (before(second + 1) - before(second)) as f64)).collect(),
-    )
+    Some((start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS)
+}
+
+/// The successful requests of all instances in each of these seconds, with its start. It counts single requests, because the
+/// seconds of instances begin at different times, and one that stops loses its last.
+pub fn service_throughput(
+    name: &str,
+    seconds: Range<i64>,
+    samples_of: impl Fn(&str) -> Vec<Timed>,
+) -> Vec<Timed> {
+    let mut counts: Vec<Timed> = seconds.clone().map(|second| (second * MICROSECONDS, 0.0)).collect();
+    let workload = name.strip_suffix("throughput").unwrap_or(name);
+    for (at, _) in ["latency", "warming_up"].iter().flat_map(|name| samples_of(&format!("{workload}{name}")))
+    {
+        // Times are truncated.
+        let second = (at + 1) / MICROSECONDS;
+        if seconds.contains(&second) {
+            counts[(second - seconds.start) as usize].1 += 1.0;
+        }
+    }
+    counts
 }
 
 #[derive(Debug, Default)]
@@ -82,9 +95,9 @@ impl Measures {
         };
         let mut lines = vec![line("measure", ["samples", "mean", "median", "p95", "max"].map(str::to_owned))];
         for (name, samples) in &self.0 {
-            let of_service = service_throughput(name, duration.as_micros() as i64, |name| {
-                self.0.get(name).cloned().unwrap_or_default()
-            });
+            let samples_of = |name: &str| self.0.get(name).cloned().unwrap_or_default();
+            let seconds = workload_seconds(name, duration.as_micros() as i64, samples_of);
+            let of_service = seconds.map(|seconds| service_throughput(name, seconds, samples_of));
             let mut values: Vec<f64> =
                 of_service.as_ref().unwrap_or(samples).iter().map(|sample| sample.1).collect();
             splay_model::statistics::sort(&mut values);
@@ -105,10 +118,16 @@ mod tests {
     fn seconds(start: i64, stop: i64, run_end: i64) -> Vec<Timed> {
         let every =
             |first: i64, step, value| (start + first..stop).step_by(step).map(|at| (at, value)).collect();
-        let samples_of = |name: &str| {
-            if name == "latency" { every(50_000, 100_000, 0.1) } else { every(MICROSECONDS, 1_000_000, 10.0) }
+        let samples_of = |name: &str| match name {
+            "latency" => every(50_000, 100_000, 0.1),
+            "warming_up" => Vec::new(),
+            _ => every(MICROSECONDS, 1_000_000, 10.0),
         };
-        service_throughput("throughput", run_end, samples_of).unwrap()
+        service_throughput(
+            "throughput",
+            workload_seconds("throughput", run_end, samples_of).unwrap(),
+            samples_of,
+        )
     }
 
     #[test]

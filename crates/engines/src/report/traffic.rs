@@ -40,7 +40,14 @@ impl Reporter for TrafficFile {
 
     fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
         let mut text = format!("{COLUMNS}\n");
-        for ((group, kind), seconds) in &self.counts {
+        for ((group, kind), seconds) in &mut self.counts {
+            // A link that breaks takes back the latest messages, which can be those of earlier seconds.
+            let mut owed = (0, 0);
+            for count in seconds.values_mut().rev() {
+                let (messages, bytes) = (count.0 + owed.0, count.1 + owed.1);
+                (*count, owed) = ((messages.max(0), bytes.max(0)), (messages.min(0), bytes.min(0)));
+            }
+            seconds.retain(|_, count| *count != (0, 0));
             for (second, (messages, bytes)) in seconds {
                 text += &format!("{second},{group},{kind},{messages},{bytes}\n");
             }

@@ -58,10 +58,12 @@ impl Report<'_> {
         match (&plot.kind, Series::named(name, &measures)) {
             _ if measures.contains(name) => Ok(()),
             (PlotKind::Time { .. } | PlotKind::Key { .. }, Some(Series::Samples(..))) => Ok(()),
-            (PlotKind::Time { .. }, Some(Series::Counter(counter))) if counters.contains(&counter) => Ok(()),
-            (PlotKind::Time { .. }, Some(Series::Counter(counter)))
-                if traffic::is_traffic(counter) && names.contains(name) =>
+            (PlotKind::Time { .. }, Some(Series::Counter(counter) | Series::Traffic(counter)))
+                if counters.contains(&counter) =>
             {
+                Ok(())
+            }
+            (PlotKind::Time { .. }, Some(Series::Traffic(_))) if names.contains(name) => {
                 Err(format!("`{name}` over time {NEEDS_TRAFFIC}"))
             }
             _ if names.contains(name) || self.undefined.contains(name) => Err(format!(

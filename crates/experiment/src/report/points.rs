@@ -11,6 +11,9 @@ use crate::interval::{Estimate, mean};
 use crate::metrics::{CLOCK_TICK, Sample, nanoseconds};
 use crate::statistic::Statistic;
 
+/// Real instances take up to this time to stop, so the row before the last can lack some too.
+const STOP_SECONDS: f64 = 0.1;
+
 /// The values of one run, by the number of their interval or key.
 pub type Values = BTreeMap<i64, f64>;
 
@@ -103,6 +106,13 @@ impl Intervals {
         statistics(values, statistic, self.whole(duration), self.seconds(1))
     }
 
+    /// The mean of the seconds that begin in each interval, from a value for each second of the run.
+    pub fn of_seconds(self, values: &[f64]) -> Values {
+        let starts = (0..).map(|second| nanoseconds(f64::from(second))).zip(values);
+        let measured = starts.filter(|(start, _)| *start >= self.warm_up);
+        statistics(measured.map(|(start, value)| (start / self.length, *value)), Statistic::Mean, 0..0, 0.0)
+    }
+
     /// A counter per second in each interval, by the number of intervals before it. A row counts as a sample at its time, and
     /// has the count since the row before.
     pub fn of_counter(self, rows: &[(f64, f64)]) -> Values {
@@ -118,7 +128,10 @@ impl Intervals {
 
     /// The same for the mean of the live instances. The last row counts them after they have been stopped.
     pub fn of_live_instances(self, rows: &[(f64, f64)]) -> Values {
-        let intervals = self.rows_by_interval(&rows[..rows.len().saturating_sub(1)]);
+        let is_stopping =
+            matches!(rows, [.., before, row, last] if last.0 - row.0 < STOP_SECONDS && row.1 < before.1);
+        let intervals =
+            self.rows_by_interval(&rows[..rows.len().saturating_sub(1 + usize::from(is_stopping))]);
         let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
         intervals.into_iter().filter_map(|(number, rows)| Some((number, live(rows)?))).collect()
     }
@@ -217,6 +230,11 @@ mod tests {
         assert_eq!(intervals(1000, 0).of_counter(&[(0.25, 5.0)]), [(0, 20.0)].into());
         // After an hour, a row of a testbed covers a minute.
         assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
+        assert_eq!(intervals(2000, 0).of_seconds(&[40.0, 40.0, 20.0, 10.0]), [(0, 40.0), (1, 15.0)].into());
+        assert_eq!(
+            intervals(1000, 0).of_live_instances(&[(1.0, 5.0), (2.0, 0.0), (2.001, 0.0)]),
+            [(1, 5.0)].into()
+        );
         let live = [(1.0, 4.0), (2.0, 6.0), (3.0, 8.0), (4.0, 0.0)];
         assert_eq!(intervals(2000, 0).of_live_instances(&live), [(0, 4.0), (1, 7.0)].into());
     }

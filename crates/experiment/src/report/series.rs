@@ -39,17 +39,20 @@ impl Report<'_> {
 
 /// One chart with the lines of those for each name in `y`.
 fn combined(plot: &Plot, mut charts: Vec<Chart>) -> Chart {
-    for chart in &mut charts {
+    let is_cdf = matches!(plot.kind, PlotKind::Distribution { .. });
+    for (chart, part) in charts.iter_mut().zip(plot.parts()) {
         for line in chart.panels.iter_mut().flat_map(|panel| &mut panel.lines) {
             let separator = if line.name.is_empty() { "" } else { ", " };
-            line.name = format!("{}{separator}{}", line.name, chart.y.name);
+            line.name = format!("{}{separator}{}", line.name, part.columns()[usize::from(!is_cdf)]);
         }
     }
-    let mut labels: Vec<&str> = charts.iter().map(|chart| chart.y.label.as_str()).collect();
+    let mut labels: Vec<&str> =
+        charts.iter().map(|chart| if is_cdf { &chart.x } else { &chart.y }.label.as_str()).collect();
     labels.dedup();
-    let y = ChartAxis { label: labels.join(", "), ..chart_axis("value", "", &plot.y, None) };
     let lines_per_colour = if plot.by.is_empty() { 1 } else { charts.len() };
-    let mut all = Chart { y, lines_per_colour, ..charts[0].clone() };
+    let mut all = Chart { lines_per_colour, ..charts[0].clone() };
+    let axis = if is_cdf { &mut all.x } else { &mut all.y };
+    (axis.name, axis.label) = ("value".to_owned(), labels.join(", "));
     for (number, panel) in all.panels.iter_mut().enumerate() {
         let of_level = |line: usize| charts.iter().map(move |chart| chart.panels[number].lines[line].clone());
         panel.lines = (0..panel.lines.len()).flat_map(of_level).collect();
@@ -111,7 +114,9 @@ impl View<'_> {
             (PlotKind::Distribution { .. } | PlotKind::Histogram { .. }, _) => {
                 "fraction of samples".to_owned()
             }
-            (PlotKind::Time { .. }, Some(Series::Counter(name))) if name != LIVE => format!("{y} per second"),
+            (PlotKind::Time { .. }, Some(Series::Counter(name) | Series::Traffic(name))) if name != LIVE => {
+                format!("{y} per second")
+            }
             _ => y.to_owned(),
         };
         let mut x = chart_axis(x, x, &self.plot.x, self.x_axis.symbol());

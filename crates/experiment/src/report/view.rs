@@ -17,6 +17,7 @@ use crate::metrics::{self, LIVE, Sample, Series};
 use crate::plot::{Plot, PlotKind};
 use crate::statistic::Statistic;
 use crate::store::RunRecord;
+use crate::traffic;
 
 /// Most intervals of a run for which a plot counts samples. Each takes memory, also an empty one.
 const MAX_INTERVALS: i64 = 1_000_000;
@@ -188,8 +189,14 @@ impl<'a> View<'a> {
             Series::Samples(measure, statistic) => {
                 intervals.of_samples(&self.samples(record, measure), statistic, duration_of(record))
             }
+            Series::Traffic(name) => intervals.of_seconds(&traffic::by_second(
+                &self.report.store.run(&record.id),
+                name,
+                duration_of(record),
+            )),
             Series::Counter(name) => {
-                let rows = metrics::counter(&self.report.store.run(&record.id), name);
+                let rows =
+                    metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
                 if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
             }
         };
