@@ -161,7 +161,7 @@ fn short_help_names_every_command() {
 #[test]
 fn options_are_grouped_by_what_they_do() {
     let simulated_network =
-        "--topology --latency --jitter --loss --duplicate --bandwidth --queue --tcp --port";
+        "--topology --latency --jitter --loss --duplicate --bandwidth --queue --queueing --tcp --port";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
         ("run", "Network", "--first-port --latency --topology --topology-places"),
@@ -173,7 +173,11 @@ fn options_are_grouped_by_what_they_do() {
         ("hunt", "Search", "--seeds --budget --corpus --failures --jobs --from-start"),
         ("explore", "Network", simulated_network),
         ("explore", "Search", "--depth --budget --failures --jobs"),
-        ("submit", "Network", "--topology --topology-places --ports --udp-drop-ratio --private --public"),
+        (
+            "submit",
+            "Network",
+            "--topology --latency --topology-places --ports --udp-drop-ratio --private --public",
+        ),
         // An option without a group would appear here.
         ("run", "Options", "--help"),
         ("sim", "Options", "--help"),

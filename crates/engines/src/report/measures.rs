@@ -38,9 +38,9 @@ pub fn workload_seconds(
     let last = own.iter().map(|(at, _)| *at).max()?;
     // A run that ends with a second stops the instances before they count it.
     let has_load_at_end = run_end <= last + MICROSECONDS + TIMER_SLACK
-        && times.last().is_some_and(|&latest| {
-            latest > last && times.windows(2).any(|pair| pair[1] - pair[0] + 1 >= run_end - latest)
-        });
+        && times
+            .last()
+            .is_some_and(|&latest| times.windows(2).any(|pair| pair[1] - pair[0] + 1 >= run_end - latest));
     let end = if has_load_at_end { run_end } else { last };
     Some((start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS)
 }
