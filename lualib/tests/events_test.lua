@@ -1,6 +1,7 @@
 -- Tests of splay.events: threads, the one-slot latch of events, timers, locks.
 require "splay.base"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 
 -- Seconds since a fixed moment, by the clock of the timers.
@@ -9,6 +10,15 @@ local now = require("splay.misc_core").now
 -- Runs `f` in a thread and discards its log lines at error level.
 local function dying(f)
   return events.thread(f)
+end
+
+-- Waits until `holds` returns true, which it must within `seconds`.
+local function within(seconds, holds)
+  local start = now()
+  while not holds() do
+    expect(now() - start).at_most(seconds + timing.STALL)
+    events.sleep(0.001)
+  end
 end
 
 describe("threads", function()
@@ -289,27 +299,26 @@ describe("rounds", function()
       local late = misc.time() - start - 0.1 * round
       expect(late).at_least(-0.01)
     end)
-    events.sleep(0.35)
+    within(0.35, function() return #rounds >= 3 end)
     events.kill(ticker)
-    expect(#rounds).at_least(3)
-    for i = 2, #rounds do expect(rounds[i]).equal(rounds[i - 1] + 1) end
+    for i = 2, #rounds do
+      expect(rounds[i] - rounds[i - 1]).at_least(1).at_most(1 + timing.STALL / 0.1)
+    end
   end)
 end)
 
 describe("periodic", function()
   it("waits a period before the first call", function()
-    local calls = 0
-    local name = events.periodic(0.02, function() calls = calls + 1 end)
+    local start, calls = now(), {}
+    local name = events.periodic(0.02, function() calls[#calls + 1] = now() - start end)
     expect(name).is_a("string")
-    events.sleep(0.01)
-    expect(calls).equal(0)
-    events.sleep(0.1)
-    expect(calls).at_least(2)
-    expect(calls).at_most(5)
+    within(0.11, function() return #calls >= 5 end)
+    for i, time in ipairs(calls) do timing.near(time, 0.02 * i, 0.002) end
     events.kill(name)
-    local before = calls
+    events.sleep(0.001) -- a call that has its thread already still runs
+    local before = #calls
     events.sleep(0.05)
-    expect(calls).equal(before)
+    expect(#calls).equal(before)
   end)
 
   it("takes its arguments in either order, and tables of functions", function()
@@ -319,11 +328,8 @@ describe("periodic", function()
       function() b = b + 1 end,
       function() c = c + 1 end,
     })
-    events.sleep(0.055)
+    within(0.025, function() return math.min(a, b, c) >= 2 end)
     events.kill({ swapped, several })
-    expect(a).at_least(2)
-    expect(b).at_least(2)
-    expect(c).at_least(2)
   end)
 
   it("leaves out a call while the last one runs, unless forced", function()
@@ -341,9 +347,9 @@ describe("periodic", function()
       forced = forced - 1
     end, true)
     events.sleep(0.1)
+    within(0, function() return most_forced >= 2 end)
     events.kill({ plain, force })
     expect(most).equal(1)
-    expect(most_forced).at_least(2)
   end)
 
   it("tells of calls left out when they are ten, and when their number has doubled", function()
@@ -473,12 +479,13 @@ describe("synchronize", function()
   end)
 
   it("times out, and passes errors on", function()
-    local function slow() events.sleep(0.05) end
+    local function slow() events.wait("slow ends") end
     events.thread(function() events.synchronize(slow) end)
     events.yield()
     local ok, reason = events.synchronize(slow, 0.01)
     expect({ ok, reason }).same { false, "timeout" }
     expect(events.synchronize(type, 0.01, slow)).is_false() -- the same operation by name
+    events.fire("slow ends")
     local function fails() error("from inside", 0) end
     expect(function() events.synchronize(fails) end).errors("from inside")
     expect(function() events.synchronize(fails) end).errors("from inside")

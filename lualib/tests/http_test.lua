@@ -4,6 +4,7 @@ local http = require "socket.http"
 local ltn12 = require "ltn12"
 local server = require "local_server"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 local response = server.response
 
@@ -275,7 +276,7 @@ describe("a response", function()
     local body, reason = http.request("http://127.0.0.1:" .. port .. "/")
     http.TIMEOUT = 60
     expect({ body, reason }).same { nil, "timeout" }
-    expect(socket.gettime() - start).near(0.2, 0.15)
+    timing.near(socket.gettime() - start, 0.2, 0.15)
   end)
 
   it("keeps nobody else waiting", function()

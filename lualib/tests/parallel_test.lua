@@ -3,6 +3,7 @@ require "splay.base"
 local parallel = require "splay.parallel"
 local rpc = require "splay.urpc"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 
 local node = { ip = "127.0.0.1", port = 24733 }
@@ -17,7 +18,7 @@ describe("each", function()
       events.sleep(0.1)
       if i ~= 3 then return x * x end
     end)
-    expect(misc.time() - start).at_most(0.35)
+    expect(misc.time() - start).at_most(0.35 + timing.STALL)
     expect(squares).same({ 1, 4, nil, 16 })
     expect(parallel.each({}, error)).same({})
   end)

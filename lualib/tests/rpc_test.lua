@@ -2,6 +2,7 @@
 
 require "splay.base"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 
 local base_port = (job and job.me.port or 21000)
@@ -116,7 +117,7 @@ for n, mode in ipairs { "rpc", "urpc", "rpcq" } do
       local ok, err = rpc.acall(me, { "slow", 1 }, 0.1)
       expect(ok).is_false()
       expect(err).equal("timeout")
-      expect(misc.time() - t).near(0.1, 0.3)
+      timing.near(misc.time() - t, 0.1, 0.3)
       ok, err = rpc.acall(me, "var", 0)
       expect(ok).is_false()
       expect(err).equal("timeout")

@@ -1,6 +1,7 @@
 -- Tests of the socket library besides streams: options, datagrams, select, names, filters.
 require "splay.base"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 
 -- A listening socket on a free port, and its port.
@@ -52,7 +53,7 @@ describe("timeouts", function()
     server:settimeout(0.03)
     local start = misc.time()
     expect({ server:accept() }).same({ nil, "timeout" })
-    expect(misc.time() - start).near(0.03, 0.03)
+    timing.near(misc.time() - start, 0.03, 0.03)
     server:settimeout(0)
     expect({ server:accept() }).same({ nil, "timeout" })
     server:close()
@@ -269,7 +270,7 @@ describe("select", function()
     local client, server = pair()
     local start = misc.time()
     local reading, writing, reason = socket.select({ server }, nil, 0.05)
-    expect(misc.time() - start).near(0.05, 0.04)
+    timing.near(misc.time() - start, 0.05, 0.04)
     expect({ #reading, #writing, reason }).same({ 0, 0, "timeout" })
     events.thread(function()
       events.sleep(0.03)

@@ -1,6 +1,7 @@
 -- Tests of the socket library: LuaSocket's conventions over cooperative sockets.
 require "splay.base"
 local test = require "splay.test"
+local timing = require "timing"
 local describe, it, expect = test.describe, test.it, test.expect
 
 -- A listening socket on a free port, and its port.
@@ -48,7 +49,7 @@ describe("module", function()
     local start = socket.gettime()
     expect(start).at_least(946684800)
     socket.sleep(0.05)
-    expect(socket.gettime() - start).near(0.05, 0.04)
+    timing.near(socket.gettime() - start, 0.05, 0.04)
     socket.sleep(0)
     socket.sleep(-1)
   end)
@@ -279,7 +280,7 @@ describe("receive", function()
     client:send("par")
     local start = misc.time()
     expect({ server:receive() }).same({ nil, "timeout", "par" })
-    expect(misc.time() - start).near(0.05, 0.04)
+    timing.near(misc.time() - start, 0.05, 0.04)
     server:settimeout(0)
     expect({ server:receive(4) }).same({ nil, "timeout", "" })
     client:send("tial\n")
@@ -300,7 +301,7 @@ describe("receive", function()
     expect(data).is_nil()
     expect(reason).equal("timeout")
     expect(partial).matches("^xx+$")
-    expect(misc.time() - start).near(0.1, 0.05)
+    timing.near(misc.time() - start, 0.1, 0.05)
     events.kill(sender)
     client:close()
     server:close()
