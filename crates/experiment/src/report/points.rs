@@ -127,9 +127,9 @@ impl Intervals {
     }
 
     /// The same for the mean of the live instances. The last row counts them after they have been stopped.
-    pub fn of_live_instances(self, rows: &[(f64, f64)]) -> Values {
-        let is_stopping =
-            matches!(rows, [.., before, row, last] if last.0 - row.0 < STOP_SECONDS && row.1 < before.1);
+    pub fn of_live_instances(self, rows: &[(f64, f64)], is_real: bool) -> Values {
+        let is_stopping = is_real
+            && matches!(rows, [.., before, row, last] if last.0 - row.0 < STOP_SECONDS && row.1 < before.1);
         let intervals =
             self.rows_by_interval(&rows[..rows.len().saturating_sub(1 + usize::from(is_stopping))]);
         let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
@@ -232,11 +232,11 @@ mod tests {
         assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
         assert_eq!(intervals(2000, 0).of_seconds(&[40.0, 40.0, 20.0, 10.0]), [(0, 40.0), (1, 15.0)].into());
         assert_eq!(
-            intervals(1000, 0).of_live_instances(&[(1.0, 5.0), (2.0, 0.0), (2.001, 0.0)]),
+            intervals(1000, 0).of_live_instances(&[(1.0, 5.0), (2.0, 0.0), (2.001, 0.0)], true),
             [(1, 5.0)].into()
         );
         let live = [(1.0, 4.0), (2.0, 6.0), (3.0, 8.0), (4.0, 0.0)];
-        assert_eq!(intervals(2000, 0).of_live_instances(&live), [(0, 4.0), (1, 7.0)].into());
+        assert_eq!(intervals(2000, 0).of_live_instances(&live, false), [(0, 4.0), (1, 7.0)].into());
     }
 
     #[test]

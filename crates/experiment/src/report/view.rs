@@ -197,7 +197,12 @@ impl<'a> View<'a> {
             Series::Counter(name) => {
                 let rows =
                     metrics::counters(&self.report.store.run(&record.id)).remove(name).unwrap_or_default();
-                if name == LIVE { intervals.of_live_instances(&rows) } else { intervals.of_counter(&rows) }
+                let is_real = record.recording.is_none();
+                if name == LIVE {
+                    intervals.of_live_instances(&rows, is_real)
+                } else {
+                    intervals.of_counter(&rows)
+                }
             }
         };
         let mut points = over_runs(records.iter().map(of_run), |number| intervals.seconds(number));
