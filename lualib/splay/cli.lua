@@ -8,7 +8,7 @@
 --- ```
 ---
 --- Since: 0.1
-local globals = require("splay.base_core").globals
+local globals, own = require("splay.base_core").globals, require("splay.base_core").own
 local floor, max, min = math.floor, math.max, math.min
 local concat, sort = table.concat, table.sort
 
@@ -64,13 +64,19 @@ local function unknown(name, defaults)
     meant and ("did you mean `%s`? "):format(meant) or "", concat(known, ", ")), 0)
 end
 
+-- Layers read parameters such as `cyclon.c` themselves, when they start.
+local function is_of_layer(name, defaults)
+  local protocol = defaults[name] == nil and name:match("^([^.]+)%.")
+  return protocol and require("splay.layer_core").is_protocol(protocol)
+end
+
 --- Reads the parameters of an application. A parameter has its default, unless an argument changes
 --- it. The arguments of the job (`job.args`, an array or one line of text) come first. The command
 --- line overrides them.
 ---
 --- An argument has the form `name=value`. For a boolean, the name alone means true. The value gets
 --- the type of the default. Leading numbers are skipped: they are the position and the total of a
---- run by hand.
+--- run by hand. Arguments such as `cyclon.c=20` are left to that [layer](../layers.md).
 ---
 --- ```lua
 --- cli.parameters({ period = 1, stay = false }, { "3", "50", "period=2" })
@@ -99,7 +105,9 @@ function M.parameters(defaults, list)
     for _, text in ipairs(words) do
       text = tostring(text)
       local name, value = text:match("^%-*([^=]+)=(.*)$")
-      if name then
+      if is_of_layer(name or text:match("^%-*(.*)$"), defaults) and not list then
+        leading = false
+      elseif name then
         leading = false
         if defaults[name] == nil then unknown(name, defaults) end
         parameters[name] = convert(name, value, defaults[name])
@@ -153,7 +161,7 @@ function M.crash(probability, within, after)
   events.thread(function()
     events.sleep(time)
     globals.print(("crashes after %.1f s"):format(time))
-    globals.view = nil -- a crashed instance publishes no view
+    globals.view, own().layers = nil, nil -- a crashed instance publishes no view
     globals.os.exit(0)
   end)
   return time

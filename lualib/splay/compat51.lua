@@ -6,7 +6,8 @@ table.setn = table.setn or function() error("'setn' is obsolete", 2) end
 
 -- LuaJIT takes an empty interval.
 local is_compiled, checked = jit.status(), nil
-checked, math.randomseed = require("splay.lists_core").random(math.randomseed)
+checked, math.randomseed =
+  require("splay.lists_core").random(math.randomseed, is_compiled and math.random)
 if not is_compiled then
   math.random = checked
   return true

@@ -24,12 +24,19 @@ function G.require(name)
   elseif not module then
     local tried, i, loader = "", 0, nil
     -- In a large simulation, an instance has no table `package` before it needs one.
-    if not own.package then loader = embedded(name) end
+    local is_default = not own.package
+    if is_default then loader = core.known_module(name) or embedded(name) end
     while type(loader) ~= "function" do
       i = i + 1
       local searcher = core.package().loaders[i]
-      if not searcher then error("module '" .. name .. core.not_found(name) .. tried, 2) end
-      loader = searcher(name)
+      if not searcher then
+        loader = core.shipped(name, is_default)
+          or error("module '" .. name .. core.not_found(name) .. tried, 2)
+      elseif is_default then
+        loader = searcher(name, true)
+      else
+        loader = searcher(name)
+      end
       if type(loader) == "string" then tried = tried .. loader end
     end
     loaded[name] = LOADING

@@ -173,7 +173,7 @@ end
 --- Opens the links of an instance.
 ---
 --- `local links = require "splay.messages_links"()`
----@return { public: splay.messages.Links, close: function }? links
+---@return { public: splay.messages.Links, close: function, of_layers: table[] }? links
 ---@return string? reason
 return function()
   local stop_listening, reason = listen()
@@ -181,6 +181,8 @@ return function()
   -- By node: its link, which is the successor of a closed one until that has ended.
   local outgoing = {}
   local tried = {} -- the nodes that have had a link during the start of the job
+  local of_layers = {} -- the tables in which layers have their own `broken`
+  local is_closed = false
 
   --- Reliable links deliver each message once, and in the order of sending between two nodes. A
   --- link that cannot do so breaks. The next message opens a new one.
@@ -211,7 +213,15 @@ return function()
       if outgoing[link.node] == link then outgoing[link.node] = nil end
       if link.successor then start(link.successor) end
       if link.is_written and why == "closed" then return end
+      local is_handled = false
+      for _, links in ipairs(of_layers) do
+        if links.broken then
+          is_handled = true
+          events.thread(function() return links.broken and links.broken(link.node, why) end)
+        end
+      end
       if Links.broken then return Links.broken(link.node, why) end
+      if is_handled or is_closed and of_layers[1] then return end
       core.warn("the link to " .. link.node .. " broke: " .. why .. "; set `broken` to handle that")
     end))
   end
@@ -257,9 +267,10 @@ return function()
   end
 
   local function close()
+    is_closed = true
     stop_listening()
     for node in pairs(outgoing) do Links.close(node) end
   end
 
-  return { public = Links, close = close }
+  return { public = Links, close = close, of_layers = of_layers }
 end

@@ -154,6 +154,7 @@ function G.require(name)
     loader, reason = core.own(name)
     if not loader and not reason then loader, reason = core.native(name) end
     if reason then error("error loading module '" .. name .. "':\n\t" .. reason, 2) end
+    loader = loader or core.shipped(name)
     if not loader then
       local meant = core.refuse(name)
       write(1, "[splay.sandbox] W: Require of " .. name .. " refused"

@@ -21,6 +21,7 @@ fn main() -> ExitCode {
     unsafe { opened_files::start_if_requested() };
     splay_runtime::mirror::start_if_requested();
     splay_services::init();
+    splay_runtime::registry::ship_modules(splay_engines::shipped::module);
     diagnostics::start();
     let status = command::parse().and_then(command::execute).unwrap_or_else(|failure| failure.report());
     opened_files::write().map_or_else(|failure| failure.report(), |()| status)

@@ -29,6 +29,8 @@ mod groups;
 mod guide;
 mod help;
 mod hunt;
+#[path = "layers/main.rs"]
+mod layers;
 mod lua;
 mod memory;
 mod messages;

@@ -50,7 +50,7 @@ fn show_entries(
         text.push_str(if index > 0 { ", " } else { "" });
         if has_keys {
             match reader.token().ok()? {
-                Token::Bytes(name) if message_kind::is_valid(name) => {
+                Token::Bytes(name) if message_kind::is_name(name) => {
                     write!(text, "{} = ", name.escape_ascii()).ok()?
                 }
                 key => {
@@ -75,7 +75,19 @@ fn show_value(token: Token<'_>, reader: &mut Reader<'_>, depth: usize, text: &mu
             None => write!(text, "\"{}\"", bytes.escape_ascii()),
         },
         Token::Node(address) => write!(text, "{address}"),
-        Token::Array(_) | Token::Map(_) if depth == MAX_DEPTH => return None,
+        Token::Array(_) | Token::Map(_) | Token::View { .. } if depth == MAX_DEPTH => return None,
+        Token::View { count, has_data, .. } => {
+            text.push_str("view{");
+            for index in 0..count {
+                let (node, age) = reader.entry().ok()?;
+                write!(text, "{}{node} age {age}", if index > 0 { ", " } else { "" }).ok()?;
+                if has_data {
+                    text.push(' ');
+                    show_value(reader.token().ok()?, reader, depth + 1, text)?;
+                }
+            }
+            write!(text, "}}")
+        }
         Token::Array(count) | Token::Map(count) => {
             text.push('{');
             show_entries(reader, (count, matches!(token, Token::Map(_))), depth + 1, text)?;
@@ -99,6 +111,8 @@ mod tests {
         assert_eq!(shown(table).unwrap(), r#"push({age = 3, [10.0.0.2:20000] = {true}}, "x")"#);
         assert_eq!(shown(b"6\n\x91\xa4ping").unwrap(), "ping()");
         assert_eq!(shown(b"\x93\xa4push\x01").unwrap(), "push(1, …)");
+        let view = b"\x92\xa3a.b\xc9\0\0\0\x0d\x03\0\x01\xc7\x06\x01\x0a\0\0\x02\x4e\x20\x05\xc3";
+        assert_eq!(shown(view).unwrap(), "a.b(view{10.0.0.2:20000 age 5 true})");
         assert_eq!(shown(b"GET /"), None);
     }
 }

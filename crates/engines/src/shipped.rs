@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use splay_model::similarity::most_similar;
-use splay_runtime::requires::required;
+use splay_runtime::requires::{defines_layer, required};
 
 use contents::{APPLICATIONS, FIGURE_FILES, FILES, digest};
 
@@ -40,6 +40,14 @@ pub fn all() -> &'static [Application] {
 /// Finds an application by its name.
 pub fn find(name: &str) -> Option<&'static Application> {
     APPLICATIONS.binary_search_by_key(&name, |application| application.name).ok().map(|at| &APPLICATIONS[at])
+}
+
+/// The text of a module that `require` finds without a copy: a protocol, or a Lua file in a folder. Other applications are
+/// programs, which would never return.
+pub fn module(name: &str) -> Option<&'static [u8]> {
+    let path = format!("{}.lua", name.replace('.', "/"));
+    let (_, source) = FILES.iter().find(|(file, _)| *file == path)?;
+    (path.contains('/') || defines_layer(source, name)).then_some(source)
 }
 
 /// Returns names of applications that are similar to an unknown name.

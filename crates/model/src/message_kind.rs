@@ -12,8 +12,49 @@ pub const ALL_TRAFFIC: &str = "(all)";
 /// Longest kind in bytes: the longest string that MessagePack writes with a header of one byte.
 pub const MAX_BYTES: usize = 31;
 
-/// Whether a text can be a kind: a short name, as in Lua.
+/// Longest name of a layer in bytes. It leaves room for the layer's kinds.
+pub const MAX_LAYER_BYTES: usize = 20;
+
+/// The libraries of remote calls. Their packets count as kinds such as `urpc.call`.
+pub const OF_CALLS: [&str; 3] = ["rpc", "urpc", "rpcq"];
+
+/// Whether a text can be a kind: a name, which may follow that of a layer and a dot.
 pub fn is_valid(text: &[u8]) -> bool {
+    match text.iter().position(|byte| *byte == b'.') {
+        Some(dot) => text.len() <= MAX_BYTES && is_layer(&text[..dot]) && is_name(&text[dot + 1..]),
+        None => is_name(text),
+    }
+}
+
+/// Whether a text can be the name of a layer.
+pub fn is_layer(text: &[u8]) -> bool {
+    is_name(text)
+        && text.len() <= MAX_LAYER_BYTES
+        && OF_CALLS.iter().all(|library| library.as_bytes() != text)
+}
+
+/// Whether the name in a fault is that of a kind, or of its layer.
+pub fn selects(name: &str, kind: &str) -> bool {
+    kind.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// Whether the name in a fault selects a datagram: a message by its kind or layer, or a remote call by its layer.
+pub fn selects_datagram(name: &str, datagram: &[u8]) -> bool {
+    of(datagram).map_or_else(|| layer_of_call(datagram) == Some(name.as_bytes()), |kind| selects(name, kind))
+}
+
+/// The layer of a remote call `{ "layer:function", ... }` in bencode, alone or in its datagram.
+pub fn layer_of_call(bytes: &[u8]) -> Option<&[u8]> {
+    let call = bytes.strip_prefix(b"d4:call").unwrap_or(bytes);
+    // A list with nil among its arguments is a dictionary.
+    let mut parts =
+        call.strip_prefix(b"l").or_else(|| call.strip_prefix(b"di1e"))?.split(|byte| *byte == b':');
+    let length: usize = str::from_utf8(parts.next()?).ok()?.parse().ok()?;
+    parts.next().filter(|layer| layer.len() < length)
+}
+
+/// Whether a text is a short name, as in Lua.
+pub fn is_name(text: &[u8]) -> bool {
     (1..=MAX_BYTES).contains(&text.len())
         && !text[0].is_ascii_digit()
         && text.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')

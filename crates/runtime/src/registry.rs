@@ -64,6 +64,8 @@ impl Part {
 const PARTS: &[Part] = &[
     Part::functions("splay.rpc_common", &["splay.rpc", "splay.urpc", "splay.rpcq"]),
     Part::methods("splay.messages_links", &["splay.messages"]),
+    Part::hidden("splay.layer_calls"),
+    Part::hidden("splay.layer_view"),
     Part::functions("splay.misc_more", &["splay.misc"]),
     Part::functions("splay.locks", &["splay.events"]).offered(),
     Part::functions("splay.log_main", &["splay.log"]).offered(),
@@ -125,6 +127,21 @@ pub fn add_libraries(extensions: &[Extension]) {
     let registry = REGISTRY.get_or_init(|| Registry::new(extensions));
     let added: usize = extensions.iter().map(|extension| extension.modules.len()).sum();
     assert_eq!(registry.modules.len(), MODULES.len() + added, "libraries are added before the first use");
+}
+
+/// Returns the text of a module that comes with the host program, by its name for `require`.
+pub type FindModule = fn(&str) -> Option<&'static [u8]>;
+
+static SHIPPED: OnceLock<FindModule> = OnceLock::new();
+
+/// Lets `require` find further modules, after all those of the user. Unlike libraries, they are code of the program.
+pub fn ship_modules(find: FindModule) {
+    let _ = SHIPPED.set(find);
+}
+
+/// See [`ship_modules`].
+pub(crate) fn shipped_module(name: &str) -> Option<&'static [u8]> {
+    SHIPPED.get()?(name)
 }
 
 /// Every native module that `require` can open.

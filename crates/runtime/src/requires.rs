@@ -43,6 +43,15 @@ pub fn required(source: &[u8]) -> Vec<String> {
     names
 }
 
+/// Whether a module has a call such as `layer.new("NAME", ...)`.
+pub fn defines_layer(source: &[u8], name: &str) -> bool {
+    let has_name = |arguments: &str| {
+        let rest = arguments.trim_start_matches(['(', ' ', '\n']).strip_prefix(['"', '\'']);
+        rest.and_then(|rest| rest.strip_prefix(name)).is_some_and(|rest| rest.starts_with(['"', '\'']))
+    };
+    String::from_utf8_lossy(source).split(".new").skip(1).any(has_name)
+}
+
 /// Splits a text that begins with a long bracket into the content of the bracket and the rest.
 fn long(text: &str) -> Option<(&str, &str)> {
     let rest = text.strip_prefix('[')?;

@@ -18,7 +18,12 @@ pub const SHARED_TABLES: &[(&str, &str)] = &[
 ];
 
 /// Annotations of native objects: name of the file, and module that creates them.
-pub const NATIVE: &[(&str, &str)] = &[("globals", GLOBALS), ("sockets", "splay.socket"), ("tls", "ssl")];
+pub const NATIVE: &[(&str, &str)] = &[
+    ("globals", GLOBALS),
+    ("sockets", "splay.socket"),
+    ("tls", "ssl"),
+    ("partial_view", "splay.partial_view"),
+];
 
 /// Name of the pseudo-module that describes globals.
 pub const GLOBALS: &str = "globals";

@@ -37,13 +37,15 @@ impl MessageKinds {
         if !dropped.is_empty() {
             lines.push(format!("messages that could not be sent or had no handler: {}", dropped.join(", ")));
         }
-        for kind in self.of_faults.iter().filter(|kind| !self.counts.contains_key(*kind)) {
+        let is_sent = |name: &str| self.counts.keys().any(|kind| message_kind::selects(name, kind));
+        let has_fault = |kind: &str| self.of_faults.iter().any(|name| message_kind::selects(name, kind));
+        for kind in self.of_faults.iter().filter(|kind| !is_sent(kind)) {
             let similar = most_similar(kind, self.counts.keys().map(String::as_str));
             let hint = similar.map_or(String::new(), |other| format!("; did you mean `{other}`?"));
             lines.push(format!("a fault names the kind `{kind}`, but no instance sent such a message{hint}"));
         }
         for (kind, counts) in
-            self.counts.iter().filter(|(kind, counts)| counts.on_links > 0 && self.of_faults.contains(*kind))
+            self.counts.iter().filter(|(kind, counts)| counts.on_links > 0 && has_fault(kind))
         {
             let count = counts.on_links;
             lines.push(format!(

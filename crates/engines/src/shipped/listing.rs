@@ -7,7 +7,7 @@ use std::path::Path;
 
 use source_entries::source_entries;
 
-/// The relative paths of each application, and of the files in the folder of its name.
+/// The relative paths of each application, of the files in the folder of its name, and of the test benches.
 pub fn file_names(folder: &Path) -> Vec<String> {
     let mut files = Vec::new();
     for program in source_entries(folder) {
@@ -18,6 +18,9 @@ pub fn file_names(folder: &Path) -> Vec<String> {
                 files.extend(source_entries(&figures));
             }
         }
+    }
+    if folder.join("bench").is_dir() {
+        files.extend(source_entries(&folder.join("bench")));
     }
     files.retain(|file| file.is_file());
     files.iter().filter_map(|file| Some(file.strip_prefix(folder).ok()?.to_str()?.to_owned())).collect()

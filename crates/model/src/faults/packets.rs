@@ -13,7 +13,7 @@ pub fn applying<'a>(
     datagram: &[u8],
 ) -> impl Iterator<Item = &'a Fault> + Clone {
     faults.into_iter().filter_map(move |fault| match fault {
-        Fault::OfKind(fault, kind) => (message_kind::of(datagram) == Some(kind)).then_some(&**fault),
+        Fault::OfKind(fault, kind) => message_kind::selects_datagram(kind, datagram).then_some(&**fault),
         _ => Some(fault),
     })
 }

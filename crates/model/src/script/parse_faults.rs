@@ -99,8 +99,13 @@ impl Cursor<'_> {
         }
         self.blanks();
         let begin = self.at;
-        match self.name() {
-            Some(kind) if ["rpc", "urpc", "rpcq"].contains(&kind.as_str()) => {
+        let mut kind = self.name();
+        if kind.is_some() && self.rest().starts_with('.') {
+            self.at += 1;
+            kind = kind.zip(self.name()).map(|(layer, name)| format!("{layer}.{name}"));
+        }
+        match kind {
+            Some(kind) if kind.split('.').any(|part| message_kind::OF_CALLS.contains(&part)) => {
                 Err(self.error(begin, "`only` takes a kind of splay.messages, not one of remote calls"))
             }
             Some(kind) if message_kind::is_valid(kind.as_bytes()) => Ok(Fault::OfKind(Box::new(fault), kind)),

@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::host::{EndReason, InstanceMode, OutputStream};
 use crate::native;
 use crate::vm::{
-    Ctx, LuaType, NativeModule, Return, Stack, load_file, load_source, name_of, own_modules, push_package,
-    request_mark, search_embedded,
+    Ctx, LuaType, NativeModule, Return, Stack, known_module, load_file, load_source, name_of, own_modules,
+    push_package, request_mark, search_embedded, search_shipped,
 };
 
 use super::function_table;
@@ -30,6 +30,8 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"package", package),
                 (c"not_found", not_found),
                 (c"embedded", search_embedded),
+                (c"shipped", search_shipped),
+                (c"known_module", known_module),
                 (c"own_modules", own_modules),
             ],
         );

@@ -16,12 +16,14 @@ mod groups;
 mod http;
 pub(crate) mod job;
 mod json;
+mod layer;
 mod lists;
 mod measure;
 pub(crate) mod messages;
 mod mime;
 mod misc;
 mod native_library;
+mod partial_view;
 pub(crate) mod rpc;
 pub mod sandbox;
 mod shared_state;
@@ -58,9 +60,11 @@ pub(crate) static MODULES: &[NativeModule] = &[
     groups::MODULE,
     job::MODULE,
     json::MODULE,
+    layer::MODULE,
     lists::MODULE,
     measure::MODULE,
     messages::MODULE,
+    partial_view::MODULE,
     rpc::RPC,
     rpc::URPC,
     rpc::RPCQ,
@@ -74,18 +78,20 @@ pub(crate) static MODULES: &[NativeModule] = &[
 
 /// Modules of functions alone, whose tables stay in the libraries that require them. The instances of a shared state
 /// have the same tables.
-pub const COMMON_MODULES: [&str; 16] = [
+pub const COMMON_MODULES: [&str; 18] = [
     "splay.base_core",
     "splay.benc_core",
     "splay.dht_core",
     "splay.disk_core",
     "splay.events_core",
     "splay.groups_core",
+    "splay.layer_core",
     "splay.lists_core",
     "splay.measure_core",
     "splay.messages_core",
     "splay.misc_core",
     "splay.nodes_core",
+    "splay.partial_view_core",
     "splay.rpc_core",
     "splay.rpcq_core",
     "splay.shared_state_core",

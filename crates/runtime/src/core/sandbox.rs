@@ -15,7 +15,7 @@ use crate::opened_files::{self, Use};
 use crate::program::Program;
 use crate::vm::{
     Ctx, FileAccess, LuaType, NativeError, NativeModule, Return, Stack, is_library, is_offered, load_source,
-    push_library, suggest_library,
+    push_library, search_shipped, suggest_library,
 };
 
 use super::function_table;
@@ -29,6 +29,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"permits", permits),
                 (c"refuse", refuse),
                 (c"own", own),
+                (c"shipped", search_shipped),
                 (c"native", native_library),
                 (c"chunk", chunk),
                 (c"settings", settings),

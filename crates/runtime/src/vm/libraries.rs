@@ -223,18 +223,25 @@ fn end_loans(stack: Stack) {
 
 /// Reads, prepares and loads a Lua source file; the function is on top.
 pub(crate) fn load_file(stack: Stack, path: &Path) -> Result<(), String> {
-    let source = std::fs::read(path).map_err(|error| {
+    load_module(stack, &format!("@{}", path.display()), &read_source(path)?)
+}
+
+pub(super) fn read_source(path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path).map_err(|error| {
         let reason = error.to_string();
         let reason = reason.split(" (os error").next().unwrap_or_default();
         format!("cannot open {}: {reason}", path.display())
-    })?;
-    let name = format!("@{}", path.display());
+    })
+}
+
+/// As [`load_source`], for a text that many instances load.
+pub(super) fn load_module(stack: Stack, name: &str, source: &[u8]) -> Result<(), String> {
     match Ctx::shared_instance_of(stack) {
         Some(member) => {
             end_loans(stack);
-            member.load_module(stack, &name, &source)
+            member.load_module(stack, name, source)
         }
-        None => load_source(stack, &name, &source),
+        None => load_source(stack, name, source),
     }
 }
 

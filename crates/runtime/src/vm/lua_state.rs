@@ -123,6 +123,11 @@ impl Ctx {
         Ok(())
     }
 
+    #[inline]
+    pub(crate) fn shares_state(&self) -> bool {
+        self.member.is_some()
+    }
+
     /// Bytes of its own heap, or its part of a shared one.
     pub(super) fn memory_bytes(&self) -> usize {
         match (&self.heap, &self.member) {

@@ -66,10 +66,15 @@ impl From<TooManyHosts> for NativeError {
     }
 }
 
-impl Stack {
-    /// Pushes a node value. The state has their [metatable](install).
+/// A node value without its tag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeBits(pub(super) u64);
+
+impl NodeBits {
+    pub const BITS: u32 = IS_LISTED.ilog2() + 1;
+
     #[inline]
-    pub(crate) fn push_node(self, address: SocketAddr, origin: Origin) -> Result<(), TooManyHosts> {
+    pub fn of(address: SocketAddr, origin: Origin) -> Result<NodeBits, TooManyHosts> {
         let host = match address.ip().to_canonical() {
             IpAddr::V4(ip) if ip.octets()[0] == 10 => u64::from(ip.to_bits() & 0x00ff_ffff) << 16,
             ip => {
@@ -77,24 +82,43 @@ impl Stack {
                 IS_LISTED | u64::from(number.ok_or(TooManyHosts)?) << 16
             }
         };
-        self.push_light(std::ptr::without_provenance_mut((TAG | host | u64::from(address.port())) as usize));
-        Ok(())
+        Ok(NodeBits(host | u64::from(address.port())))
+    }
+
+    #[inline]
+    pub fn address(self) -> Option<SocketAddr> {
+        let host = (self.0 >> 16) as u32 & 0x00ff_ffff;
+        let ip = match self.0 & IS_LISTED {
+            0 => Ipv4Addr::from_bits(10 << 24 | host).into(),
+            _ => *Ctx::running()?.totals.hosts.borrow().hosts.get(host as usize)?,
+        };
+        Some(SocketAddr::new(ip, self.0 as u16))
+    }
+}
+
+impl Stack {
+    /// Pushes a node value. The state has their [metatable](install).
+    #[inline]
+    pub(crate) fn push_node(self, address: SocketAddr, origin: Origin) -> Result<(), TooManyHosts> {
+        NodeBits::of(address, origin).map(|node| self.push_node_bits(node))
+    }
+
+    #[inline]
+    pub(crate) fn push_node_bits(self, node: NodeBits) {
+        self.push_light(std::ptr::without_provenance_mut((TAG | node.0) as usize));
+    }
+
+    #[inline]
+    pub(crate) fn node_bits(self, index: i32) -> Option<NodeBits> {
+        let bits =
+            (self.kind(index) == LuaType::LightUserdata).then(|| self.userdata(index).addr() as u64 ^ TAG)?;
+        (bits >> NodeBits::BITS == 0).then_some(NodeBits(bits))
     }
 
     /// The address of a node value.
     #[inline]
     pub fn node(self, index: i32) -> Option<SocketAddr> {
-        let bits =
-            (self.kind(index) == LuaType::LightUserdata).then(|| self.userdata(index).addr() as u64)?;
-        let host = (bits >> 16) as u32 & 0x00ff_ffff;
-        let ip = match bits & !(IS_LISTED - 1) {
-            TAG => Ipv4Addr::from_bits(10 << 24 | host).into(),
-            listed if listed == TAG | IS_LISTED => {
-                *Ctx::running()?.totals.hosts.borrow().hosts.get(host as usize)?
-            }
-            _ => return None,
-        };
-        Some(SocketAddr::new(ip, bits as u16))
+        self.node_bits(index)?.address()
     }
 
     /// Whether a value is a table or a node value. [`Stack::field`] reads `ip` and `port` of both.

@@ -1,20 +1,64 @@
 //! The table `package` of an instance: where `require` searches, and in which order.
 
+use std::cell::RefCell;
 use std::path::Path;
+use std::rc::Rc;
 
 use mlua::ffi;
+use rustc_hash::FxHashMap;
 
 use super::ctx::Ctx;
-use super::libraries::{load_file, search_embedded, store_require};
+use super::libraries::{load_module, read_source, search_embedded, store_require};
 use super::native::Return;
 use super::shared::LOADED;
 use super::stack::Stack;
 use crate::opened_files::{self, Use};
-use crate::{mirror, native};
+use crate::{mirror, native, registry};
+
+/// A module's name in messages, and its text.
+type ModuleFile = Rc<(String, Vec<u8>)>;
+
+/// The modules that an instance has found with an unchanged table `package`, by name. The other instances of its shared state
+/// then need neither that table nor a search.
+#[derive(Default)]
+pub(super) struct KnownModules(RefCell<FxHashMap<Vec<u8>, ModuleFile>>);
+
+/// Loads the module of a searcher. Its second argument is true if the program has never seen `package`.
+fn load_found(cx: &Ctx, stack: Stack, file: &str, source: Vec<u8>) -> Result<(), String> {
+    let chunk = format!("@{file}");
+    load_module(stack, &chunk, &source)?;
+    if let Some(name) = stack.bytes(1).filter(|_| stack.truth(2)) {
+        cx.setup.modules.0.borrow_mut().insert(name.to_vec(), Rc::new((chunk, source)));
+    }
+    Ok(())
+}
+
+/// Pushes the chunk of the shipped module whose name is the first argument, if there is one.
+fn push_shipped(cx: &Ctx, stack: Stack) -> Result<Return, String> {
+    stack.set_top(2);
+    let name = stack.text(1).unwrap_or_default();
+    let Some(source) = registry::shipped_module(&name) else { return Ok(Return::Values(0)) };
+    load_found(cx, stack, &format!("{}.lua", name.replace('.', "/")), source.to_vec())?;
+    Ok(Return::Values(1))
+}
 
 native! {
+    /// `known_module(name) -> chunk`: see [`KnownModules`].
+    pub(crate) fn known_module(cx, stack) {
+        let known = cx.setup.modules.0.borrow().get(stack.check_bytes(1)?).cloned();
+        let Some(module) = known else { return Ok(Return::Values(0)) };
+        load_module(stack, &module.0, &module.1)?;
+        Ok(Return::Values(1))
+    }
+
+    /// The last searcher of `require`.
+    pub(crate) fn search_shipped(cx, stack) {
+        Ok(push_shipped(cx, stack)?)
+    }
+
     /// `require` searcher for Lua files along `package.path`.
     fn search_files(cx, stack) {
+        stack.set_top(2);
         let name = stack.text(1).unwrap_or_default();
         push_package(cx, stack);
         stack.field(-1, c"path");
@@ -24,7 +68,8 @@ native! {
             let file = template.replace('?', &name.replace('.', "/"));
             opened_files::note(Path::new(&file), Use::Read);
             if mirror::locate(Path::new(&file)).is_file() {
-                load_file(stack, Path::new(&file))
+                read_source(Path::new(&file))
+                    .and_then(|source| load_found(cx, stack, &file, source))
                     .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;
                 return Ok(Return::Values(1));
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::counters::WorkerTotals;
 use super::loans::Loans;
+use super::package::KnownModules;
 use crate::driver::Driver;
 use crate::host::{InstanceConfig, InstanceMode, Report};
 use crate::program::Program;
@@ -22,6 +23,7 @@ pub struct Setup {
     pub(super) totals: Rc<WorkerTotals>,
     /// The libraries that instances in a shared state need no copies of.
     pub(super) loans: Loans,
+    pub(super) modules: KnownModules,
 }
 
 impl Setup {
@@ -32,7 +34,17 @@ impl Setup {
         totals: Rc<WorkerTotals>,
     ) -> Setup {
         let InstanceConfig { program, arguments, mode, compact, .. } = config.clone();
-        Setup { program, arguments, mode, compact, driver, sink, totals, loans: Loans::default() }
+        Setup {
+            program,
+            arguments,
+            mode,
+            compact,
+            driver,
+            sink,
+            totals,
+            loans: Loans::default(),
+            modules: KnownModules::default(),
+        }
     }
 
     /// Whether another instance can have this setup too.

@@ -40,7 +40,10 @@ impl Ctx {
         let top = stack.top();
         stack.reserve(16);
         raw_field(stack, ffi::LUA_GLOBALSINDEX, "view");
-        let read = || if stack.kind(-1) == LuaType::Table { self.read_fields(stack, top + 1) } else { None };
+        let read = || {
+            let own = if stack.kind(-1) == LuaType::Table { self.read_fields(stack, top + 1) } else { None };
+            own.or_else(|| self.view_of_layers(stack))
+        };
         let view = match &self.heap {
             Some(heap) => heap.with_room(read),
             None => read(),
@@ -69,6 +72,13 @@ impl Ctx {
         }
         stack.set_top(top);
         words
+    }
+
+    fn view_of_layers(&self, stack: Stack) -> Option<View> {
+        self.push_layers(stack);
+        let has_view =
+            !stack.is_nil(-1) && self.call_within_slice(stack).is_ok() && stack.kind(-1) == LuaType::Table;
+        has_view.then(|| self.read_fields(stack, stack.top())).flatten()
     }
 
     fn read_fields(&self, stack: Stack, table: i32) -> Option<View> {

@@ -2,7 +2,8 @@
 
 use super::{DecodeError, MAX_ARGUMENTS, MAX_DEPTH, Reader, Token};
 use crate::vm::layout::Slot;
-use crate::vm::node_value::Origin;
+use crate::vm::node_value::{NodeBits, Origin};
+use crate::vm::partial_view::{Entry, MAX_ENTRIES, PartialView, age_of};
 use crate::vm::{Stack, push_text};
 
 /// Pushes the arguments after the [header](Reader::header) of a message.
@@ -35,6 +36,12 @@ fn value(stack: Stack, reader: &mut Reader<'_>, depth: usize) -> Result<(), Deco
         Token::Node(address) => stack.push_node(address, Origin::Peer)?,
         Token::Array(count) => array(stack, reader, count, depth)?,
         Token::Map(count) => map(stack, reader, count, depth)?,
+        Token::View { count, has_data, bytes_after } => {
+            view(stack, reader, (count, has_data), depth)?;
+            if reader.bytes_left() != bytes_after {
+                return Err(DecodeError::Malformed);
+            }
+        }
     }
     Ok(())
 }
@@ -64,4 +71,26 @@ fn map(stack: Stack, reader: &mut Reader<'_>, count: usize, depth: usize) -> Res
         stack.raw_set(-3);
     }
     Ok(())
+}
+
+fn view(
+    stack: Stack,
+    reader: &mut Reader<'_>,
+    (count, has_data): (usize, bool),
+    depth: usize,
+) -> Result<(), DecodeError> {
+    if enter_table(stack, count, depth)? as usize > MAX_ENTRIES {
+        return Err(DecodeError::Malformed);
+    }
+    let view = PartialView::push_new(&stack, count);
+    for _ in 0..count {
+        let (address, age) = reader.entry()?;
+        let node = NodeBits::of(address, Origin::Peer)?;
+        view.append(Entry::new(node, age_of(age).ok_or(DecodeError::Malformed)?));
+        if has_data {
+            value(stack, reader, depth + 1)?;
+            view.set_data(node);
+        }
+    }
+    if view.has_duplicates() { Err(DecodeError::Malformed) } else { Ok(()) }
 }

@@ -5,9 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use smallvec::SmallVec;
 
-use super::{EncodeError, MAX_ARGUMENTS, MAX_DEPTH, NODE_EXTENSION};
+use super::{
+    EncodeError, LONG_EXTENSION, MAX_ARGUMENTS, MAX_DEPTH, NODE_EXTENSION, VIEW_EXTENSION,
+    VIEW_WITH_DATA_EXTENSION,
+};
 use crate::codec::benc::array::elements;
 use crate::vm::layout::{Slot, Table};
+use crate::vm::partial_view::PartialView;
 use crate::vm::{LuaType, Stack};
 
 /// Appends a message to empty bytes. Its kind is the string at `first`, and its arguments are the values above.
@@ -121,7 +125,7 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
                 }
                 LuaType::Function => return Err(EncodeError::Unsupported("function")),
                 LuaType::Thread => return Err(EncodeError::Unsupported("thread")),
-                LuaType::Userdata => return Err(EncodeError::Unsupported("userdata")),
+                LuaType::Userdata => return self.userdata(slot, depth),
                 _ => return Err(EncodeError::Unsupported("cdata")),
             }
         }
@@ -170,6 +174,47 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
                 self.out.extend([0xc7, 18, NODE_EXTENSION].into_iter().chain(ip.octets()).chain([high, low]))
             }
         }
+    }
+
+    fn userdata(&mut self, slot: Slot, depth: usize) -> Result<(), EncodeError> {
+        let stack = self.stack;
+        if depth >= MAX_DEPTH || !stack.reserve(4) {
+            return Err(EncodeError::TooDeep);
+        }
+        self.check_size()?;
+        stack.push_slot(slot);
+        let view = PartialView::at(&stack, stack.top()).ok_or(EncodeError::Unsupported("userdata"));
+        let result = view.and_then(|view| self.view(view, depth));
+        stack.pop(1);
+        result
+    }
+
+    fn view(&mut self, view: PartialView<'_>, depth: usize) -> Result<(), EncodeError> {
+        let stack = self.stack;
+        let data_of = |node| {
+            view.push_data(node);
+            let data = stack.slot(-1).unwrap_or(Slot::NIL);
+            stack.pop(1);
+            data
+        };
+        let entries = || view.entries().iter().map(|entry| entry.get());
+        let has_data = view.has_data() && entries().any(|entry| !data_of(entry.node()).is_nil());
+        self.put(LONG_EXTENSION, [0; 4]);
+        let after_length = self.out.len();
+        self.put(
+            if has_data { VIEW_WITH_DATA_EXTENSION } else { VIEW_EXTENSION },
+            (entries().len() as u16).to_be_bytes(),
+        );
+        for entry in entries() {
+            self.address(entry.node().address().ok_or(EncodeError::Unsupported("userdata"))?);
+            self.number(entry.age().into());
+            if has_data {
+                self.value(data_of(entry.node()), depth + 1)?;
+            }
+        }
+        let length = (self.out.len() - after_length - 1) as u32;
+        self.out[after_length - 4..after_length].copy_from_slice(&length.to_be_bytes());
+        Ok(())
     }
 
     fn table(&mut self, table: *const Table, depth: usize) -> Result<(), EncodeError> {

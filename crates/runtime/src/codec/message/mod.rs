@@ -18,6 +18,14 @@ pub const MAX_ARGUMENTS: usize = 200;
 /// MessagePack's type of extension for a node: an IP address of 4 or 16 bytes, and a port.
 const NODE_EXTENSION: u8 = 1;
 
+/// The types of extension for a partial view. Its content is the number of its entries, and then the node and the age of each. With
+/// the second type, data follow each age.
+const VIEW_EXTENSION: u8 = 2;
+const VIEW_WITH_DATA_EXTENSION: u8 = 3;
+
+/// First byte of an extension whose length has four bytes.
+const LONG_EXTENSION: u8 = 0xc9;
+
 /// Reason why values cannot be encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {

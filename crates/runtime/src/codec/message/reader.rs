@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::{DecodeError, NODE_EXTENSION};
+use super::{DecodeError, LONG_EXTENSION, NODE_EXTENSION, VIEW_EXTENSION, VIEW_WITH_DATA_EXTENSION};
 
 /// A value, or the beginning of a table.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -16,6 +16,12 @@ pub enum Token<'a> {
     Array(usize),
     /// N keys follow, each with its value.
     Map(usize),
+    /// The [entries](Reader::entry) of a partial view follow. After them, `bytes_after` bytes must be left.
+    View {
+        count: usize,
+        has_data: bool,
+        bytes_after: usize,
+    },
 }
 
 /// A position in encoded bytes.
@@ -43,6 +49,34 @@ impl<'a> Reader<'a> {
 
     pub fn is_at_end(&self) -> bool {
         self.rest.is_empty()
+    }
+
+    pub fn bytes_left(&self) -> usize {
+        self.rest.len()
+    }
+
+    /// Reads the node and the age of a view's entry.
+    #[inline(always)]
+    pub fn entry(&mut self) -> Result<(SocketAddr, f64), DecodeError> {
+        if let [0xc7, 6, NODE_EXTENSION, a, b, c, d, high, low, age @ 0..0x80, ref rest @ ..] = *self.rest {
+            self.rest = rest;
+            return Ok((SocketAddr::from(([a, b, c, d], u16::from_be_bytes([high, low]))), age.into()));
+        }
+        match (self.token()?, self.token()?) {
+            (Token::Node(node), Token::Number(age)) => Ok((node, age)),
+            _ => Err(DecodeError::Malformed),
+        }
+    }
+
+    fn view(&mut self) -> Result<Token<'a>, DecodeError> {
+        let (length, [extension @ (VIEW_EXTENSION | VIEW_WITH_DATA_EXTENSION)]) =
+            (self.length(2)?, self.fixed()?)
+        else {
+            return Err(DecodeError::Malformed);
+        };
+        let bytes_after = self.rest.len().checked_sub(length).ok_or(DecodeError::Malformed)?;
+        let count = self.length(1).and_then(|count| self.announce(count))?;
+        Ok(Token::View { count, has_data: extension == VIEW_WITH_DATA_EXTENSION, bytes_after })
     }
 
     #[inline(always)]
@@ -98,6 +132,7 @@ impl<'a> Reader<'a> {
             0xc0 => Token::Nil,
             0xc2 | 0xc3 => Token::Boolean(first == 0xc3),
             0xc4..=0xc6 => self.length(first - 0xc4).and_then(|length| self.bytes(length))?,
+            LONG_EXTENSION => self.view()?,
             0xca => Token::Number(f32::from_be_bytes(self.fixed()?).into()),
             0xcc..=0xce => Token::Number(self.length(first - 0xcc)? as f64),
             0xcf => Token::Number(u64::from_be_bytes(self.fixed()?) as f64),

@@ -10,6 +10,9 @@ use crate::vm::{Ctx, NativeError, Return, Stack};
 /// LuaJIT's `math.random`: the same in all states.
 static ORIGINAL: OnceLock<ffi::lua_CFunction> = OnceLock::new();
 
+/// Field of the registry with LuaJIT's `math.random`, in a state whose programs draw from its generator.
+const COMPILED_RANDOM: &std::ffi::CStr = c"compiled math.random";
+
 /// `PRNGState` of LuaJIT, which `math.random` keeps as its upvalue.
 pub(crate) type State = [u64; 4];
 
@@ -26,7 +29,7 @@ pub(in crate::core) fn remember(stack: Stack) {
 }
 
 /// Where random numbers come from.
-pub(super) enum Source {
+pub(in crate::core) enum Source {
     /// The generator of `math.random`.
     Generator(*mut State),
     /// A function of the program, at this index.
@@ -49,7 +52,14 @@ impl Source {
         state.map_or(Source::Function(index), Source::Generator)
     }
 
+    /// The generator behind the `math.random` with which the instance has started.
+    #[inline]
+    pub fn of_instance(cx: &Ctx, stack: Stack) -> Source {
+        Source::Generator(generator_of_instance(cx, stack))
+    }
+
     /// `math.random(low, high)`.
+    #[inline]
     pub fn draw(&self, stack: Stack, low: usize, high: usize) -> Result<usize, NativeError> {
         let (first, last) = (low as f64, high as f64);
         let drawn = match *self {
@@ -71,6 +81,23 @@ impl Source {
             Err("math.random is out of range".into())
         }
     }
+}
+
+#[inline]
+fn generator_of_instance(cx: &Ctx, stack: Stack) -> *mut State {
+    let mut compiled = None;
+    if !cx.shares_state() {
+        stack.field(ffi::LUA_REGISTRYINDEX, COMPILED_RANDOM);
+        compiled = stack.truth(-1).then(|| generator_of(stack, stack.top())).flatten();
+        stack.pop(1);
+    }
+    compiled.unwrap_or(cx.generator.as_ptr())
+}
+
+/// `math.random()`, as the instance has had it at its start.
+pub(in crate::core) fn fraction(cx: &Ctx, stack: Stack) -> f64 {
+    // SAFETY: the registry or the instance keeps the generator, and nothing else uses it now.
+    next(unsafe { &mut *generator_of_instance(cx, stack) })
 }
 
 /// The generator of LuaJIT's `math.random` or `math.randomseed` at an index: their upvalue.
@@ -105,10 +132,14 @@ pub(in crate::core) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
 }
 
 native! {
-    /// `replacements(math.randomseed) -> random, randomseed`: functions that do the same as LuaJIT's, but refuse an empty
+    /// `replacements(math.randomseed, compiled) -> random, randomseed`: functions that do the same as LuaJIT's, but refuse an empty
     /// interval, as Lua 5.1 does. All instances of a simulation have the same two. They are faster than a check in Lua,
-    /// unless that is compiled.
+    /// unless that is compiled. In that case the program keeps LuaJIT's generator, and `compiled` is its function.
     pub(in crate::core) fn replacements(cx, stack) {
+        stack.set_top(2);
+        if stack.truth(2) {
+            stack.set_field(ffi::LUA_REGISTRYINDEX, COMPILED_RANDOM);
+        }
         cx.seeder().set(cx.common(stack, "math.randomseed", || stack.push_value(1)));
         stack.new_table(0, 2);
         stack.add_functions(&[(c"random", random), (c"randomseed", randomseed)]);

@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 use splay_model::message_kind;
 
+use super::handler_files::HandlerFiles;
 use crate::host::MessageCounts;
 use crate::vm::prefetch::fetch;
 
@@ -64,6 +65,7 @@ struct KindEntry {
     counts: MessageCounts,
     /// An instance has warned of a dropped message.
     has_warned: bool,
+    handlers: HandlerFiles,
 }
 
 /// The kinds of a worker's instances.
@@ -73,6 +75,8 @@ pub struct KindTable {
     /// Of the kinds that are names. Never iterated.
     numbers: FxHashMap<Box<[u8]>, Kind>,
     foreign: usize,
+    /// The layers that make remote calls, with the kinds of their calls and replies.
+    layers: Vec<(Box<[u8]>, [Kind; 2])>,
     has_warned_of_link: bool,
 }
 
@@ -82,6 +86,7 @@ impl Default for KindTable {
             entries: FIXED_KINDS.map(KindEntry::new).into(),
             numbers: FxHashMap::default(),
             foreign: 0,
+            layers: Vec::new(),
             has_warned_of_link: false,
         }
     }
@@ -89,7 +94,12 @@ impl Default for KindTable {
 
 impl KindEntry {
     fn new(name: &str) -> KindEntry {
-        KindEntry { name: name.into(), counts: MessageCounts::default(), has_warned: false }
+        KindEntry {
+            name: name.into(),
+            counts: MessageCounts::default(),
+            has_warned: false,
+            handlers: HandlerFiles::default(),
+        }
     }
 }
 
@@ -142,6 +152,32 @@ impl KindTable {
         self.entries.push(KindEntry::new(&String::from_utf8_lossy(name)));
         self.numbers.insert(name.into(), kind);
         kind
+    }
+
+    /// Gives the remote calls of a layer kinds of their own.
+    pub fn add_layer(&mut self, layer: &[u8]) -> Result<(), String> {
+        if self.layers.iter().any(|(known, _)| **known == *layer) {
+            return Ok(());
+        }
+        if self.numbers.len() - self.foreign >= MAX_KINDS {
+            return Err(format!("more than {MAX_KINDS} kinds of messages; start fewer layers"));
+        }
+        let kinds = [&b".urpc.call"[..], b".urpc.reply"].map(|ending| self.add(&[layer, ending].concat()));
+        self.layers.push((layer.into(), kinds));
+        Ok(())
+    }
+
+    /// The kinds of an encoded call of `splay.urpc`, and of its reply.
+    #[inline]
+    pub fn of_call(&self, call: &[u8]) -> [Kind; 2] {
+        let layer = self.layers.first().and_then(|_| message_kind::layer_of_call(call));
+        let known = self.layers.iter().find(|(known, _)| Some(&**known) == layer);
+        known.map_or([Kind::URPC_CALL, Kind::URPC_REPLY], |(_, kinds)| *kinds)
+    }
+
+    #[inline]
+    pub(super) fn handlers(&mut self, kind: Kind) -> &mut HandlerFiles {
+        &mut self.entries[kind.index()].handlers
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {

@@ -136,6 +136,10 @@ pub(super) fn push_call(cx: &Ctx, stack: Stack, from: SocketAddr, message: &[u8]
         return drop_message(cx, kind, from, &"it has no handler");
     }
     stack.push_slot(handler);
+    let replaced = cx.totals.kinds.borrow_mut().handlers(kind).replaced(stack);
+    if let Some(file) = replaced {
+        warn_of_replacement(cx, stack, name, &file);
+    }
     let pushed = stack.push_node(from, Origin::Peer).map_err(DecodeError::from);
     if let Err(error) = pushed.and_then(|()| decode_arguments(stack, reader, count)) {
         return drop_message(cx, kind, from, &error);
@@ -143,6 +147,18 @@ pub(super) fn push_call(cx: &Ctx, stack: Stack, from: SocketAddr, message: &[u8]
     cx.kinds.count_received(kind);
     spans::message_received(cx, from, message);
     Some(count as i32 + 1)
+}
+
+/// The new handler is on top.
+#[cold]
+fn warn_of_replacement(cx: &Ctx, stack: Stack, kind: &[u8], earlier: &str) {
+    let ((file, line), kind) = (stack.definition(-1).unwrap_or_default(), kind.escape_ascii());
+    let name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
+    let (file, earlier) = (name(&file), name(earlier));
+    let text = format!(
+        "[splay.messages] W: {file}:{line} has replaced the handler `{kind}` of {earlier}; rename the kind, or use splay.layer\n"
+    );
+    cx.write(OutputStream::Err, text.as_bytes());
 }
 
 /// Counts a received message as dropped. The first one of each kind in a worker brings a warning.

@@ -1,6 +1,7 @@
 //! `splay.messages_core`: one-way messages in datagrams, periodic functions, and the parts of reliable links that encode, count
 //! and deliver. `splay.messages_links` has their connections.
 
+mod handler_files;
 mod kinds;
 mod mailbox;
 
@@ -94,7 +95,7 @@ fn address_at(stack: Stack, index: i32) -> Result<SocketAddr, String> {
     }
 }
 
-fn check_address(stack: Stack, index: i32) -> Result<SocketAddr, NativeError> {
+pub(super) fn check_address(stack: Stack, index: i32) -> Result<SocketAddr, NativeError> {
     address_at(stack, index).map_err(|error| NativeError::Argument(index, error))
 }
 
@@ -109,19 +110,19 @@ fn addresses_at(stack: Stack, index: i32) -> Result<Vec<SocketAddr>, String> {
     (1..=stack.raw_len(index) as i32).map(read).collect()
 }
 
-/// Reads the array of nodes that is the first argument.
-fn check_receivers(stack: Stack) -> Result<Vec<SocketAddr>, NativeError> {
-    stack.check_table(1)?;
-    if stack.raw_len(1) == 0 {
+/// Reads an argument that is an array of nodes.
+pub(super) fn check_nodes(stack: Stack, index: i32) -> Result<Vec<SocketAddr>, NativeError> {
+    stack.check_table(index)?;
+    if stack.raw_len(index) == 0 {
         stack.push_nil();
-        if stack.next(1) {
+        if stack.next(index) {
             return Err(NativeError::Argument(
-                1,
+                index,
                 "array of nodes expected, got a table with other keys".to_owned(),
             ));
         }
     }
-    addresses_at(stack, 1).map_err(|error| NativeError::Argument(1, error))
+    addresses_at(stack, index).map_err(|error| NativeError::Argument(index, error))
 }
 
 fn address_in_job(job: &Job, position: u32) -> Result<SocketAddr, String> {
@@ -145,7 +146,7 @@ fn push_job_field(cx: &Ctx, stack: Stack, name: &std::ffi::CStr) -> Result<(), S
     Ok(())
 }
 
-fn own_address(cx: &Ctx, stack: Stack) -> Result<SocketAddr, String> {
+pub(super) fn own_address(cx: &Ctx, stack: Stack) -> Result<SocketAddr, String> {
     if let Some(job) = &cx.job {
         return address_in_job(job, job.position);
     }
@@ -223,22 +224,29 @@ fn seconds_at(stack: Stack, index: i32, least: f64) -> Result<Duration, NativeEr
     Err(NativeError::Argument(index, format!("at least {least} seconds expected, got {seconds}")))
 }
 
-native! {
-    /// `send(node, kind, ...)`
-    fn send(cx, stack) {
-        let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
-        with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| send_datagram(cx, socket, to, kind, bytes))?;
-        Ok(Return::Values(0))
-    }
+/// `send(node, kind, ...)`
+#[inline]
+pub(super) fn send_to_one(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
+    let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+        send_datagram(cx, socket, to, kind, bytes)
+    })?;
+    Ok(Return::Values(0))
+}
 
-    /// `broadcast(nodes, kind, ...)`
-    fn broadcast(cx, stack) {
-        let (all, socket) = (check_receivers(stack)?, open_socket(cx, stack)?);
-        with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
-            all.into_iter().for_each(|to| send_datagram(cx, socket, to, kind, bytes));
-        })?;
-        Ok(Return::Values(0))
-    }
+/// `broadcast(nodes, kind, ...)`
+pub(super) fn send_to_all(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
+    let (all, socket) = (check_nodes(stack, 1)?, open_socket(cx, stack)?);
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+        all.into_iter().for_each(|to| send_datagram(cx, socket, to, kind, bytes));
+    })?;
+    Ok(Return::Values(0))
+}
+
+native! {
+    fn send(cx, stack) { send_to_one(cx, stack) }
+
+    fn broadcast(cx, stack) { send_to_all(cx, stack) }
 
     /// `handlers() -> on`
     fn handlers(cx, stack) {
@@ -262,18 +270,21 @@ native! {
         if stack.kind(2) != LuaType::String || !matches!(stack.kind(3), LuaType::Function | LuaType::Nil) {
             return Err(format!("`on` takes kinds and functions, not a {} and a {}", stack.type_name(2), stack.type_name(3)).into());
         }
-        cx.totals.kinds.borrow_mut().of_program(stack.bytes(2).unwrap_or_default())?;
+        let kind = cx.totals.kinds.borrow_mut().of_program(stack.bytes(2).unwrap_or_default())?;
+        cx.totals.kinds.borrow_mut().handlers(kind).add(stack, 3);
         open_socket(cx, stack)?;
         cx.mailbox.serve(cx);
         stack.raw_set(1);
         Ok(Return::Values(0))
     }
 
-    /// `every(period, f, delay, fraction) -> stop`. Without a delay, the first call comes after that fraction of the period.
+    /// `every(period, f, delay, fraction) -> stop`. Without a delay, the first call comes after that fraction of the period, or a
+    /// random one.
     fn every(cx, stack) {
         let period = seconds_at(stack, 1, MIN_PERIOD_SECONDS)?;
         stack.check_function(2)?;
-        let delay = if stack.is_nil(3) { period.mul_f64(stack.check_number(4)?.clamp(0.0, 1.0)) } else { seconds_at(stack, 3, 0.0)? };
+        let fraction = || stack.number(4).unwrap_or_else(|| lists::random_fraction(cx, stack));
+        let delay = if stack.is_nil(3) { period.mul_f64(fraction().clamp(0.0, 1.0)) } else { seconds_at(stack, 3, 0.0)? };
         stack.push_value(2);
         stack.push_int(cx.start_periodic(stack, cx.now() + delay, period).into());
         // SAFETY: this function runs.
@@ -329,7 +340,7 @@ native! {
 
     /// `values(nodes) -> array` of node values.
     fn values(_cx, stack) {
-        push_nodes(stack, check_receivers(stack)?.into_iter().map(Ok))
+        push_nodes(stack, check_nodes(stack, 1)?.into_iter().map(Ok))
     }
 
     /// `warn(text)` of a broken link, once in a worker.

@@ -181,6 +181,14 @@ pub(super) fn push_named(
     origin: Origin,
 ) -> Result<(), String> {
     let plain = !name.is_empty() && identifier_length(name) == name.len();
+    if !plain && name.get(identifier_length(name)) == Some(&b':') && offered.is_none() {
+        Ctx::current().push_layer_function(stack, name);
+        return if stack.is_nil(-1) {
+            Err(format!("no layer serves {}", name.escape_ascii()))
+        } else {
+            Ok(())
+        };
+    }
     let single = [Step::Name(name)];
     let path;
     let steps = if plain {

@@ -19,6 +19,7 @@ use super::reply::{CORRUPTED, Style, failure, success};
 use super::retransmission::{self, RoundTrips};
 use super::small_map::SmallMap;
 use super::urpc_server::{ReceivedCalls, answer};
+pub(in crate::core) use super::urpc_server::{serve_layers, stop_serving_layers};
 use crate::codec::benc::{self, Reader};
 use crate::core::function_table;
 use crate::core::messages::Kind;
@@ -62,6 +63,7 @@ struct Waiting {
     thread: ThreadId,
     to: SocketAddr,
     style: Style,
+    reply: Kind,
     started: Duration,
     /// Time of the last transmission.
     sent: Duration,
@@ -75,6 +77,8 @@ pub(super) struct Urpc {
     sees_refusals: Cell<bool>,
     /// Sockets of servers, by port.
     pub(super) servers: RefCell<SmallVec<[(u16, SocketId); 2]>>,
+    /// The port on which layers need a server, and whether the program has started that one too.
+    pub(super) for_layers: Cell<Option<(u16, bool)>>,
     /// Begins the keys of this instance's calls.
     prefix: OnceCell<[u8; 40]>,
     /// Of the jitter of its retransmissions.
@@ -243,7 +247,7 @@ impl Urpc {
         let Some(waiting) = number.and_then(|number| self.waiting.borrow_mut().remove(number)) else {
             return cx.kinds.count_received(Kind::URPC_RETRANSMISSION);
         };
-        cx.kinds.count_received(Kind::URPC_REPLY);
+        cx.kinds.count_received(waiting.reply);
         self.round_trips.record(cx.pass_start().saturating_sub(waiting.sent));
         cx.complete(waiting.thread, |stack| match (waiting.style, message.error, message.call) {
             (Style::Ping, ..) => {
@@ -400,10 +404,11 @@ impl Carrier for Urpc {
         let socket = self.client(cx, &to)?;
         let Outgoing { style, started, .. } = *outgoing;
         self.ask_for_refusals(cx);
-        let waiting = Waiting { thread, to, style, started, sent: cx.pass_start() };
+        let [call, reply] = cx.totals.kinds.borrow().of_call(&outgoing.message);
+        let waiting = Waiting { thread, to, style, reply, started, sent: cx.pass_start() };
         self.waiting.borrow_mut().add(outgoing.number, waiting);
         link::check_peer(cx, &to)?;
-        link::send_to(cx, socket, Kind::URPC_CALL, &outgoing.message, to);
+        link::send_to(cx, socket, call, &outgoing.message, to);
         self.plan_retransmission(cx, outgoing);
         Ok(())
     }

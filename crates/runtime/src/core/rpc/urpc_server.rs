@@ -3,7 +3,7 @@
 //! acknowledgement for as long as a duplicate may be in flight.
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -105,6 +105,10 @@ impl ReceivedCalls {
 impl Serve for Urpc {
     fn start(self: Rc<Self>, cx: &Ctx, listen: &Listen) -> Result<(), String> {
         let port = listen.address.port();
+        if self.for_layers.get() == Some((port, false)) {
+            self.for_layers.set(Some((port, true)));
+            return Ok(());
+        }
         let shared = cx.mailbox.socket_on(port).filter(|_| self.server(port).is_none());
         let socket = shared.map_or_else(
             || self.open(cx, listen.address),
@@ -116,12 +120,40 @@ impl Serve for Urpc {
     }
 
     fn stop(&self, cx: &Ctx, port: u16) {
+        if self.for_layers.get().is_some_and(|(needed, _)| needed == port) {
+            return self.for_layers.set(Some((port, false)));
+        }
         let Some(socket) = self.server(port) else { return };
         self.servers.borrow_mut().retain(|(_, other)| *other != socket);
         if cx.mailbox.socket() != Some(socket) {
             link::close(cx, Transport::Udp, socket);
         }
         cx.end_activity();
+    }
+}
+
+/// Keeps a server on the instance's port. The program can still start and stop one there.
+pub(in crate::core) fn serve_layers(cx: &Ctx, me: SocketAddr) -> Result<(), String> {
+    let urpc = cx.extension::<Urpc>();
+    if urpc.for_layers.get().is_none() {
+        let is_of_program = urpc.server(me.port()).is_some();
+        if !is_of_program {
+            let any: IpAddr = if me.is_ipv4() { [0_u8; 4].into() } else { [0_u8; 16].into() };
+            urpc.clone().start(
+                cx,
+                &Listen { address: SocketAddr::new(any, me.port()), max: usize::MAX, backlog: 0 },
+            )?;
+        }
+        urpc.for_layers.set(Some((me.port(), is_of_program)));
+    }
+    Ok(())
+}
+
+pub(in crate::core) fn stop_serving_layers(cx: &Ctx) {
+    if let Some(urpc) = cx.existing_extension::<Urpc>()
+        && let Some((port, false)) = urpc.for_layers.take()
+    {
+        urpc.stop(cx, port);
     }
 }
 
@@ -149,12 +181,14 @@ pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Mess
         }
         None => !received.acknowledged.borrow_mut().contains(digest),
     };
-    cx.kinds.count_received(if is_new { Kind::URPC_CALL } else { Kind::URPC_RETRANSMISSION });
+    let [of_call, kind] = cx.totals.kinds.borrow().of_call(call);
+    cx.kinds.count_received(if is_new { of_call } else { Kind::URPC_RETRANSMISSION });
     if !is_new {
         return;
     }
     received.calls.borrow_mut().add(digest, Received::Running);
-    let answer = || Answer { urpc: urpc.clone(), socket, to, origin, key: SmallVec::from_slice(message.key) };
+    let answer =
+        || Answer { urpc: urpc.clone(), socket, to, origin, kind, key: SmallVec::from_slice(message.key) };
     match serve(cx, call, origin, || Some(to.ip()), || Box::new(answer())) {
         Served::Running => {}
         Served::Results(results) => answer().send(cx, |out| {
@@ -171,6 +205,7 @@ struct Answer {
     socket: SocketId,
     to: SocketAddr,
     origin: Origin,
+    kind: Kind,
     key: SmallVec<[u8; 48]>,
 }
 
@@ -192,7 +227,7 @@ impl Answer {
             self.error(&mut reply, &error);
         }
         if self.urpc.has(self.socket) {
-            link::send_to(cx, self.socket, Kind::URPC_REPLY, &reply, self.to);
+            link::send_to(cx, self.socket, self.kind, &reply, self.to);
         }
         let keep = self.urpc.cleaning_after(cx.main_stack());
         self.urpc.received(self.origin).keep_answer(cx.pass_start(), keep, &self.key, reply);

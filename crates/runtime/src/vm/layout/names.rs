@@ -28,7 +28,7 @@ pub(in crate::vm) struct FileUpvalue {
 
 impl Function {
     /// Name of the chunk of a function in Lua, such as `@chord.lua`.
-    pub(in crate::vm) fn chunk_name(&self) -> &[u8] {
+    pub(crate) fn chunk_name(&self) -> &[u8] {
         let name = Slot(self.prototype().chunk_name | (STRING << TAG_SHIFT).cast_unsigned());
         // SAFETY: the function keeps the name alive.
         unsafe { name.bytes() }.unwrap_or_default()

@@ -1,6 +1,6 @@
 //! Userdata in LuaJIT's memory: files, and objects with finalisers.
 
-use super::{Node, Table, Thread};
+use super::{Node, Slot, Table, Thread};
 use crate::vm::stack::State;
 
 /// `GCudata`; its memory follows.
@@ -19,6 +19,10 @@ pub(in crate::vm) struct Userdata {
 
 /// `UDTYPE_IO_FILE`: the kind of userdata that has a [`LuaFile`].
 const FILE_USERDATA: u8 = 1;
+
+/// Our kind of userdata for partial views, which no program can forge. LuaJIT's own are below 4. Its compiler takes the metatable of
+/// each kind as constant.
+const PARTIAL_VIEW_USERDATA: u8 = 64;
 
 /// `LJ_GC_FINALIZED`: the collector calls no finaliser for an object with this mark.
 const FINALISED: u8 = 8;
@@ -80,5 +84,25 @@ const STANDARD_FILE: u32 = 2;
 impl LuaFile {
     pub fn is_standard(&self) -> bool {
         self.kind == STANDARD_FILE
+    }
+}
+
+impl Slot {
+    /// # Safety
+    /// The value is a live userdata with the memory of a partial view.
+    #[inline]
+    pub(in crate::vm) unsafe fn mark_as_partial_view(self) {
+        // SAFETY: as promised by the caller.
+        unsafe { (*self.object::<Userdata>()).kind = PARTIAL_VIEW_USERDATA };
+    }
+
+    /// As [`Slot::memory`], for a partial view only.
+    ///
+    /// # Safety
+    /// The value is alive.
+    #[inline]
+    pub(in crate::vm) unsafe fn partial_view_memory(self) -> Option<(*mut u8, usize)> {
+        // SAFETY: as promised by the caller; only a userdata has memory.
+        unsafe { self.memory().filter(|_| (*self.object::<Userdata>()).kind == PARTIAL_VIEW_USERDATA) }
     }
 }

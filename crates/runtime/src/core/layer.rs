@@ -1,0 +1,121 @@
+//! `splay.layer_core`: the parts of `splay.layer` that send, and that read the command line.
+
+use mlua::ffi;
+use splay_model::message_kind;
+
+use super::rpc::urpc;
+use super::{function_table, messages};
+use crate::vm::{LuaType, NativeError, NativeModule, Return, Stack};
+use crate::{mirror, native, registry};
+
+pub const MODULE: NativeModule = NativeModule {
+    name: "splay.layer_core",
+    open: |_, stack| {
+        function_table(
+            stack,
+            &[
+                (c"senders", senders),
+                (c"is_name", is_name),
+                (c"arguments", arguments),
+                (c"is_protocol", is_protocol),
+                (c"serve", serve),
+                (c"stop_serving", stop_serving),
+            ],
+        );
+    },
+};
+
+/// Replaces the kind at index 2 by its full name. The upvalues are the prefix, and a table of the full names so far.
+#[inline]
+fn add_prefix(stack: Stack) -> Result<(), NativeError> {
+    if stack.kind(2) != LuaType::String {
+        return Err(stack.wrong_type(2, "kind"));
+    }
+    stack.push_value(2);
+    stack.raw_get(ffi::lua_upvalueindex(2));
+    if stack.is_nil(-1) {
+        stack.pop(1);
+        stack.push_bytes(
+            &[stack.bytes(ffi::lua_upvalueindex(1)).unwrap_or_default(), stack.check_bytes(2)?].concat(),
+        );
+        stack.push_value(2);
+        stack.push_value(-2);
+        stack.raw_set(ffi::lua_upvalueindex(2));
+    }
+    stack.replace(2);
+    Ok(())
+}
+
+native! {
+    /// `senders(prefix) -> send, broadcast`: those of `splay.messages`, for kinds with a prefix.
+    fn senders(_cx, stack) {
+        stack.set_top(1);
+        stack.new_table(0, 4);
+        for function in [send as ffi::lua_CFunction, multicast] {
+            stack.push_value(1);
+            stack.push_value(2);
+            stack.push_closure(function, 2);
+        }
+        Ok(Return::Values(2))
+    }
+
+    fn send(cx, stack) {
+        add_prefix(stack)?;
+        messages::send_to_one(cx, stack)
+    }
+
+    fn multicast(cx, stack) {
+        add_prefix(stack)?;
+        messages::send_to_all(cx, stack)
+    }
+
+    /// `is_name(text) -> boolean`: whether a layer can have this name.
+    fn is_name(_cx, stack) {
+        stack.push_bool(stack.bytes(1).is_some_and(message_kind::is_layer));
+        Ok(Return::Values(1))
+    }
+
+    /// `arguments(protocol) -> array` of the program's arguments that begin with this name and a dot; nothing if there are none.
+    fn arguments(cx, stack) {
+        let protocol = stack.check_bytes(1)?;
+        let is_meant = |word: &&String| {
+            word.trim_start_matches('-').as_bytes().strip_prefix(protocol).is_some_and(|rest| rest.starts_with(b"."))
+        };
+        let words: Vec<&String> = cx.setup().arguments.iter().filter(is_meant).collect();
+        if words.is_empty() {
+            return Ok(Return::Values(0));
+        }
+        stack.new_table(words.len() as i32, 0);
+        for (index, word) in (1..).zip(words) {
+            stack.push_str(word);
+            stack.raw_set_index(-2, index);
+        }
+        Ok(Return::Values(1))
+    }
+
+    /// `is_protocol(name) -> boolean`: whether the module of this name makes layers that read the parameters `name.x`.
+    fn is_protocol(cx, stack) {
+        let name = stack.text(1).filter(|name| message_kind::is_layer(name.as_bytes()));
+        stack.push_bool(name.is_some_and(|name| {
+            let file = cx.setup().program.directory.as_ref().map(|folder| folder.join(format!("{name}.lua")));
+            let own = file.and_then(|file| std::fs::read(mirror::locate(&file)).ok());
+            let source = own.as_deref().or_else(|| registry::shipped_module(&name));
+            source.is_some_and(|source| crate::requires::defines_layer(source, &name))
+        }));
+        Ok(Return::Values(1))
+    }
+
+    /// `serve(layer)`: serves remote calls on the port of the instance, and counts those of this layer apart.
+    fn serve(cx, stack) {
+        cx.totals.kinds.borrow_mut().add_layer(stack.check_bytes(1)?)?;
+        let me = messages::own_address(cx, stack)?;
+        urpc::serve_layers(cx, me).map_err(|error| format!("cannot serve calls on port {}: {error}", me.port()))?;
+        Ok(Return::Values(0))
+    }
+
+    /// `stop_serving()`
+    fn stop_serving(cx, _stack) {
+        urpc::stop_serving_layers(cx);
+        Ok(Return::Values(0))
+    }
+}

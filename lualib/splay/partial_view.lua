@@ -1,0 +1,30 @@
+--- Keeps the partial view of a gossip protocol: a short list of nodes, each with an age and
+--- optional data. A view is one block of memory, which makes it several times faster than tables.
+--- Messages can carry views; remote calls cannot.
+---
+--- ```lua
+--- local view = partial_view.new(20, { { ip = "192.0.2.1", port = 7 } })
+--- view:grow_older()
+--- tostring(view)  --> "view{192.0.2.1:7 age 1}"
+--- ```
+---
+--- Since: 0.4
+local base, core = require "splay.base_core", require "splay.partial_view_core"
+local getmetatable, setmetatable = getmetatable, setmetatable
+
+local M = {}
+
+--- Makes a view with room for a number of entries. The first nodes of `nodes` fill it, with age 0.
+---
+--- `#partial_view.new(2, job.nodes)  --> 2`
+---
+--- Errors: raises an error for a capacity above 10,000.
+---@param capacity integer
+---@param nodes (splay.messages.Node|splay.Node)[]?
+---@return splay.partial_view.View
+M.new = core.new
+
+local common = base.common("splay.partial_view", function()
+  return setmetatable({}, { __index = M })
+end)
+return setmetatable({}, getmetatable(common))
