@@ -1,0 +1,72 @@
+-- Runs Cyclon alone. The first node checks the overlay, or measures it.
+--
+-- Run:    splay run apps/cyclon.lua -n 50       (a head list of all nodes, or a random one)
+--    or:  splay lua apps/cyclon.lua POSITION TOTAL, once per node
+-- Parameters: c=8          entries of a view
+--             l=4          entries in an exchange
+--             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
+--             rejoin=true  false: no partner returns to the view, as in the paper
+--             chain        start from a chain: each node knows only the one before it
+--             shuffle=true false: the views stay as they start
+--             sample=0     if above 0, no check: properties of the overlay after N rounds
+--             paths=true   false: `sample` leaves out `clustering`, `path` and `diameter`
+--             every=0      with `sample`: measure `clustering` and `path` after every N rounds
+--             messages=0   with `sample`: measure N broadcasts by gossip instead of the properties
+--             fanout=4     entries to which a node passes such a message on
+--             forget=0     with `sample`: count dead links for N more rounds instead
+--             fail=0       fraction of the nodes that fail at once before `messages` or `forget`
+--             crash=0      probability that a node crashes
+--             stay         keep all nodes running after the verdict
+-- Measures: with `sample`, in a simulation, the `indegree` of each node and its `deviation`,
+--    `clustering`, `path` (mean path length), `diameter`, and `outside`: the fraction of nodes
+--    outside the largest connected component after removing a percentage of them (the key). With
+--    `messages`, the `reliability` of each: the fraction of the survivors that it reaches. With
+--    `forget`, the `dead_links` in all views, and `remembered`: the number of dead nodes that some
+--    view contains. With `every` and `forget`, the key is the round.
+-- Prints: `overlay correct: 50 nodes, views of 8, in-degree 5 to 12` or `overlay wrong: reason`,
+--    once, on the first node. Then all nodes end.
+-- Proves: A walk along the views from the first node reaches every live node, so each is in at
+--    least one view. At most one entry of a view is missing. A view contains no node twice, no dead
+--    node and not its owner. The number of views that contain a node is at most four times the size
+--    of a view.
+require "splay.base"
+local messages = require "splay.messages"
+
+if not job then job = require("splay.utils").generate_job(arg[1], arg[2], 20001) end
+
+local MIXING_ROUNDS = 20 -- erase the initial topology
+
+local function chain()
+  if job.position == 1 then return {} end
+  local before = job.list_type ~= "random" and require("splay.nodes").at(job.position - 1)
+  return { (assert(before, "a chain needs a head list of all nodes")) }
+end
+
+return function(cyclon)
+  local total = job.total or #job.nodes
+  local p = require("splay.cli").parameters {
+    c = 8, l = 4, period = math.min(math.max(0.25, total / 1000), 10), rejoin = true, chain = false,
+    shuffle = true, sample = 0, paths = true, every = 0, messages = 0, fanout = 4, forget = 0,
+    fail = 0, crash = 0, stay = false,
+  }
+  local c = math.max(math.min(p.c, total - 1), 1)
+  local overlay = cyclon.start {
+    plain = true, c = c, l = math.min(p.l, c), period = p.period, rejoin = p.rejoin,
+    contacts = p.chain and chain or messages.nodes,
+  }
+  if not p.shuffle then overlay.stop_rounds() end
+
+  view = { links = overlay.neighbours }
+  function view.status() return #overlay:neighbours() < c / 2 and "filling" or "full" end
+
+  if p.sample > 0 then
+    require "cyclon.observed"(overlay, p.fanout)
+    if job.position == 1 then events.thread(function() require("cyclon.experiment").run(p) end) end
+  else
+    local period, crash, stay = p.period, p.crash, p.stay
+    overlay:after(MIXING_ROUNDS * period, function()
+      require "cyclon.check"(c, crash, crash > 0 and MIXING_ROUNDS * period or 0, stay)
+    end)
+  end
+  events.run()
+end
