@@ -38,11 +38,8 @@ local function property(c, crash)
   return true, ("%d nodes, views of %d, in-degree %d to %d"):format(#alive, c, least, most)
 end
 
-return function(c, crash, crash_seconds, stay)
+return function(c, crash, stay)
   rpc.settings.default_timeout = 2
-  assert(rpc.server(job.me.port))
-  require("splay.cli").crash(crash, crash_seconds)
-  events.sleep(crash_seconds)
   proof.judge {
     what = "overlay", rpc = rpc, stay = stay, property = function() return property(c, crash) end,
   }

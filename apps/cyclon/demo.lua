@@ -32,9 +32,11 @@
 require "splay.base"
 local messages = require "splay.messages"
 
-if not job then job = require("splay.utils").generate_job(arg[1], arg[2], 20001) end
+-- Simulated nodes share the table `job` while the files that they load only read its fields.
+if not pcall(messages.me) then require "cyclon.by_hand" end
 
 local MIXING_ROUNDS = 20 -- erase the initial topology
+local WAIT_SECONDS = 60 -- until the other nodes begin to watch whether the first one still judges
 
 local function chain()
   if job.position == 1 then return {} end
@@ -42,7 +44,18 @@ local function chain()
   return { (assert(before, "a chain needs a head list of all nodes")) }
 end
 
-return function(cyclon)
+-- The other nodes need only a server for it, so they load the check late.
+local function check(overlay, crash, stay)
+  local mixing_seconds = MIXING_ROUNDS * overlay.p.period
+  overlay:after(mixing_seconds, function()
+    assert(require("splay.urpc").server(messages.me().port))
+    if crash > 0 then require("splay.cli").crash(crash, mixing_seconds) end
+    local seconds = (crash > 0 and mixing_seconds or 0) + (job.position > 1 and WAIT_SECONDS or 0)
+    overlay:after(seconds, function() require "cyclon.check"(overlay.p.c, crash, stay) end)
+  end)
+end
+
+local function start(cyclon)
   local total = job.total or #job.nodes
   local p = require("splay.cli").parameters {
     c = 8, l = 4, period = math.min(math.max(0.25, total / 1000), 10), rejoin = true, chain = false,
@@ -63,10 +76,11 @@ return function(cyclon)
     require "cyclon.observed"(overlay, p.fanout)
     if job.position == 1 then events.thread(function() require("cyclon.experiment").run(p) end) end
   else
-    local period, crash, stay = p.period, p.crash, p.stay
-    overlay:after(MIXING_ROUNDS * period, function()
-      require "cyclon.check"(c, crash, crash > 0 and MIXING_ROUNDS * period or 0, stay)
-    end)
+    check(overlay, p.crash, p.stay)
   end
+end
+
+return function(cyclon)
+  start(cyclon)
   events.run()
 end

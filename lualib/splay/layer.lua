@@ -52,8 +52,8 @@ local find = M.find
 ---@field p table<string, any> the parameters and callbacks
 ---@field on table<string, fun(from: splay.messages.Node, ...: any)> as `messages.on`
 ---@field send fun(node: splay.messages.Node|splay.Node, kind: string, ...: any) as `messages.send`
----@field multicast fun(nodes: (splay.messages.Node|splay.Node)[], kind: string, ...: any) as
---- `messages.broadcast`
+---@field multicast fun(nodes: (splay.messages.Node|splay.Node)[], kind: string, ...: any)
+--- as `messages.broadcast`
 ---@field is_ready boolean
 ---@field is_stopped boolean
 ---@field view table? set by the protocol: its part of pictures, as the global `view`
@@ -431,5 +431,9 @@ function M.is_required(name)
   return type(name) == "string" and loaded[name] ~= nil
 end
 
-local common = base.common("splay.layer", function() return setmetatable({}, { __index = M }) end)
+-- The instances of a simulation have one module.
+local common = base.common("splay.layer", function()
+  local function refuse() error("cannot change the module splay.layer", 2) end
+  return setmetatable({}, { __index = M, __newindex = refuse })
+end)
 return setmetatable({}, getmetatable(common))

@@ -12,6 +12,7 @@
 
 local core, base = require "splay.messages_core", require "splay.base_core"
 local error, setmetatable, tostring, random = error, setmetatable, tostring, math.random
+local pairs = pairs
 
 --- The address of a node. Values with the same address are equal, and can be keys of tables. They
 --- cannot be changed. `<` orders them, and `tostring` and `..` give `ip:port`.
@@ -33,7 +34,7 @@ local error, setmetatable, tostring, random = error, setmetatable, tostring, mat
 local M = {}
 
 --- Sends a message in one datagram. The function does not wait. Arguments can be nil, booleans,
---- numbers, strings, nodes, and tables of these. The receiver gets copies.
+--- numbers, strings, nodes, partial views, and tables of these. The receiver gets copies.
 ---
 --- `messages.send(messages.me(), "push", 42, { a = 1 })`
 ---
@@ -102,20 +103,28 @@ function M.nodes(count) return core.nodes(count, random) end
 ---@return splay.messages.Node
 M.node = core.node
 
-local with_zeros = {
-  __index = function() return { sent = 0, received = 0, bytes = 0, dropped = 0 } end,
-  __metatable = false,
-}
+local function zeros() return { sent = 0, received = 0, bytes = 0, dropped = 0 } end
 
 --- Returns the counters of this instance by kind, with zeros for unused kinds. Remote calls have
---- kinds such as "urpc.call".
+--- kinds such as "urpc.call". That includes the calls of layers, so `pairs` leaves out their own
+--- counters, such as "chord.urpc.call".
 ---
 --- ```lua
 --- messages.send(messages.me(), "counted", 7)
 --- messages.counts().counted  --> { sent = 1, received = 0, bytes = 10, dropped = 0 }
 --- ```
 ---@return table<string, splay.messages.Counts>
-function M.counts() return setmetatable(core.counts(), with_zeros) end
+function M.counts()
+  local counts, of_layers = core.counts(), {}
+  for kind, own in pairs(counts) do of_layers[kind] = kind:find(".urpc.", 1, true) and own end
+  for kind, own in pairs(of_layers) do
+    local sum = counts[kind:match "%.(.*)"] or zeros()
+    for name, count in pairs(own) do sum[name] = sum[name] + count end
+    counts[kind], counts[kind:match "%.(.*)"] = nil, sum
+  end
+  local function other(_, kind) return of_layers[kind] or zeros() end
+  return setmetatable(counts, { __index = other, __metatable = false })
+end
 
 --- Returns the reliable links of the instance, and accepts those of other nodes on its TCP port.
 ---

@@ -24,7 +24,9 @@ local M = {}
 ---@return splay.partial_view.View
 M.new = core.new
 
+-- The instances of a simulation have one module.
 local common = base.common("splay.partial_view", function()
-  return setmetatable({}, { __index = M })
+  local function refuse() error("cannot change the module splay.partial_view", 2) end
+  return setmetatable({}, { __index = M, __newindex = refuse })
 end)
 return setmetatable({}, getmetatable(common))

@@ -11,7 +11,7 @@ use crate::repeat::simulate;
 /// The recordings of `splay sim APP -n 20 --for 120s --seeding 1`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
     ("chord", "3165 19f65947bd8ee94a97ef44698257701a"),
-    ("cyclon", "1149 33a2c7c4fc27e5e71e1f19c97c53b245"),
+    ("cyclon", "1149 edc86d83b9054ef17911a13d5fdbe47e"),
     ("kademlia", "3687 045f64debcd1cbf10028750d116c23dd"),
     ("pastry", "3776 d09d1943ae9368707439746e5c25e363"),
     ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),

@@ -394,13 +394,20 @@ fn lent_libraries_stay_apart() {
         "(function() return math end)().pi = 3",
         "debug.getfenv(function() end).math.pi = 3",
     ];
-    for change in changes {
+    let folder = tempfile::tempdir().expect("a folder");
+    let in_modules = changes.iter().enumerate().map(|(number, change)| {
+        std::fs::write(folder.path().join(format!("m{number}.lua")), change).expect("written");
+        format!("require 'm{number}'")
+    });
+    for change in changes.map(str::to_owned).into_iter().chain(in_modules) {
         let source = format!(
             "require 'splay.base' events.run(function() local before = math.pi \
              if job.position == 2 then {change} end events.sleep(1) print(before > 3, math.pi > 3) end)"
         );
+        let file = folder.path().join("app.lua");
+        std::fs::write(&file, source).expect("written");
         assert_eq!(
-            run(program(&source), 3, true).lines,
+            run(Program::load(&file).expect("loads"), 3, true).lines,
             ["1: true\ttrue", "2: true\tfalse", "3: true\ttrue"],
             "{change}"
         );

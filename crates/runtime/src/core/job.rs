@@ -183,6 +183,8 @@ pub(crate) fn push_plain_field(cx: &Ctx, stack: Stack, name: &[u8]) -> bool {
         b"name" if !job.name().is_empty() => stack.push_str(job.name()),
         b"etcd" if !job.etcd().is_empty() => stack.push_str(job.etcd()),
         b"started" if job.started_us() > 0 => stack.push_number(job.started_us() as f64 / 1e6),
+        // `splay.cli` asks for it; only programs set it.
+        b"args" => stack.push_nil(),
         _ => return false,
     }
     true

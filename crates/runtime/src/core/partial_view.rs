@@ -46,9 +46,11 @@ pub const MODULE: NativeModule = NativeModule {
 /// A copy of entries, which stays the same while Lua code runs.
 type Entries = SmallVec<[Entry; 32]>;
 
-#[inline]
+#[inline(always)]
 fn snapshot(view: PartialView<'_>) -> Entries {
-    view.entries().iter().map(Cell::get).collect()
+    let cells = view.entries();
+    // SAFETY: a cell has the layout of its value, and none changes during the copy.
+    Entries::from_slice(unsafe { std::slice::from_raw_parts(cells.as_ptr().cast(), cells.len()) })
 }
 
 #[inline(always)]

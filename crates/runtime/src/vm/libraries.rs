@@ -226,7 +226,7 @@ pub(crate) fn load_file(stack: Stack, path: &Path) -> Result<(), String> {
     load_module(stack, &format!("@{}", path.display()), &read_source(path)?)
 }
 
-pub(super) fn read_source(path: &Path) -> Result<Vec<u8>, String> {
+fn read_source(path: &Path) -> Result<Vec<u8>, String> {
     std::fs::read(path).map_err(|error| {
         let reason = error.to_string();
         let reason = reason.split(" (os error").next().unwrap_or_default();
@@ -238,8 +238,9 @@ pub(super) fn read_source(path: &Path) -> Result<Vec<u8>, String> {
 pub(super) fn load_module(stack: Stack, name: &str, source: &[u8]) -> Result<(), String> {
     match Ctx::shared_instance_of(stack) {
         Some(member) => {
-            end_loans(stack);
-            member.load_module(stack, name, source)
+            member.load_module(stack, name, source)?;
+            Ctx::current().end_loans_for_module(member, stack);
+            Ok(())
         }
         None => load_source(stack, name, source),
     }

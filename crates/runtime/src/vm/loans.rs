@@ -1,13 +1,15 @@
-//! Lends library tables to the instances of a shared state. If the bytecode of a program only reads fields of a global, as in
+//! Lends library tables to the instances of a shared state. If the bytecode of a program and its modules only reads fields of a global, as in
 //! `math.random(5)`, no instance can change that table or get a reference to it. Then all instances have one table with these
 //! fields, and need no copy of the library.
 //!
-//! A loan is only ever in the globals of an instance. It ends when anything but that bytecode may reach it: code that the
+//! A loan is only ever in the globals of an instance. It ends when anything but that bytecode may reach it: a string that the
 //! program loads, a remote call, or the table of all globals. The instance then gets its own table at the next use.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 
 use mlua::ffi;
+use rustc_hash::FxHashMap;
 
 use super::ctx::Ctx;
 use super::layout::{GlobalUse, Slot};
@@ -18,11 +20,11 @@ use super::standard_globals::push_own_global;
 use crate::core::job::{push_cheap_list, push_plain_field};
 use crate::native;
 
-/// A global whose fields the program reads.
+/// A global that the program uses.
 struct Loan {
     name: Slot,
-    /// `None`: the program uses the global in another way too.
-    fields: Option<Vec<Slot>>,
+    /// The fields that it reads. `None`: it uses the global in another way too.
+    fields: RefCell<Option<Vec<Slot>>>,
     /// The table that instances borrow; `None` until one of them has had its own.
     table: Cell<Option<Slot>>,
 }
@@ -30,8 +32,10 @@ struct Loan {
 /// The loans for one program.
 #[derive(Default)]
 pub(super) struct Loans {
-    loans: OnceCell<Vec<Loan>>,
-    /// The program names one of [`INSPECTING`].
+    loans: RefCell<Vec<Rc<Loan>>>,
+    /// The files that have been read, by the address of their code: whether each names one of [`INSPECTING`].
+    files: RefCell<FxHashMap<usize, bool>>,
+    /// The main file names one of [`INSPECTING`].
     pub inspects_modules: Cell<bool>,
 }
 
@@ -39,43 +43,54 @@ pub(super) struct Loans {
 const INSPECTING: [&[u8]; 4] = [b"_G", b"getfenv", b"package", b"rawset"];
 
 impl Loans {
-    /// Reads the main function of the program, which is on top. Its state keeps the bytecode, and with it the names.
+    /// Reads the main function of the program, which is on top.
     pub fn read_program(&self, stack: Stack) {
-        self.loans.get_or_init(|| {
+        if self.loans.borrow().is_empty() {
             // Libraries read this global of any program.
             stack.push_str("job");
-            let mut loans = Vec::from_iter(stack.slot(-1).map(Loan::new));
+            self.loans.borrow_mut().extend(stack.slot(-1).map(Loan::new));
             stack.store_for_all();
-            let function = stack.slot(-1).and_then(Slot::function).expect("the function is on top");
-            let mut note = |name, used| {
-                let index = loans.iter().position(|loan| loan.name == name).unwrap_or_else(|| {
-                    loans.push(Loan::new(name));
-                    loans.len() - 1
-                });
-                match (used, &mut loans[index].fields) {
-                    (GlobalUse::Field(field), Some(fields)) => fields.push(field),
-                    (_, fields) => *fields = None,
-                }
-            };
-            // SAFETY: the function is on the stack.
-            unsafe { (*function).visit_globals(&mut note) };
-            stack.push_value(-1);
-            stack.store_for_all();
-            // SAFETY: the function keeps the names.
-            let inspects =
-                |loan: &Loan| unsafe { loan.name.bytes() }.is_some_and(|name| INSPECTING.contains(&name));
-            self.inspects_modules.set(loans.iter().any(inspects));
-            loans.retain(|loan| loan.fields.is_some());
-            loans
-        });
+            self.inspects_modules.set(self.read_file(stack));
+        }
     }
 
-    fn all(&self) -> &[Loan] {
-        self.loans.get().map_or(&[], Vec::as_slice)
+    /// Notes how the file whose function is on top uses globals. Its state keeps the bytecode, and with it the names. Returns
+    /// whether it names one of [`INSPECTING`].
+    fn read_file(&self, stack: Stack) -> bool {
+        // SAFETY: the function is on the stack.
+        let function = unsafe { &*stack.slot(-1).and_then(Slot::function).expect("the function is on top") };
+        if let Some(inspects) = self.files.borrow().get(&function.code()) {
+            return *inspects;
+        }
+        let mut inspects = false;
+        let mut note = |name: Slot, used| {
+            // SAFETY: the function keeps the name.
+            inspects |= unsafe { name.bytes() }.is_some_and(|name| INSPECTING.contains(&name));
+            let mut loans = self.loans.borrow_mut();
+            let index = loans.iter().position(|loan| loan.name == name).unwrap_or_else(|| {
+                loans.push(Loan::new(name));
+                loans.len() - 1
+            });
+            match (used, &mut *loans[index].fields.borrow_mut()) {
+                (GlobalUse::Field(field), Some(fields)) => fields.push(field),
+                (_, fields) => *fields = None,
+            }
+        };
+        // SAFETY: the function is on the stack.
+        unsafe { function.visit_globals(&mut note) };
+        self.files.borrow_mut().insert(function.code(), inspects);
+        stack.push_value(-1);
+        stack.store_for_all();
+        inspects
     }
 
-    fn find(&self, name: Slot) -> Option<&Loan> {
-        self.all().iter().find(|loan| loan.name == name)
+    /// The loans whose table some instance may have.
+    fn made(&self) -> Vec<Rc<Loan>> {
+        self.loans.borrow().iter().filter(|loan| loan.table.get().is_some()).cloned().collect()
+    }
+
+    fn find(&self, name: Slot) -> Option<Rc<Loan>> {
+        self.loans.borrow().iter().find(|loan| loan.name == name && loan.fields.borrow().is_some()).cloned()
     }
 
     /// The table that instances borrow for a global.
@@ -92,7 +107,8 @@ impl Loans {
     pub fn derive(&self, member: &SharedInstance, stack: Stack, name: Slot) {
         let loan =
             self.find(name).filter(|loan| loan.table.get().is_none() && stack.kind(-1) == LuaType::Table);
-        let Some(Loan { fields: Some(fields), table, .. }) = loan else { return };
+        let Some(loan) = loan else { return };
+        let fields = loan.fields.borrow().clone().unwrap_or_default();
         let own = stack.top();
         stack.new_table(0, 0);
         // The fields of `job` differ between instances, so the metatable provides them.
@@ -120,14 +136,14 @@ impl Loans {
         }
         stack.set_metatable(-2);
         member.functions().add(stack);
-        table.set(stack.slot(-1));
+        loan.table.set(stack.slot(-1));
         stack.store_for_all();
     }
 }
 
 impl Loan {
-    fn new(name: Slot) -> Loan {
-        Loan { name, fields: Some(Vec::new()), table: Cell::new(None) }
+    fn new(name: Slot) -> Rc<Loan> {
+        Rc::new(Loan { name, fields: RefCell::new(Some(Vec::new())), table: Cell::new(None) })
     }
 
     /// Removes the table from the globals of the running instance.
@@ -149,8 +165,17 @@ impl Ctx {
     /// Ends all loans of the instance, for good.
     pub(super) fn end_loans(&self, member: &SharedInstance, stack: Stack) {
         if member.globals.stop_borrowing() {
-            self.setup.loans.all().iter().for_each(|loan| loan.end(self, stack));
+            self.setup.loans.made().iter().for_each(|loan| loan.end(self, stack));
         }
+    }
+
+    /// Ends the loans that the module whose function is on top could reach.
+    pub(super) fn end_loans_for_module(&self, member: &SharedInstance, stack: Stack) {
+        if self.setup.loans.read_file(stack) {
+            return self.end_loans(member, stack);
+        }
+        let made = self.setup.loans.made();
+        made.iter().filter(|loan| loan.fields.borrow().is_none()).for_each(|loan| loan.end(self, stack));
     }
 
     /// Gives the instance its own table for a global that it may borrow.
@@ -165,9 +190,8 @@ impl Ctx {
     /// Ends the loan of one global. Returns its name, if it can be lent.
     pub(super) fn end_loan(&self, stack: Stack, name: &[u8]) -> Option<Slot> {
         // SAFETY: the state keeps the names.
-        let is_meant =
-            |loan: &&Loan| loan.table.get().is_some() && unsafe { loan.name.bytes() } == Some(name);
-        let loan = self.setup.loans.all().iter().find(is_meant)?;
+        let is_meant = |loan: &Rc<Loan>| unsafe { loan.name.bytes() } == Some(name);
+        let loan = self.setup.loans.made().into_iter().find(is_meant)?;
         loan.end(self, stack);
         Some(loan.name)
     }

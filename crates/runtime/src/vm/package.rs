@@ -8,52 +8,56 @@ use mlua::ffi;
 use rustc_hash::FxHashMap;
 
 use super::ctx::Ctx;
-use super::libraries::{load_module, read_source, search_embedded, store_require};
+use super::libraries::{load_file, load_module, search_embedded, store_require};
 use super::native::Return;
 use super::shared::LOADED;
 use super::stack::Stack;
 use crate::opened_files::{self, Use};
 use crate::{mirror, native, registry};
 
-/// A module's name in messages, and its text.
-type ModuleFile = Rc<(String, Vec<u8>)>;
+/// The place of a module.
+#[derive(Clone)]
+enum Found {
+    File(Rc<str>),
+    Shipped(&'static [u8]),
+}
 
 /// The modules that an instance has found with an unchanged table `package`, by name. The other instances of its shared state
 /// then need neither that table nor a search.
 #[derive(Default)]
-pub(super) struct KnownModules(RefCell<FxHashMap<Vec<u8>, ModuleFile>>);
+pub(super) struct KnownModules(RefCell<FxHashMap<String, Found>>);
 
-/// Loads the module of a searcher. Its second argument is true if the program has never seen `package`.
-fn load_found(cx: &Ctx, stack: Stack, file: &str, source: Vec<u8>) -> Result<(), String> {
-    let chunk = format!("@{file}");
-    load_module(stack, &chunk, &source)?;
-    if let Some(name) = stack.bytes(1).filter(|_| stack.truth(2)) {
-        cx.setup.modules.0.borrow_mut().insert(name.to_vec(), Rc::new((chunk, source)));
+impl Found {
+    fn load(&self, stack: Stack, name: &str) -> Result<(), String> {
+        match self {
+            Found::File(file) => load_file(stack, Path::new(&**file)),
+            Found::Shipped(source) => load_module(stack, &format!("@{}.lua", name.replace('.', "/")), source),
+        }
     }
-    Ok(())
-}
 
-/// Pushes the chunk of the shipped module whose name is the first argument, if there is one.
-fn push_shipped(cx: &Ctx, stack: Stack) -> Result<Return, String> {
-    stack.set_top(2);
-    let name = stack.text(1).unwrap_or_default();
-    let Some(source) = registry::shipped_module(&name) else { return Ok(Return::Values(0)) };
-    load_found(cx, stack, &format!("{}.lua", name.replace('.', "/")), source.to_vec())?;
-    Ok(Return::Values(1))
+    /// Loads the module for a searcher, whose second argument is true if the program has never seen `package`.
+    fn load_and_note(self, cx: &Ctx, stack: Stack, name: &str) -> Result<(), String> {
+        if stack.truth(2) {
+            cx.setup.modules.0.borrow_mut().insert(name.to_owned(), self.clone());
+        }
+        self.load(stack, name)
+    }
 }
 
 native! {
-    /// `known_module(name) -> chunk`: see [`KnownModules`].
+    /// `known_module(name) -> chunk`: see [`KnownModules`]. Errors are left to the search.
     pub(crate) fn known_module(cx, stack) {
-        let known = cx.setup.modules.0.borrow().get(stack.check_bytes(1)?).cloned();
-        let Some(module) = known else { return Ok(Return::Values(0)) };
-        load_module(stack, &module.0, &module.1)?;
-        Ok(Return::Values(1))
+        let name = stack.text(1).unwrap_or_default();
+        let known = cx.setup.modules.0.borrow().get(&name).cloned();
+        Ok(Return::Values(known.is_some_and(|found| found.load(stack, &name).is_ok()).into()))
     }
 
-    /// The last searcher of `require`.
+    /// The last searcher of `require`, for the modules that come with the command.
     pub(crate) fn search_shipped(cx, stack) {
-        Ok(push_shipped(cx, stack)?)
+        let name = stack.text(1).unwrap_or_default();
+        let Some(source) = registry::shipped_module(&name) else { return Ok(Return::Values(0)) };
+        Found::Shipped(source).load_and_note(cx, stack, &name)?;
+        Ok(Return::Values(1))
     }
 
     /// `require` searcher for Lua files along `package.path`.
@@ -68,8 +72,8 @@ native! {
             let file = template.replace('?', &name.replace('.', "/"));
             opened_files::note(Path::new(&file), Use::Read);
             if mirror::locate(Path::new(&file)).is_file() {
-                read_source(Path::new(&file))
-                    .and_then(|source| load_found(cx, stack, &file, source))
+                Found::File(file.as_str().into())
+                    .load_and_note(cx, stack, &name)
                     .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;
                 return Ok(Return::Values(1));
             }

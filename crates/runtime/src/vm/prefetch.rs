@@ -6,6 +6,7 @@ use super::ctx::{Ctx, TimerTarget};
 use super::instance::Instance;
 use super::layout::{Function, Slot, Table, Thread, Upvalue};
 use super::parts::Tasks;
+use super::stack::LuaType;
 use crate::scheduler::threads::{ThreadId, ThreadStatus};
 
 const LINE_BYTES: usize = 64;
@@ -23,6 +24,8 @@ const FREE_SLOTS: usize = 16;
 
 /// An address as text, with the header of its string.
 const SHORT_STRING_BYTES: usize = 40;
+/// A partial view of 20 entries, with the header of its userdata.
+const PARTIAL_VIEW_BYTES: usize = 216;
 /// Code uses only a part of larger tables.
 const MAX_ENTRIES: usize = 33;
 
@@ -202,7 +205,9 @@ impl Prefetcher {
                         .unwrap_or_default()
                         .iter()
                         .chain((*table).nodes().iter().map(|node| &node.value));
-                    for value in values.filter(|value| reach == Reach::Tables || value.function().is_some()) {
+                    for value in
+                        values.filter(|value| (reach == Reach::Functions) == value.function().is_some())
+                    {
                         self.value(*value, Reach::Strings);
                     }
                 }
@@ -310,6 +315,8 @@ impl Prefetcher {
             self.next.push(Lead::Table(table, reach));
         } else if let Some(function) = value.function() {
             self.next.push(Lead::Function(function));
+        } else if reach == Reach::Tables && value.kind() == LuaType::Userdata {
+            fetch_unaligned(value.address(), PARTIAL_VIEW_BYTES);
         }
     }
 }
