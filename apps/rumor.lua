@@ -1,210 +1,158 @@
 -- Rumor mongering, in which nodes spread news until they lose interest in it.
 --
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
--- program implements complex epidemics (section 1.4) in all variants: push, pull or both, blind or
+-- module implements complex epidemics (section 1.4) in all variants: push, pull or both, blind or
 -- with feedback, with a counter or a coin. Left out: connection limits and hunting, minimization,
 -- spatial distributions.
 --
--- Run:    splay run apps/rumor.lua -n 50            (a head list of all nodes)
---    or:  splay lua apps/rumor.lua POSITION TOTAL, once per node
--- Parameters: mode=push      push, pull or both
---             feedback=true  lose interest only in contacts with nodes that know the rumor
---             counter=true   stop after k such contacts; false: with a probability of 1/k in each
---             k=4            see `counter`
---             rumors=10      number of rumors
---             period=0.25    seconds between two rounds; more for over 250 nodes
---             rounds=false   all nodes begin a round at the same time, as the paper simulates it
---             crash=0        probability that a node crashes
---             stay           keep all nodes running after the verdict
--- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages per
---    node), `t_ave` and `t_last` (rounds until a rumor first arrives, on average and at the last
---    node). Each is a mean over the rumors.
--- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
---    reason`, once, on the first node. Then all nodes end.
--- Proves: Every rumor stops spreading. The fraction of live nodes that it misses is at most three
---    times the fraction that the paper derives for many nodes, plus ten nodes for all rumors
---    together. A rumor takes at most k + 3 messages per node with push, and otherwise 2k + 3.
-require "splay.base"
-local cli, proof = require "splay.cli", require "splay.proof"
-local parallel, stats = require "splay.parallel", require "splay.stats"
-local messages = require "splay.messages"
-local rpc = require "splay.urpc" -- for the check
+-- Interface: broadcast
+-- Settings: over=cyclon    the membership layer that chooses the partners
+--           mode=both      push, pull or both
+--           feedback=true  lose interest only in contacts with nodes that know the rumor
+--           counter=true   stop after k such contacts; false: with a probability of 1/k in each
+--           k=4            see `counter`
+--           period=0.25    seconds between two rounds
+--           timeout=2      seconds after which a node turns from a silent partner to the next one
+--           rounds=false   all nodes begin a round at the same time, as the paper simulates it
+local events, misc = require "splay.events", require "splay.misc"
+local layer, messages = require "splay.layer", require "splay.messages"
 
-job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+local M = {}
 
-local total = job.total or #job.nodes
-local p = cli.parameters {
-  mode = "push", feedback = true, counter = true, k = 4, rumors = 10,
-  period = math.max(0.25, total / 1000), rounds = false, crash = 0, stay = false,
-}
-rpc.settings.default_timeout = 2
-require("splay.check").assume_no("partition crash restart", "a rumor that has died never returns")
+local MODES = { push = true, pull = true, both = true }
 
--- Protocol ------------------------------------------------------------------------------------
-
--- A node that lacks a rumor is susceptible; infective while `hot`; then removed.
-local rumors = {} -- by name: { text, started, delay, round, hot, contacts, met, needed }
-local hot, sent, round = 0, 0, 0 -- hot rumors, messages of one rumor to one node, this round
-
-local function hear(name, text, started)
-  if rumors[name] then return end
-  rumors[name] = { text = text, started = started, delay = misc.time() - started, round = round,
-    hot = true, contacts = 0 }
-  hot = hot + 1
+-- Calls `send`, and leaves out half of the news while they exceed a datagram.
+local function send_some(news, send, ...)
+  while next(news) do
+    if pcall(send, ...) then return end
+    local names = misc.table_keyset(news)
+    for _, name in ipairs(misc.random_pick(names, math.ceil(#names / 2))) do news[name] = nil end
+  end
+  send(...)
 end
 
--- A contact of an infective node: did the other node need the rumor?
-local function meet(rumor, needed)
-  rumor.met, rumor.needed = true, rumor.needed or needed
-end
+--- Starts the protocol in this node.
+---@param settings table? see the header; also the callback `deliver(value, origin)`
+---@return splay.layer.Layer channel
+function M.start(settings)
+  local self = layer.new("rumor", settings, {
+    over = "cyclon", mode = "both", feedback = true, counter = true, k = 4, period = 0.25,
+    timeout = 2, rounds = false, deliver = layer.ignore,
+  })
+  local p, on, send, me = self.p, self.on, self.send, messages.me()
+  if not MODES[p.mode] then error("`mode` of rumor is push, pull or both, not " .. p.mode, 2) end
+  local overlay = self:below("sample", "wait_ready")
 
--- Contacts have their effect at the end of a round, all together (footnote of table 3). A useful
--- contact resets the counter.
-local function end_round()
-  round = round + 1
-  for _, rumor in pairs(hot > 0 and rumors or {}) do
-    if rumor.hot and rumor.needed and p.feedback then
-      rumor.contacts = 0
-    elseif rumor.hot and rumor.met then
-      rumor.contacts = rumor.contacts + 1
-      local lost = math.random() < 1 / p.k
-      if p.counter then lost = rumor.contacts >= p.k end
-      if lost then rumor.hot, hot = false, hot - 1 end
+  -- A node that lacks a rumor is susceptible; infective while the rumor is hot; then removed.
+  local heard = {} -- by name: the round of its arrival
+  local hot = {} -- by name: { content, contacts, met, needed }
+  local round, partner, deadline = 0, nil, 0
+  self.traffic = 0 -- transmissions of one rumor to one node
+
+  -- Returns which of the rumors are new in this round.
+  local function hear(news)
+    local needed = {}
+    for name, content in pairs(news) do
+      if not (heard[name] or self.is_stopped) then
+        heard[name], hot[name] = round, { content = content, contacts = 0 }
+        p.deliver(misc.dup(content.value), content.origin)
+      end
+      needed[name] = heard[name] == round
     end
-    rumor.met, rumor.needed = false, false
+    return needed
   end
-end
 
-local function hot_rumors()
-  local news = {}
-  for name, rumor in pairs(rumors) do
-    if rumor.hot then news[name] = { text = rumor.text, started = rumor.started } end
-  end
-  return news
-end
-
--- Stores received rumors. Returns which of them were new in this round.
-local function receive(news)
-  local needed = {}
-  for name, one in pairs(news) do
-    hear(name, one.text, one.started)
-    needed[name] = rumors[name].round == round
-  end
-  return needed
-end
-
--- A node makes one contact at a time: it needs the feedback of the last one.
-local partner, deadline = nil, 0
-
-local function gossip()
-  end_round()
-  if partner and misc.time() < deadline or p.mode == "push" and hot == 0 then return end
-  local known = p.mode ~= "push" and {}
-  for name in pairs(known and rumors or {}) do known[name] = true end
-  partner, deadline = messages.nodes(1)[1], misc.time() + 2
-  messages.send(partner, "contact", p.mode ~= "pull" and hot_rumors() or {}, known)
-end
-
--- A node pushes its news. To pull ours, it adds the names of all rumors that it knows.
-function messages.on.contact(from, news, known)
-  local needed, answer = receive(news), {}
-  for name, one in pairs(known and hot_rumors() or {}) do
-    if not news[name] then
-      answer[name], sent = one, sent + 1
-      meet(rumors[name], not known[name])
+  -- A contact of an infective node: which rumors did the other node need?
+  local function meet(needed)
+    for name, was_needed in pairs(needed) do
+      local rumor = hot[name]
+      if rumor then rumor.met, rumor.needed = true, rumor.needed or was_needed end
+      self.traffic = self.traffic + 1
     end
   end
-  messages.send(from, "feedback", needed, answer)
-end
 
-function messages.on.feedback(from, needed, answer)
-  receive(answer)
-  if from ~= partner then return end -- late, or a duplicate
-  partner = nil
-  for name, was_needed in pairs(needed) do
-    sent = sent + 1
-    meet(rumors[name], was_needed)
-  end
-end
-
--- Picture -------------------------------------------------------------------------------------
-
-view = {
-  status = function()
-    return hot > 0 and "infective" or next(rumors) and "removed" or "susceptible"
-  end,
-  state = function() return { rumors = misc.size(rumors), hot = hot } end,
-}
-
--- Check ---------------------------------------------------------------------------------------
-
-local telling = p.rumors * p.period
-local crash_time = p.crash > 0 and telling or 0
-
--- Fraction of the nodes that a rumor misses: the fixed point of section 1.4, and less with pull.
-local expected = 0
-for _ = 1, 100 do expected = math.exp(-(p.k + (p.feedback and 1 or 0)) * (1 - expected)) end
-if p.mode ~= "push" then expected = expected ^ 2 end
-
--- A round without a request does not count for the counter of pull, so a rumor stays hot longer.
-local max_traffic = (p.mode == "push" and p.k or 2 * p.k) + 3
-
--- A common round counts as a whole: the first one after the start of a rumor is round 1.
-function report()
-  local delays = {}
-  for name, rumor in pairs(rumors) do
-    delays[name] = p.rounds and math.ceil(rumor.delay / p.period) or rumor.delay / p.period
-  end
-  return { hot = hot, sent = sent, delays = delays }
-end
-
-local function property()
-  local alive, reason = proof.alive(rpc, p.crash)
-  if not alive then return nil, reason end
-  local reports, answered = parallel.ask(rpc, alive, { "report" })
-  if answered < #alive then return nil, #alive - answered .. " nodes do not report" end
-  local traffic, missed, delays = 0, 0, {}
-  for i = 1, #alive do
-    if reports[i].hot > 0 then
-      return nil, ("%s:%d is still infective"):format(alive[i].ip, alive[i].port)
-    end
-    traffic = traffic + reports[i].sent
-    for name, delay in pairs(reports[i].delays) do
-      delays[name] = delays[name] or stats.running()
-      delays[name]:add(delay)
-    end
-    missed = missed + p.rumors - misc.size(reports[i].delays)
-  end
-  local copies, t_ave, t_last = #alive * p.rumors, stats.running(), stats.running()
-  for _, of_rumor in pairs(delays) do
-    t_ave:add(of_rumor.mean)
-    t_last:add(of_rumor.max)
-  end
-  local metrics = { residue = missed / copies, traffic = traffic / copies, t_ave = t_ave.mean,
-    t_last = t_last.mean }
-  for name, value in pairs(metrics) do require "splay.measure"(name, value) end
-  return missed <= 3 * expected * copies + 10 and metrics.traffic <= max_traffic,
-    ("%d nodes, residue %.1f %%, %.1f messages a node, delay %.1f rounds, last %.1f")
-    :format(#alive, 100 * metrics.residue, metrics.traffic, t_ave.mean, t_last.max)
-end
-
-assert(total > 1, "rumor needs two nodes: there is nobody to tell")
-
-events.run(function()
-  assert(rpc.server(job.me.port))
-  if p.rounds then
-    events.rounds(p.period, gossip)
-    events.sleep(p.period / 2) -- rumors start between two rounds
-  else
-    events.sleep(p.period)
-    messages.every(p.period, gossip)
-  end
-  cli.crash(p.crash, crash_time)
-  if job.position == 1 then
-    for i = 1, p.rumors do
-      hear("rumor " .. i, ("it is said that %d"):format(i), misc.time())
-      events.sleep(p.period)
+  -- Contacts have their effect at the end of a round, all together (footnote of table 3). A useful
+  -- contact resets the counter.
+  local function end_round()
+    round = round + 1
+    for name, rumor in pairs(hot) do
+      if rumor.needed and p.feedback then
+        rumor.contacts = 0
+      elseif rumor.met then
+        rumor.contacts = rumor.contacts + 1
+        local lost = math.random() < 1 / p.k
+        if p.counter then lost = rumor.contacts >= p.k end
+        if lost then hot[name] = nil end
+      end
+      rumor.met, rumor.needed = false, false
     end
   end
-  proof.judge { what = "rumors", rpc = rpc, property = property, stay = p.stay }
-end)
+
+  local function hot_rumors(except)
+    local news = {}
+    for name, rumor in pairs(hot) do
+      if not except[name] then news[name] = rumor.content end
+    end
+    return news
+  end
+
+  -- A node makes one contact at a time: it needs the feedback of the last one.
+  local function gossip()
+    end_round()
+    if partner and misc.time() < deadline or p.mode == "push" and not next(hot) then return end
+    partner, deadline = overlay:sample(1)[1], misc.time() + p.timeout
+    local news = p.mode ~= "pull" and hot_rumors {} or {}
+    if partner then send_some(news, send, partner, "contact", news, p.mode ~= "push") end
+  end
+
+  function on.contact(from, news, pulls)
+    local needed, answer = hear(news), pulls and hot_rumors(news) or {}
+    send_some(answer, send, from, "feedback", needed, answer)
+  end
+
+  function on.feedback(from, needed, answer)
+    if next(answer) then send(from, "receipt", hear(answer)) end
+    if from ~= partner then return end -- late, or a duplicate
+    partner = nil
+    meet(needed)
+  end
+
+  -- The feedback on pulled rumors.
+  function on.receipt(_, needed) meet(needed) end
+
+  -- The numbers start at the time in microseconds, so that a restarted node repeats none.
+  local sequence = math.floor(misc.time() * 1e6)
+
+  --- Starts a rumor. Raises an error for a value that does not fit into a datagram.
+  ---@param value any
+  function self:broadcast(value)
+    sequence = sequence + 1
+    local news = { [me .. ("/%.0f"):format(sequence)] = { origin = me, value = value } }
+    local fits, reason = pcall(self.multicast, {}, "feedback", {}, news)
+    if not fits then error("rumor cannot broadcast this value: " .. reason, 2) end
+    hear(misc.dup(news))
+  end
+
+  self.view = {
+    status = function()
+      return next(hot) and "infective" or next(heard) and "removed" or "susceptible"
+    end,
+    state = function() return { rumors = misc.size(heard), hot = misc.size(hot) } end,
+  }
+
+  self:thread(function()
+    if not overlay:wait_ready() or self.is_stopped then return end
+    if p.rounds then
+      local ticker = events.rounds(p.period, gossip)
+      self:on_stop(function() events.kill(ticker) end)
+    else
+      events.sleep(p.period) -- the other nodes open their ports
+      self:every(p.period, gossip)
+    end
+    self:set_ready()
+  end)
+  return self
+end
+
+if not layer.is_required(...) then return require "rumor.demo"(M) end
+return M
