@@ -39,3 +39,21 @@ fn a_publisher_keeps_its_fanout_for_a_minute() {
 fn gossip_adapts_to_the_number_of_peers() {
     passes("adaptive_gossip", "41", NO_MESH);
 }
+
+/// A node needs 2.4 s for each copy of a message, so the deliveries take longer than the cache lasts.
+#[test]
+fn samples_wait_for_slow_deliveries() {
+    let sample = |words: &str| {
+        let workspace = Workspace::new();
+        let command = format!("sim gossipsub -n 20 --bandwidth 100kbps -- sample size=30000 {words}");
+        let outcome = Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(0);
+        let samples = workspace.read("runs/gossipsub/latest/samples.csv");
+        (samples.matches(",delay,").count(), outcome.out)
+    };
+    for messages in [1, 2] {
+        let (deliveries, printed) = sample(&format!("messages={messages}"));
+        assert_eq!((deliveries, printed.as_str()), (19 * messages, ""));
+    }
+    let (deliveries, printed) = sample("messages=2 patience=1");
+    assert!(deliveries < 38 && printed.contains("lacks 2 of 2 messages"), "{printed}");
+}
