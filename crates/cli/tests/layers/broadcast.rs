@@ -1,1 +1,113 @@
-//! Tests.
+//! Tests the broadcast protocols and their bench.
+
+use crate::support::{Outcome, Workspace};
+
+const PROTOCOLS: [&str; 4] = ["rumor", "plumtree", "gossipsub", "scribe"];
+const MEMBERSHIPS: &[&str] = &["cyclon", "hyparview", "peersampling"];
+
+fn fixture(name: &str) -> String {
+    let path = format!("{}/tests/layers/broadcast_{name}.lua", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(&path).expect(&path)
+}
+
+fn bench() -> Workspace {
+    let workspace = Workspace::with("require 'direct' require('bench.broadcast').run 'direct'");
+    workspace.write("direct.lua", &fixture("direct"));
+    workspace
+}
+
+fn splay(workspace: &Workspace, command: &str) -> Outcome {
+    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>()))
+}
+
+fn is_accepted(protocol: &str, lower_layers: &[&str]) {
+    for over in lower_layers {
+        let command = format!("sim app.lua -n 15 --sandbox -- protocol={protocol} over={over} fail=0.2");
+        let printed = splay(&bench(), &command).ended(0).out;
+        assert!(printed.contains("broadcast correct: 12 nodes, 10 messages"), "{command}: {printed}");
+    }
+}
+
+#[test]
+fn the_bench_accepts_rumor() {
+    is_accepted("rumor", MEMBERSHIPS);
+}
+
+#[test]
+fn the_bench_accepts_plumtree() {
+    is_accepted("plumtree", MEMBERSHIPS);
+}
+
+#[test]
+fn the_bench_accepts_gossipsub() {
+    is_accepted("gossipsub", MEMBERSHIPS);
+}
+
+#[test]
+fn the_bench_accepts_scribe() {
+    is_accepted("scribe", &["pastry"]);
+}
+
+#[test]
+fn the_bench_rejects_each_planted_bug_for_its_reason() {
+    for (bug, reason) in [
+        ("twice", "is delivered twice"),
+        ("cut", "a delivered value was never broadcast"),
+        ("origin", "has the origin"),
+        ("waits", "`broadcast` has waited"),
+        ("deaf", "broadcast wrong: reliability below 99 %"),
+        ("selfless", "does not deliver its own broadcast"),
+        ("unready", "broadcast wrong: node 1 is not ready"),
+    ] {
+        let outcome =
+            splay(&bench(), &format!("sim app.lua -n 5 -- direct.copies=2 direct.bug={bug}")).ended(1);
+        let said = outcome.out + &outcome.err;
+        assert!(said.contains(reason), "{bug}: {said}");
+    }
+}
+
+/// Three copies take one hop, and two of them are redundant. Headers are below 0.2 % of this size.
+#[test]
+fn the_metrics_equal_a_count_by_hand() {
+    let outcome = splay(&bench(), "sim app.lua -n 5 --latency 30ms -- direct.copies=3 size=60000").ended(0);
+    let verdict =
+        "broadcast correct: 5 nodes, 10 messages, reliability 100.0 %, delay 30 ms, redundancy 2.00";
+    assert_eq!(outcome.lines(), [verdict]);
+}
+
+#[test]
+fn two_layers_stay_apart_and_stop() {
+    const HEARD: &str =
+        "first false, first same, first same, second 30000, second 30000, second 30000, second late";
+    for protocol in PROTOCOLS {
+        let command = format!("sim app.lua -n 4 --for 10m -- protocol={protocol}");
+        let outcome = splay(&Workspace::with(&fixture("pair")), &command).ended(0);
+        assert_eq!(outcome.lines(), [HEARD; 4], "{protocol}");
+        assert!(outcome.err.contains("4 finished"), "{protocol}: {}", outcome.err);
+    }
+}
+
+#[test]
+fn a_broadcast_before_the_join_is_not_lost() {
+    for protocol in PROTOCOLS {
+        let workspace = Workspace::with(&format!(
+            "require 'splay.base'
+             local channel = require('{protocol}').start {{ deliver = function(value) print(value) end }}
+             if job.position == 2 then channel:broadcast 'early' end
+             events.run()"
+        ));
+        assert_eq!(
+            splay(&workspace, "sim app.lua -n 2 --for 20s").ended(0).lines(),
+            ["early"; 2],
+            "{protocol}"
+        );
+    }
+}
+
+#[test]
+fn the_bench_runs_on_real_sockets() {
+    let outcome =
+        bench().run(5, &["--", "protocol=gossipsub", "gossipsub.heartbeat=0.3", "settle=0", "rate=50"]);
+    let printed = outcome.ended(0).out;
+    assert!(printed.contains("broadcast correct: 5 nodes"), "{printed}");
+}

@@ -1,0 +1,145 @@
+-- The test bench of the broadcast interface. The first node lets random nodes broadcast a batch of
+-- values, and asks all nodes for their deliveries. docs/reference/bench.md defines the metrics.
+require "splay.base"
+local measure, messages = require "splay.measure", require "splay.messages"
+local parallel, proof, rpc = require "splay.parallel", require "splay.proof", require "splay.urpc"
+local stats = require "splay.stats"
+
+local M = {}
+
+local POLL_SECONDS = 1
+local TAIL_SECONDS = 3 -- after the last delivery, in which redundant copies still count
+local CRASH_SECONDS = 0.5 -- for a node to answer the call that crashes it
+local HUNT_PERIOD = 4 -- seconds between two broadcasts of a node during the faults of a hunt
+local MAX_MESSAGES = 1000 -- their identifiers fit into one call
+
+-- Returns the reports by node, and the nodes that have answered.
+local function ask(nodes, ids)
+  local answers, reports, live = parallel.ask(rpc, nodes, { "bench.report", ids }), {}, {}
+  for i, node in ipairs(nodes) do
+    if answers[i] then reports[node], live[#live + 1] = answers[i], node end
+  end
+  return reports, live
+end
+
+-- Crashes a fraction of the nodes, but not the judge. Returns the others.
+local function crash(nodes, fraction)
+  local survivors, victims = misc.shuffle(require("splay.nodes").without(nodes, job.me)), {}
+  for i = 1, math.floor(fraction * #nodes + 0.5) do victims[i] = table.remove(survivors) end
+  parallel.ask(rpc, victims, { "bench.crash", CRASH_SECONDS })
+  events.sleep(CRASH_SECONDS)
+  table.insert(survivors, messages.me())
+  return survivors
+end
+
+-- Returns the identifiers of the values, and the origin of each.
+local function post(p, nodes)
+  local senders, ids, origins = p.senders > 0 and misc.random_pick(nodes, p.senders), {}, {}
+  parallel.times(p.messages, function(i)
+    events.sleep((i - 1) / p.rate)
+    local origin = misc.random_pick(senders or nodes)
+    local id = rpc.call(origin, "bench.post", p.patience)
+    if id then ids[#ids + 1], origins[id] = id, origin end
+  end)
+  return ids, origins
+end
+
+local function await_deliveries(p, nodes, ids)
+  local fewest, deadline = math.huge, math.huge
+  while #nodes > 0 and misc.time() < deadline do
+    events.sleep(POLL_SECONDS)
+    local reports, live = ask(nodes, ids)
+    local missing = 0
+    nodes = {}
+    for _, node in ipairs(live) do
+      local lacks = #ids - misc.size(reports[node].delays)
+      if lacks > 0 then nodes[#nodes + 1], missing = node, missing + lacks end
+    end
+    if missing < fewest then fewest, deadline = missing, misc.time() + p.patience end
+  end
+end
+
+-- Runs one batch, passes its samples to `record`, and returns the verdict.
+local function run_batch(p, nodes, record)
+  local before, members = ask(nodes, {})
+  local ids, origins = post(p, members)
+  if #ids == 0 then return false, "no call of `broadcast` returns" end
+  await_deliveries(p, members, ids)
+  events.sleep(TAIL_SECONDS)
+  local reports, live = ask(members, ids)
+  local delay, deliveries, copies, bytes, deaf_origin = stats.running(), 0, 0, 0, nil
+  for _, id in ipairs(ids) do
+    local reached = 0
+    for _, node in ipairs(live) do
+      local seconds = reports[node].delays[id]
+      if seconds then reached = reached + 1 end
+      if seconds and node ~= origins[id] then
+        copies = copies + 1
+        delay:add(seconds)
+        record("delay", seconds)
+      elseif not seconds and node == origins[id] then
+        deaf_origin = node
+      end
+    end
+    deliveries = deliveries + reached
+    record("reliability", reached / #live)
+  end
+  for _, node in ipairs(live) do -- a restart resets the counters
+    bytes = bytes + math.max(reports[node].bytes - before[node].bytes, 0)
+  end
+  local reliability = deliveries / (#ids * #live)
+  local text = ("%d nodes, %d messages, reliability %.1f %%"):format(#live, #ids, 100 * reliability)
+  if copies > 0 then
+    local redundancy = bytes / (copies * p.size) - 1
+    record("redundancy", redundancy)
+    text = text .. (", delay %.0f ms, redundancy %.2f"):format(1000 * delay.mean, redundancy)
+  end
+  if deaf_origin and p.reliability > 0 then
+    return false, ("node %d does not deliver its own broadcast"):format(deaf_origin.position)
+  elseif reliability < p.reliability then
+    return false, ("reliability below %g %%: %s"):format(100 * p.reliability, text)
+  end
+  return true, text
+end
+
+-- Only the first batch gives samples: those of a batch that passes would hide the losses.
+local function new_property(p)
+  local is_measured = false
+  return function()
+    local reports, live = ask(messages.nodes(), {})
+    for _, node in ipairs(live) do
+      if not reports[node].is_ready then
+        return false, ("node %d is not ready"):format(node.position)
+      end
+    end
+    if is_measured then return run_batch(p, live, function() end) end
+    is_measured = true
+    events.sleep(p.settle)
+    await_deliveries(p, live, (post(p, live))) -- opens connections and builds trees
+    events.sleep(TAIL_SECONDS)
+    return run_batch(p, crash(live, p.fail), measure)
+  end
+end
+
+--- Runs the bench as the program.
+---@param default_protocol string the module to test, unless the parameter `protocol` names another
+function M.run(default_protocol)
+  local p = require("splay.cli").parameters {
+    protocol = default_protocol, over = "", messages = 10, rate = 5, senders = 0, size = 2000,
+    fail = 0, reliability = 0.99, settle = 5, patience = 5, limit = 60 + job.total / 10,
+  }
+  assert(job.list_type ~= "random", "the bench needs a head list of all nodes")
+  assert(p.messages >= 1 and p.messages <= MAX_MESSAGES, "`messages` must be from 1 to 1000")
+  assert(p.rate > 0 and p.size >= 1, "`rate` and `size` must be above 0")
+  assert(p.fail >= 0 and p.fail < 1, "`fail` must be a fraction below 1")
+  bench = require "bench.broadcast_node"(p)
+  events.run(function()
+    assert(rpc.server(job.me.port))
+    local stop = messages.every(HUNT_PERIOD, bench.post)
+    proof.after_faults()
+    stop()
+    proof.judge { what = "broadcast", rpc = rpc, limit = p.limit, property = new_property(p) }
+  end)
+end
+
+return M
