@@ -7,6 +7,8 @@ local stats = require "splay.stats"
 
 local M = {}
 
+bench = {} -- the functions that the judge calls in each node
+
 local POLL_SECONDS = 1
 local TAIL_SECONDS = 3 -- after the last delivery, in which redundant copies still count
 local CRASH_SECONDS = 0.5 -- for a node to answer the call that crashes it

@@ -35,6 +35,7 @@ local p = cli.parameters {
 rpc.settings.default_timeout = 2
 require("splay.check").assume_no("partition crash restart", "a rumor that has died never returns")
 
+view = {} -- that of the layer, also for the prompt
 local channel
 local arrivals = {} -- by rumor: rounds from its start to its delivery
 
