@@ -86,6 +86,19 @@ function M.at(position)
   return found
 end
 
+--- Returns the node that has a position in the job, also if it is down or if the instance's node
+--- list lacks it.
+---
+--- `nodes.in_job(2).port  --> 20002`
+---
+--- Since: 0.4
+---@param position integer from 1 to `job.total`
+---@return splay.Node?
+function M.in_job(position)
+  core = core or require "splay.nodes_core"
+  return core.at(position, true) or _G.job.nodes[position]
+end
+
 --- Returns random nodes of the job's node list, without this instance. Each is a new table. Like
 --- `nodes.at`, the function does not create the whole list.
 ---
