@@ -1,5 +1,7 @@
 -- The experiment around raft.lua: clients, a fault driver, checks, and measurements.
 -- It reaches a server only by its remote calls and by the functions that `run` receives.
+local benc = require "splay.benc"
+local crypto = require "crypto"
 local rpc = require "splay.urpc"
 local nodes = require "splay.nodes"
 local cli = require "splay.cli"
@@ -147,15 +149,21 @@ local elected = check.history("leaders", "map")
 local answers = check.history("answers", "map")
 
 -- State machine safety: an applied entry never changes.
-function M.saw_entry(index, digest)
+local function saw_digest(index, digest)
   local is_replaced = digests[index] and digests[index] ~= digest
   if is_replaced then check.unreachable("an entry replaced", index) end
   digests[index] = digest
 end
 
-function M.saw_snapshot(index, digest)
+-- The digest is a field of the machine's state, so snapshots carry it.
+function M.saw_entry(machine, entry)
+  machine.digest = crypto.evp.digest("sha1", (machine.digest or "") .. benc.encode(entry))
+  saw_digest(machine.index, machine.digest)
+end
+
+function M.saw_snapshot(machine)
   snapshots_installed = snapshots_installed + 1
-  M.saw_entry(index, digest)
+  saw_digest(machine.index, machine.digest)
 end
 
 -- Election safety: a term has at most one leader.
@@ -178,17 +186,8 @@ end
 -- In a round, all clients increment one `counter`. This client has `acked` answers, and is
 -- `finished` after the last.
 local round = { acked = 0 }
-local presumed_leader
 
--- Calls the presumed leader, and other servers, until the leader answers.
-local function ask(...)
-  while true do
-    local ok, reply = rpc.acall(nodes.at(presumed_leader), { ... }, 3 * raft.timeout)
-    if ok and reply[1] then return reply[2] end
-    presumed_leader = ok and reply[2] or math.random(raft.server_count)
-    events.sleep(p.period * (1 + math.random()))
-  end
-end
+local function ask(...) return raft.client.ask { ... } end
 
 local function run_client(own_round)
   local session = ask("register_client")
@@ -257,7 +256,7 @@ end
 -- A committed entry proves that the server which answered is the leader.
 local function find_leader()
   ask("register_client")
-  return presumed_leader
+  return raft.client.presumed_leader
 end
 
 -- Crashes the leader and as many other servers as leave a majority.
@@ -266,7 +265,7 @@ local function crash_minority()
   local servers = { unpack(job.nodes, 1, raft.server_count) }
   local alive = misc.shuffle(proof.alive(rpc, 1, servers))
   local majority = math.floor(raft.server_count / 2) + 1
-  for _, node in ipairs(misc.merge({ job.nodes[presumed_leader] }, alive)) do
+  for _, node in ipairs(misc.merge({ job.nodes[raft.client.presumed_leader] }, alive)) do
     if crashed >= #alive - majority then break end
     if rpc.call(node, { "fail_for", 4 * raft.timeout }, raft.timeout) then crashed = crashed + 1 end
   end
@@ -306,14 +305,14 @@ end
 -- Verdict -------------------------------------------------------------------------------------
 
 function report()
-  local machine = raft.machine() or { data = {} } -- a node that is only a client has none
+  local machine, data = raft.machine() -- empty on a node that is only a client
   return {
     round = round,
     leaders = leaders,
     installed = snapshots_installed,
     index = machine.index,
     digest = machine.digest,
-    value = machine.data[round.counter or ""],
+    value = data[round.counter or ""],
   }
 end
 
@@ -348,11 +347,10 @@ local function property()
 end
 
 -- Runs the experiment in this instance. `server` has the numbers `server_count`, `timeout` and
--- `spread`, and the functions `start`, `stop`, `leads`, `machine` and `last_entry` of raft.lua.
+-- `spread`, the `client`, and the functions `start`, `stop`, `leads`, `machine` and `last_entry`.
 function M.run(parameters, server)
   p, raft = parameters, server
   run_time = 100 * p.period + (job.total or #job.nodes) / 20
-  presumed_leader = (job.position - 1) % raft.server_count + 1
   if p.clients > 0 then return start_load() end
   if p.elections then return start_elections() end
   cli.crash(p.crash, run_time / 4)

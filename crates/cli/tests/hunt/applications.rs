@@ -17,8 +17,8 @@ const BROKEN_LINK: &str = "reset connections|drop from|pause {|crash {|restart {
 const RAFT_BUGS: &[Bug] = &[
     patched(
         "half of the votes",
-        "is_majority(votes)",
-        "votes >= #config / 2",
+        "cluster.is_majority(votes)",
+        "votes >= #disk.config / 2",
         &["timer of", "role = \"leader\""],
     ),
     patched(
@@ -38,7 +38,7 @@ subjects! {
         patched("rings do not merge", "(alone or math.random(total) == 1)", "alone", &[SILENCE]),
     ]),
     cyclon: application("apps/cyclon.lua", &[
-        patched("a silent partner never returns", "  if p.rejoin then suspect(q) end\n", "", &[SILENCE]),
+        patched("a silent partner never returns", "if q and p.rejoin then", "if false then", &[SILENCE]),
     ]),
     epidemic: application("apps/epidemic.lua", &[
         patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)", &["infect("]),

@@ -18,8 +18,14 @@ const MAX_RUNS: u64 = 1500;
 const MAX_EXPLANATION_LINES: usize = 15;
 
 /// Files of `apps/` that applications require.
-const MODULES: [&str; 5] =
-    ["pastry.lua", "scribe.lua", "raft/experiment.lua", "pbft/experiment.lua", "pbft/service.lua"];
+const MODULES: [&str; 6] = [
+    "pastry.lua",
+    "scribe.lua",
+    "raft/experiment.lua",
+    "raft/machine.lua",
+    "pbft/experiment.lua",
+    "pbft/service.lua",
+];
 
 /// An answer that does not come in time.
 pub const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";
@@ -170,17 +176,23 @@ impl Subject {
     /// Writes the program with the bug into a folder of its own.
     pub fn workspace(&self, bug: Option<&Bug>) -> Workspace {
         let read = |file: &str| std::fs::read_to_string(checkout().join(file)).expect(file);
-        let mut source = read(self.file);
+        let mut files = vec![("app.lua", read(self.file))];
+        files.extend(MODULES.iter().map(|module| (*module, read(&format!("apps/{module}")))));
         if let Some(Bug { name, patch: Some((from, to)), .. }) = bug {
+            // The text is in the program, or else in a module of its folder.
+            let folder = self.file.trim_start_matches("apps/").replace(".lua", "/");
+            let is_own = |file: &str| file == "app.lua" || file.starts_with(&folder);
+            let index = files.iter().position(|(file, source)| is_own(file) && source.contains(from));
+            let source = &mut files[index.unwrap_or(0)].1;
             let times = source.matches(from).count();
             assert_eq!(times, 1, "{}: `{name}` no longer applies: {from}", self.file);
-            source = source.replace(from, to);
+            *source = source.replace(from, to);
         }
-        let workspace = Workspace::with(&source);
+        let workspace = Workspace::new();
         for folder in ["raft", "pbft"] {
             std::fs::create_dir(workspace.path().join(folder)).expect("the temporary folder is writable");
         }
-        MODULES.iter().for_each(|module| workspace.write(module, &read(&format!("apps/{module}"))));
+        files.iter().for_each(|(file, source)| workspace.write(file, source));
         workspace
     }
 

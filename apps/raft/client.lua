@@ -1,0 +1,30 @@
+-- The client of Raft, which finds the leader and keeps sessions (thesis, 6.2 and 6.3).
+local events, nodes = require "splay.events", require "splay.nodes"
+local interface = require "raft.interface"
+
+-- Gives the layer its `submit`, and returns the client.
+return function(log, rpc, server_count)
+  local p = log.p
+  local client = { presumed_leader = (job.position - 1) % server_count + 1 }
+
+  -- Calls the presumed leader, and other servers, until the leader answers or `call.is_over`.
+  function client.ask(request, call)
+    while not (call and call.is_over) do
+      local ok, reply = rpc.acall(nodes.in_job(client.presumed_leader), request, 3 * p.timeout)
+      if ok and reply[1] then return reply[2] end
+      client.presumed_leader = ok and reply[2] or math.random(server_count)
+      events.sleep(p.period * (1 + math.random()))
+    end
+  end
+
+  -- A session is named by an index of the log, so a node that restarts never gets an earlier one.
+  interface.add_submit(log, function(session, command, call)
+    session.id = session.id or client.ask({ "register_client" }, call)
+    local outcome = client.ask({ "execute", session.id, session.sequence, command }, call)
+    local is_forgotten = not outcome and not call.is_over -- the servers have lost their logs
+    if is_forgotten then session.id = nil end
+    return outcome
+  end)
+
+  return client
+end

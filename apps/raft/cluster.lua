@@ -1,0 +1,92 @@
+-- The servers of a Raft cluster, and a leader's knowledge of them. A configuration change concerns
+-- one server, which first catches up (thesis, 4.1 to 4.2.2).
+local events, misc = require "splay.events", require "splay.misc"
+
+-- On a leader, the cluster has `next_index`, `match_index` and `answered_at`, each by server.
+return function(p, disk, machine)
+  local cluster, me = {}, job.position
+  local joining -- the server that catches up before it becomes a member
+
+  local function without(server)
+    local others = {}
+    for _, other in ipairs(disk.config) do
+      if other ~= server then others[#others + 1] = other end
+    end
+    return others
+  end
+
+  -- A server applies an entry as soon as it is committed.
+  local function is_committed() return machine.state.index >= disk.config_index end
+
+  function cluster.is_member(server) return #without(server) < #disk.config end
+  function cluster.is_majority(count) return count > #disk.config / 2 end
+
+  -- The cluster may need a removed server until its removal is committed (thesis, 4.2.2).
+  function cluster.is_removed(server) return is_committed() and not cluster.is_member(server) end
+
+  function cluster.begin_term()
+    cluster.next_index, cluster.match_index, cluster.answered_at, joining = {}, {}, {}, nil
+    for _, server in ipairs(disk.config) do cluster.answered_at[server] = misc.time() end
+  end
+
+  -- The highest index that a majority has stored.
+  function cluster.majority_index()
+    local stored = {}
+    for i, server in ipairs(disk.config) do
+      stored[i] = server == me and disk.last_index() or cluster.match_index[server] or 0
+    end
+    table.sort(stored, function(a, b) return a > b end)
+    return stored[math.floor(#stored / 2) + 1]
+  end
+
+  function cluster.majority_answers()
+    local silent = 0
+    for _, server in ipairs(without(me)) do
+      if cluster.answered_at[server] < misc.time() - p.timeout then silent = silent + 1 end
+    end
+    return cluster.is_majority(#disk.config - silent)
+  end
+
+  -- A removed server gets entries until it knows that its removal is committed, or stops answering.
+  function cluster.needs_entries(server, sent_commit)
+    if joining == server or not cluster.is_removed(server) then return true end
+    return sent_commit ~= nil and sent_commit < disk.config_index
+  end
+
+  -- Replicates to a new server in rounds, until one is shorter than the election timeout (thesis,
+  -- 4.2.1). Returns false if the server is too slow or this server stops leading.
+  local function catch_up(server, leads, replicate_to)
+    local term, give_up_at = disk.term, misc.time() + 2 * p.timeout
+    joining = server
+    cluster.next_index[server], cluster.match_index[server] = nil, nil
+    replicate_to(server)
+    repeat
+      local target, round_start = disk.last_index(), misc.time()
+      repeat
+        events.sleep(p.period / 4)
+        if leads(term) and misc.time() > give_up_at then joining = nil end
+        if not leads(term) or not joining then return false end
+      until (cluster.match_index[server] or 0) >= target
+    until misc.time() < round_start + p.timeout
+    joining = nil
+    return true
+  end
+
+  -- Returns the remote function that adds a server if `present` is true, and removes it otherwise.
+  function cluster.change_handler(leads, replicate_to, propose, redirect)
+    return function(server, present)
+      -- One change at a time, and none before an entry of this term is committed.
+      local is_settled = is_committed() and disk.term_at(machine.state.index) == disk.term
+      if not leads(disk.term) or joining or not is_settled then return redirect() end
+      if cluster.is_member(server) == present then return true, present end
+      if not present and #disk.config == 1 then return true, true end -- the last server stays
+      if present and not catch_up(server, leads, replicate_to) then return redirect() end
+      cluster.answered_at[server] = misc.time()
+      local config = without(server)
+      if present then config[#config + 1] = server end
+      return propose { config = config }
+    end
+  end
+
+  return cluster
+end

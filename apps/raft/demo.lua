@@ -1,0 +1,107 @@
+-- Runs Raft with named numbers as its service. Clients, faults and checks are in `experiment.lua`.
+--
+-- Run:    splay run apps/raft.lua -n 50        (a head list of all nodes)
+-- Parameters: servers=9     the first N nodes keep the log; all nodes are clients
+--             period=0.1    seconds between heartbeats
+--             timeout=      shortest election timeout in seconds; by default ten heartbeats
+--             spread=       random addition to it; by default `timeout`, more for over ten servers
+--             requests=20   commands of each client
+--             compact=20    entries between snapshots; a fifth of the nodes if that is more
+--             files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
+--             crash=0       fraction of the nodes that crash permanently at a random time
+--             elections     simulation only, no check: each leader crashes, as in section 9.3
+--             trials=0      with `elections`: crashes until the run ends; 0 sets no limit
+--             down=1        with `elections`: servers that are down in a trial, with the leader
+--             short=0       with `elections`: followers whose logs lack the leader's last entry
+--             write=0       with `elections`: mean seconds that a voter needs to store its vote
+--             clients=0     no check: this many clients on the other nodes send without a pause
+--             stay          keep running after the verdict
+-- Measures: with `elections`, the seconds until all live servers have heard a new leader:
+--    `downtime` from the crash, and `election` from the arrival of the last heartbeat.
+--    With `clients`, the `latency` of each command in seconds.
+-- Prints: `log correct: 50 nodes, 1000 requests ...` or `log wrong: reason`. Then all nodes end.
+-- Proves: All servers apply the same commands and never replace an applied one. Each increment of a
+--    counter by a client counts once, even if sent twice. No term has two leaders. Meanwhile, a
+--    server joins, a minority with the leader crashes and restarts, and a leader is removed and
+--    joins again.
+require "splay.base"
+local check, cli, rpc = require "splay.check", require "splay.cli", require "splay.urpc"
+local experiment = require "raft.experiment"
+
+job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local node_count = job.total or #job.nodes
+local p = cli.parameters {
+  servers = 9, period = 0.1, timeout = "", spread = "", requests = 20,
+  compact = math.max(20, node_count / 5), files = "", crash = 0, elections = false, stay = false,
+  clients = 0, trials = 0, down = 1, short = 0, write = 0,
+}
+local server_count = math.min(p.servers, node_count)
+local timeout = tonumber(p.timeout) or 10 * p.period
+local spread = tonumber(p.spread) or timeout * math.max(1, server_count / 10)
+
+if p.files == "" then check.assume_no("crash restart", "without `files`, the log is in memory") end
+
+local data, operations = {}, {}
+
+function operations.get(name) return data[name] end
+
+function operations.set(name, value)
+  data[name] = value
+  return value
+end
+
+function operations.add(name, n) return operations.set(name, (data[name] or 0) + n) end
+
+local function apply(command)
+  local operation = operations[command[1]]
+  return operation and operation(unpack(command, 2))
+end
+
+local harness = {
+  members = math.max(1, server_count - 1), -- of the first configuration; the last one joins later
+  rpc = { acall = rpc.acall, serve = _G }, -- a crash closes the port, which a layer would keep open
+  saw_entry = experiment.saw_entry,
+  saw_snapshot = experiment.saw_snapshot,
+  saw_leader = experiment.saw_leader,
+  won_election = experiment.won_election,
+}
+
+return function(raft)
+  local log = raft.start({
+    plain = true, replicas = server_count, period = p.period, timeout = timeout, spread = spread,
+    compact = p.compact, files = p.files,
+    apply = apply,
+    snapshot = function() return data end,
+    restore = function(state) data = state end,
+  }, harness)
+  local server = log.server
+  local node = {
+    server_count = server_count, timeout = timeout, spread = spread, client = log.client,
+  }
+
+  function node.stop()
+    server.halt()
+    rpc.stop_server(job.me.port)
+  end
+
+  function node.start()
+    data = {}
+    server.recover()
+    assert(rpc.server(job.me.port))
+  end
+
+  function node.last_entry()
+    local index = server.disk.last_index()
+    return index, server.disk.term_at(index)
+  end
+
+  function node.leads(term) return server.leads(term) end
+  function node.machine() return server and server.machine.state or {}, data end
+
+  view = log.view
+  events.run(function()
+    assert(rpc.server(job.me.port))
+    experiment.run(p, node)
+  end)
+end
