@@ -2,59 +2,25 @@
 -- It reaches a replica only by messages, and reads its state machine for the verdict.
 local check = require "splay.check"
 local cli = require "splay.cli"
+local groups = require "splay.groups"
 local load = require "splay.load"
 local measure = require "splay.measure"
-local messages = require "splay.messages"
 local parallel = require "splay.parallel"
 local proof = require "splay.proof"
 local rpc = require "splay.urpc"
-local signatures = require "splay.signatures"
 
 local M = {}
 
 local MAX_VALUE = 9999 -- values are random, so that twins of a client send different requests
 local RECOVERY_TIMEOUTS = 120 -- the verdict waits this long for view changes
 
-local p, service, first_receivers -- the arguments of `run`
+local p, service, client -- the parameters, and parts of the layer
 
 check.assume_no("crash restart", "replicas and clients keep their state in memory")
 
 -- Clients -------------------------------------------------------------------------------------
 
-local calls = {} -- by client: its open request, and the replies by replica
-local presumed_view = 1
-
-function messages.on.reply(from, view, client, timestamp, result, signature)
-  local call = calls[client]
-  if not call or call.timestamp ~= timestamp then return end
-  local statement = { "reply", view, client, timestamp, result }
-  if not service.is_signed(from.position, statement, signature) then return end
-  call.results[from.position], call.views[from.position] = result, view
-  local equal = 0
-  for _, other in pairs(call.results) do
-    if other == result then equal = equal + 1 end
-  end
-  -- One of f + 1 replicas is correct.
-  if equal <= service.f or calls[client] ~= call then return end
-  calls[client], call.result = nil, result
-  presumed_view = service.view_of(service.f + 1, call.views)
-  events.fire(call)
-end
-
--- Sends a request, and repeats it to all replicas until it has a result.
-local function invoke(client, timestamp)
-  local request = { client = client, timestamp = timestamp, value = math.random(MAX_VALUE) }
-  request.signature = signatures.sign { "request", client, timestamp, request.value }
-  local call = { timestamp = timestamp, results = {}, views = {} }
-  calls[client] = call
-  local receivers = first_receivers(presumed_view)
-  repeat
-    messages.broadcast(receivers, "request", request)
-    events.wait(call, p.timeout)
-    receivers = service.replicas
-  until call.result
-  return call.result
-end
+local function invoke(id, timestamp) return client.invoke(id, timestamp, math.random(MAX_VALUE)) end
 
 local answered, is_finished = 0, false -- of this node's client
 
@@ -80,7 +46,7 @@ local function start_load()
   local first = service.n < last and service.n + 1 or 1
   local count = math.ceil((p.clients - (job.position - first)) / (last - first + 1))
   if job.position < first or count < 1 then return end
-  local function request(client, number) invoke(job.position + (client - 1) * last, number) end
+  local function request(index, number) invoke(job.position + (index - 1) * last, number) end
   load.closed { clients = count, request = request }
 end
 
@@ -89,7 +55,7 @@ end
 local committed = {} -- digests, by the number of their batch
 
 -- A batch without a number is only measured.
-function M.saw_commit(batch, number, digest)
+local function saw_commit(batch, number, digest)
   if number and p.clients == 0 then committed[number] = digest end
   if job.position == 1 then measure("batch", #batch) end
 end
@@ -137,13 +103,12 @@ local function property()
     return nil, ("%d requests, but the list has %d values"):format(requests, machine.length)
   end
   local summary = "%d nodes, %d replicas, %d requests, view %d"
-  return true, summary:format(live_count, service.n, requests, presumed_view)
+  return true, summary:format(live_count, service.n, requests, client.presumed_view)
 end
 
--- Runs the experiment in this instance. `receivers(view)` returns the replicas that get the first
--- copy of a request.
-function M.run(parameters, configured_service, receivers)
-  p, service, first_receivers = parameters, configured_service, receivers
+-- Start ---------------------------------------------------------------------------------------
+
+local function start()
   assert(p.crash <= service.f, "`crash` must be less than a third of the replicas")
   local run_time = p.requests * p.think
   -- Replica 2 leads first, because node 1 has to stay for the verdict.
@@ -157,6 +122,34 @@ function M.run(parameters, configured_service, receivers)
   events.thread(run_client)
   local limit = 2 * run_time + RECOVERY_TIMEOUTS * p.timeout
   proof.judge { what = "log", rpc = rpc, property = property, stay = p.stay, limit = limit }
+end
+
+-- The size of the group `replicas`, or else the parameter.
+local function replica_count()
+  local size = groups.size("replicas")
+  if size == 0 then return p.replicas end
+  local last = groups.positions("replicas")[size]
+  assert(last == size, "the group `replicas` must come first, and have a number of nodes")
+  return size
+end
+
+-- Runs the experiment in this instance. `own` has the defaults of the protocol's own parameters.
+function M.run(protocol, own)
+  job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+  local settings = misc.merge(own, { timeout = 1, batch = 100, reliable = false })
+  p = cli.parameters(misc.merge(settings, {
+    replicas = 7, requests = 3, think = 2, crash = 0, clients = 0, stay = false,
+  }))
+  for name in pairs(settings) do settings[name] = p[name] end
+  settings.plain, settings.replicas = true, replica_count()
+  -- The service is a list. A request appends its value, and the result is the new length. Each
+  -- replica has that length and a digest of the values anyway, so the service needs no state.
+  function settings.apply() return service.machine.length end
+  function settings.snapshot() end
+  function settings.restore() end
+  local log = protocol.start(settings, { saw_commit = saw_commit })
+  service, client, view = log.service, log.client, log.view
+  events.run(start)
 end
 
 return M
