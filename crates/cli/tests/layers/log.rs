@@ -1,1 +1,129 @@
-//! Tests.
+//! Tests the replicated logs and their bench.
+
+use std::path::Path;
+
+use crate::support::{Outcome, Workspace};
+
+const PROTOCOLS: [&str; 3] = ["raft", "pbft", "hotstuff"];
+const BYZANTINE: [&str; 2] = ["pbft", "hotstuff"];
+
+fn read(file: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).expect(file)
+}
+
+fn bench(protocol: &str) -> Workspace {
+    Workspace::with(&format!("require '{protocol}'\nrequire('bench.log').run '{protocol}'\n"))
+}
+
+fn sim(workspace: &Workspace, words: &str) -> Outcome {
+    Outcome::of(workspace.splay(&["sim", "app.lua"].into_iter().chain(words.split(' ')).collect::<Vec<_>>()))
+}
+
+#[track_caller]
+fn assert_correct(outcome: Outcome, nodes: u32) {
+    let outcome = outcome.ended(0);
+    assert!(outcome.out.contains(&format!("log correct: {nodes} nodes")), "{outcome:#?}");
+}
+
+#[test]
+fn the_bench_accepts_each_protocol() {
+    for protocol in PROTOCOLS {
+        assert_correct(sim(&bench(protocol), "-n1 -- seconds=1"), 1);
+        let words = "-n8 --sandbox --list-type=random --list-size=2 -- seconds=1";
+        assert_correct(sim(&bench(protocol), words), 8);
+    }
+}
+
+#[test]
+fn a_client_restarts_and_a_replica_catches_up_with_and_without_snapshots() {
+    for protocol in PROTOCOLS {
+        for snapshots in [true, false] {
+            let workspace = bench(protocol);
+            workspace.write("f", "at 4s restart {6}\nfrom 3s to 10s partition {3} from rest\n");
+            let compact = if protocol == "raft" { " raft.compact=10" } else { "" };
+            assert_correct(sim(&workspace, &format!("-n6 --faults=f -- snapshots={snapshots}{compact}")), 6);
+            if protocol == "pbft" {
+                let kind = if snapshots { "pbft.state" } else { "pbft.fetch" };
+                assert!(workspace.summary()["messages"][kind]["received"].as_u64() > Some(0), "{kind}");
+            }
+        }
+    }
+}
+
+#[test]
+fn raft_with_files_survives_a_restart_of_all_replicas() {
+    for arguments in ["raft.compact=10", "snapshots=false"] {
+        let workspace = bench("raft");
+        workspace.write("f", "at 6s restart {1,2,3,4}\n");
+        assert_correct(sim(&workspace, &format!("-n6 --sandbox --faults=f -- raft.files=r {arguments}")), 6);
+    }
+}
+
+#[test]
+fn the_bench_rejects_wrong_modules() {
+    let workspace = bench("wrong");
+    workspace.write("wrong.lua", &read("tests/layers/log/wrong.lua"));
+    assert_correct(sim(&workspace, "-n6"), 6);
+    for (bug, reason) in [
+        ("repeats", "a command applied twice"),
+        ("drops", "an acknowledged command lost"),
+        ("swaps", "a result from another log"),
+        ("no_result", "a result that is not from `apply`"),
+        ("stale", "not linearizable"),
+        ("lags", "log wrong: replica 2 has applied"),
+        ("silent", "log wrong: a client of node 1 has no answer"),
+    ] {
+        let outcome = sim(&workspace, &format!("-n6 -- wrong.bug={bug}")).ended(1);
+        assert!(outcome.out.contains(reason) || outcome.err.contains(reason), "{bug}: {outcome:#?}");
+    }
+}
+
+#[test]
+fn two_logs_keep_the_contract_and_stop() {
+    let workspace = Workspace::with(&read("tests/layers/log/contract.lua"));
+    for protocol in PROTOCOLS {
+        let outcome = sim(&workspace, &format!("-n6 --for=200s -- over={protocol}"));
+        let count = |text: &str| outcome.out.lines().filter(|line| line.ends_with(text)).count();
+        assert_eq!((count(" used"), count(" stopped")), (1, 6), "{outcome:#?}");
+        assert!(outcome.err.contains("6 finished"), "{outcome:#?}");
+        assert!(format!("{}{}", outcome.out, outcome.err).contains("echo: error in `apply`"), "{outcome:#?}");
+    }
+}
+
+#[test]
+fn the_bank_runs_over_each_protocol() {
+    let workspace = Workspace::with(&read("../../docs/guide/code/layers/bank.lua"));
+    for protocol in PROTOCOLS {
+        let outcome = sim(&workspace, &format!("-n8 --for=15s -- over={protocol}")).ended(0);
+        assert!(outcome.lines()[0].starts_with("80 transfers, total 300 = "), "{outcome:#?}");
+    }
+}
+
+/// Replica 3 misses the batch, so retransmissions carry it too.
+#[test]
+fn a_batch_can_outgrow_a_datagram() {
+    for protocol in BYZANTINE {
+        let workspace = bench(protocol);
+        workspace.write("f", "from 0s to 1s partition {3} from rest\n");
+        let load = "clients=700 think=0 warm_up=0 seconds=0";
+        assert_correct(sim(&workspace, &format!("-n4 --faults=f -- {load} {protocol}.batch=800")), 4);
+    }
+}
+
+#[test]
+fn reliable_links_hide_loss() {
+    for protocol in BYZANTINE {
+        let workspace = bench(protocol);
+        // With this timeout, the protocol repeats nothing before the verdict.
+        let words = format!("-n6 --loss=5% -- seconds=3 timeout=1000 {protocol}.timeout=1000");
+        sim(&workspace, &words).ended(1);
+        assert_correct(sim(&workspace, &format!("{words} {protocol}.reliable")), 6);
+    }
+}
+
+#[test]
+fn the_bench_runs_on_real_sockets() {
+    for protocol in PROTOCOLS {
+        assert_correct(bench(protocol).run(5, &["--", "warm_up=0", "seconds=1", "clients=6"]), 5);
+    }
+}
