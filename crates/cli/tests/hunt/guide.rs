@@ -44,8 +44,9 @@ const WRONG: [&str; 4] = [
 ];
 
 /// Files that are no programs of a job: another command loads them.
-const NO_JOBS: [&str; 7] = [
+const NO_JOBS: [&str; 8] = [
     "experiment/figures.lua",    // splay experiment
+    "layers/flood.lua",          // splay bench
     "measuring/slowest.lua",     // splay lua
     "nbd/memory.lua",            // splay nbd
     "objstore/counter.lua",      // splay objstore
