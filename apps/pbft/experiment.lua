@@ -135,7 +135,7 @@ end
 
 -- Runs the experiment in this instance. `own` has the defaults of the protocol's own parameters.
 function M.run(protocol, own)
-  job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+  assert(job, "the replicas need a job: start the program with `splay run` or `splay sim`")
   local settings = misc.merge(own, { timeout = 1, batch = 100, reliable = false })
   p = cli.parameters(misc.merge(settings, {
     replicas = 7, requests = 3, think = 2, crash = 0, clients = 0, stay = false,
