@@ -26,8 +26,10 @@
 require "splay.base"
 local crypto = require "crypto"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"
-local pastry = require "pastry"
-local scribe = require "scribe"
+local ring = require("pastry").new { plain = "pastry" }
+local pastry = ring.node
+view = ring.view
+local scribe = require("scribe").new({ plain = "scribe" }).node
 
 -- Protocol ------------------------------------------------------------------------------------
 

@@ -28,9 +28,9 @@
 --    identifiers. In a torus, it knows all its neighbours in the grid. It ranks these nodes best.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
-local parallel, peer_sampling = require "splay.parallel", require "splay.peer_sampling"
+local parallel, partial_view = require "splay.parallel", require "splay.partial_view"
 local messages = require "splay.messages"
-local rpc = require "splay.urpc" -- for the check, and to ping silent partners
+local rpc = require "splay.urpc" -- for the check
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -52,92 +52,81 @@ local height = total / width
 -- The identifiers depend on the job, so each seed of a simulation has other ones.
 local function describe(node, position)
   return {
-    ip = node.ip, port = node.port, age = 0,
     id = dht.id(("%s/%s:%d"):format(job.ref, node.ip, node.port), bits),
     x = (position - 1) % width, y = math.floor((position - 1) / width),
   }
 end
 
-local me = describe(job.me, job.position)
-local view, round = {}, 0 -- the view has the best node first
+local me, own = messages.me(), describe(job.me, job.position)
+local view, round = partial_view.new(0), 0 -- the view has the best node first
+local random_view = partial_view.new(0) -- that of peer sampling
 
--- The order in which nodes are good neighbours for a node. A node of the ring needs some on either
+local function around(a, b, size) return math.min((a - b) % size, (b - a) % size) end
+
+-- By shape: ranks nodes as neighbours of a descriptor. A node of the ring needs some on either
 -- side: the next one upwards, the next one downwards, and so on in turn.
-local order = {
-  ring = function(base, nodes)
-    local upwards, turns = misc.sort_by(nodes, function(node)
-      return (node.id - base.id) % 2 ^ bits
-    end), {}
-    for i = 1, #upwards do
-      turns[i] = i % 2 == 1 and upwards[(i + 1) / 2] or upwards[#upwards + 1 - i / 2]
-    end
-    return turns
-  end,
-  torus = function(base, nodes)
-    local function around(a, b, size) return math.min((a - b) % size, (b - a) % size) end
-    return misc.sort_by(nodes, function(node)
-      return around(node.x, base.x, width) + around(node.y, base.y, height) + node.id / 2 ^ bits
-    end)
-  end,
-}
+local rank = {}
 
--- The best nodes for a node, best first, up to a given number, without the node itself.
-local function best(base, nodes, count)
-  local others = {}
-  for _, node in ipairs(nodes) do
-    if node.id ~= base.id then others[#others + 1] = node end
-  end
-  others = order[p.shape](base, others)
-  for i = #others, count + 1, -1 do others[i] = nil end
-  return others
+function rank.ring(base, nodes)
+  nodes:rank(function(_, _, other) return (other.id - base.id) % 2 ^ bits end)
+  local turn = {}
+  for i, node in ipairs(nodes:nodes()) do turn[node] = math.min(i, #nodes + 1.5 - i) end
+  nodes:rank(function(node) return turn[node] end)
 end
 
--- One descriptor of each node, the youngest; none that is too old.
-local function merge(...)
-  local youngest, merged = {}, {}
-  for _, node in ipairs(misc.merge(...)) do
-    local seen = node.id and youngest[node.id]
-    if node.id and node.age <= p.age and (not seen or node.age < seen.age) then
-      youngest[node.id] = node
-    end
+function rank.torus(base, nodes)
+  nodes:rank(function(_, _, other)
+    return around(other.x, base.x, width) + around(other.y, base.y, height) + other.id / 2 ^ bits
+  end)
+end
+
+-- The best nodes for a node with its descriptor, best first, without the node itself.
+local function best(node, base, nodes, count)
+  nodes:remove(node)
+  rank[p.shape](base, nodes)
+  return nodes:copy(math.min(count, #nodes))
+end
+
+-- The view with further entries: the youngest of each node, and none that is too old.
+local function merge(others)
+  local merged = view:copy(#view + #others + 1)
+  for _, node, age, descriptor in others:entries() do
+    local is_younger = age < (merged:get(node) or math.huge)
+    if descriptor and is_younger then merged:add(node, age, descriptor) end
   end
-  for _, node in pairs(youngest) do merged[#merged + 1] = node end
+  while (select(2, merged:oldest()) or 0) > p.age do merged:remove(merged:oldest()) end
+  merged:add(me, 0, own)
   return merged
 end
 
-local sampling = peer_sampling.new { me = me, period = p.period, rejoin = true }
-
-local function message_for(partner)
-  return best(partner, merge(view, { me }, sampling.view), p.m)
-end
-
-local function first(count) return { unpack(view, 1, math.min(count, #view)) } end
+local function message_for(partner, base) return best(partner, base, merge(random_view), p.m) end
 
 local function gossip()
   round = round + 1
-  for _, node in ipairs(view) do node.age = node.age + 1 end
-  local partner = misc.random_pick_one(first(p.psi)) or sampling:peer()
-  if partner and partner.id then messages.send(partner, "request", me, message_for(partner)) end
+  view:grow_older()
+  local partner, _, base = (#view > 0 and view:copy(p.psi) or random_view):sample(1):at(1)
+  if base then messages.send(partner, "request", own, message_for(partner, base)) end
 end
 
-function messages.on.request(from, partner, received)
-  messages.send(from, "reply", message_for(partner))
-  view = best(me, merge(view, received), p.c)
+function messages.on.request(from, base, received)
+  messages.send(from, "reply", message_for(from, base))
+  view = best(me, own, merge(received), p.c)
 end
 
-function messages.on.reply(_, received) view = best(me, merge(view, received), p.c) end
+function messages.on.reply(_, received) view = best(me, own, merge(received), p.c) end
 
 local IDLE_ROUNDS = 3 -- in which peer sampling spreads the descriptors
 
 local function start()
   if p.first > 0 then
-    for i, node in ipairs(messages.nodes(p.first)) do view[i] = describe(node, node.position) end
-    view = best(me, view, p.c)
+    view = partial_view.new(p.first, messages.nodes(p.first))
+    for _, node in view:entries() do view:add(node, 0, describe(node, node.position)) end
+    view = best(me, own, view, p.c)
   else
-    local known = require("splay.nodes").random(8)
-    -- Their descriptors come with the first views.
-    for _, node in ipairs(known) do node.age = p.age end
-    sampling:start(known)
+    local settings = { plain = true, period = p.period, data = function() return own end }
+    random_view = require("peersampling").start(settings).entries
+    -- Younger entries bring the descriptors of the first nodes.
+    for _, node in random_view:entries() do random_view:add(node, math.min(p.age, 1000)) end
   end
   messages.every(p.period, gossip, p.period * (IDLE_ROUNDS + math.random()))
 end
@@ -145,15 +134,19 @@ end
 -- Picture -------------------------------------------------------------------------------------
 
 -- For `--plot graph`.
-_G.view = { id = me.id, bits = bits, links = function()
-  return best(me, view, p.shape == "ring" and 2 or 4)
+_G.view = { id = own.id, bits = bits, links = function()
+  return view:copy(p.shape == "ring" and 2 or 4):nodes()
 end }
 
 -- Check ---------------------------------------------------------------------------------------
 
 local crash_time = p.crash > 0 and 20 * p.period or 0
 
-function report() return { me = me, best = first(4) } end
+function report()
+  local first = {}
+  for i, _, _, descriptor in view:copy(4):entries() do first[i] = descriptor end
+  return { me = misc.merge(own, job.me), best = first }
+end
 
 -- For each identifier, the set of those that must come first in the view of its node.
 local function neighbours(nodes)

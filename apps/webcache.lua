@@ -31,7 +31,9 @@ local http = require "socket.http"
 local ltn12 = require "ltn12"
 local net = require "splay.net"
 local rpc = require "splay.urpc"
-local pastry = require "pastry"
+local ring = require("pastry").new { plain = "pastry" }
+local pastry = ring.node
+view = ring.view
 
 -- Protocol ------------------------------------------------------------------------------------
 

@@ -3,15 +3,12 @@
 require "splay.base"
 local measure, messages = require "splay.measure", require "splay.messages"
 local parallel, proof, rpc = require "splay.parallel", require "splay.proof", require "splay.urpc"
-local stats = require "splay.stats"
+local judge, stats = require "bench.judge", require "splay.stats"
 
 local M = {}
 
-bench = {} -- the functions that the judge calls in each node
-
 local POLL_SECONDS = 1
 local TAIL_SECONDS = 3 -- after the last delivery, in which redundant copies still count
-local CRASH_SECONDS = 0.5 -- for a node to answer the call that crashes it
 local HUNT_PERIOD = 4 -- seconds between two broadcasts of a node during the faults of a hunt
 local MAX_MESSAGES = 1000 -- their identifiers fit into one call
 
@@ -22,16 +19,6 @@ local function ask(nodes, ids)
     if answers[i] then reports[node], live[#live + 1] = answers[i], node end
   end
   return reports, live
-end
-
--- Crashes a fraction of the nodes, but not the judge. Returns the others.
-local function crash(nodes, fraction)
-  local survivors, victims = misc.shuffle(require("splay.nodes").without(nodes, job.me)), {}
-  for i = 1, math.floor(fraction * #nodes + 0.5) do victims[i] = table.remove(survivors) end
-  parallel.ask(rpc, victims, { "bench.crash", CRASH_SECONDS })
-  events.sleep(CRASH_SECONDS)
-  table.insert(survivors, messages.me())
-  return survivors
 end
 
 -- Returns the identifiers of the values, and the origin of each.
@@ -119,7 +106,7 @@ local function new_property(p)
     events.sleep(p.settle)
     await_deliveries(p, live, (post(p, live))) -- opens connections and builds trees
     events.sleep(TAIL_SECONDS)
-    return run_batch(p, crash(live, p.fail), measure)
+    return run_batch(p, judge.crash(live, p.fail), measure)
   end
 end
 

@@ -16,6 +16,8 @@ local nodes, parallel = require "splay.nodes", require "splay.parallel"
 local proof, rpc = require "splay.proof", require "splay.urpc"
 local service = require "bench.log_service"
 
+bench_report = nil -- set at the start
+
 local M = {}
 
 local KEYS = 3 -- few, so that commands conflict

@@ -1,5 +1,5 @@
 -- The experiments around chord.lua: the set-ups of the paper's simulator, and measured lookups.
--- It reaches the protocol's globals as `_G.NAME`, and its locals by the table that `run` receives.
+-- It reaches the protocol's globals as `_G.NAME`, and all else by the layer that `run` receives.
 local events = require "splay.events"
 local measure = require "splay.measure"
 local misc = require "splay.misc"
@@ -43,12 +43,12 @@ end
 -- Each node finds its fingers by the protocol.
 local function enter_stable_ring()
   if age() < NEIGHBOURS_AT_SECONDS then
-    assert(rpc.server(job.me.port))
+    chord.open()
     sleep_until(NEIGHBOURS_AT_SECONDS)
     if job.position == 1 then assign_neighbours() end
     sleep_until(FINGERS_AT_SECONDS)
   else
-    chord.enter()
+    chord.join()
   end
   repeat until not chord.fix_fingers()
 end
@@ -70,7 +70,7 @@ end
 function predecessor_leaves(its_predecessor) _G.predecessor = its_predecessor end
 
 local function leave()
-  rpc.stop_server(job.me.port)
+  chord.close()
   local before, after = _G.predecessor, _G.successors
   events.thread(function() rpc.acall(after[1], { "predecessor_leaves", before }) end)
   if before then rpc.acall(before, { "successor_leaves", chord.n, after[#after] }) end
@@ -176,7 +176,7 @@ local function sample_lookups()
   end
 end
 
--- Runs this node. `protocol` has the locals of chord.lua that its last lines list.
+-- Runs this node. `protocol` is the layer of chord.lua.
 function M.run(parameters, protocol)
   p, chord = parameters, protocol
   events.thread(function()
@@ -187,7 +187,7 @@ function M.run(parameters, protocol)
     enter_stable_ring()
   else
     sleep_until(chord.join_time)
-    chord.enter()
+    chord.join()
   end
   events.thread(p.lazy and maintain_lazily or chord.maintain)
   sample_lookups()

@@ -35,6 +35,8 @@ local messages = require "splay.messages"
 -- Simulated nodes share the table `job` while the files that they load only read its fields.
 if not pcall(messages.me) then require "cyclon.by_hand" end
 
+view = nil -- set at the start
+
 local MIXING_ROUNDS = 20 -- erase the initial topology
 local WAIT_SECONDS = 60 -- until the other nodes begin to watch whether the first one still judges
 

@@ -1,4 +1,6 @@
 -- The globals that cyclon/experiment.lua uses in all nodes.
+heard, stop_rounds = nil, nil -- set at the start
+
 return function(overlay, fanout)
   local on, lot = overlay.on, 0
   heard, stop_rounds = {}, overlay.stop_rounds

@@ -12,7 +12,7 @@ local MESSAGE_SECONDS = 4 -- between two messages
 
 local me, on = messages.me(), messages.on
 local total = job.total or #job.nodes
-local p, protocol -- the arguments of `run`
+local p, protocol, tree -- the arguments of `run`
 
 local function sleep_until(time) events.sleep(math.max(0, job.started + time - misc.time())) end
 
@@ -33,6 +33,7 @@ local has_failed = false
 function fail()
   has_failed = true
   for kind in pairs(misc.merge(on)) do
+    on[kind] = nil -- the replacement is no accident, and needs no warning
     on[kind] = function(from) protocol.send(from, "reset") end
   end
   function on.reset() end
@@ -64,13 +65,13 @@ end
 
 -- Messages ------------------------------------------------------------------------------------
 
-function on.originate(_, id) protocol.deliver(id, "sample", 0, me) end
+function on.originate(_, id) tree.spread(id, {}, 0, me) end
 
 function received(id)
   if has_failed then return end
-  local message, counts = protocol.got[id], messages.counts()
+  local counts = messages.counts()
   return {
-    hops = message and message.hops,
+    hops = tree.hops[id],
     copies = counts.gossip.received,
     control = counts.i_have.received + counts.graft.received + counts.prune.received,
   }
@@ -112,8 +113,8 @@ local function direct(messages_begin)
 end
 
 -- The first message starts after total / 20 + (sample + 1) * period + 100 seconds.
-function M.run(parameters, functions)
-  p, protocol = parameters, functions
+function M.run(parameters, functions, plumtree)
+  p, protocol, tree = parameters, functions, plumtree
   local rounds_begin = total * JOIN_SECONDS
   local rounds_end = rounds_begin + p.sample * p.period
   local messages_begin = rounds_end + p.period + PAUSE_SECONDS

@@ -9,6 +9,8 @@ local parallel = require "splay.parallel"
 local proof = require "splay.proof"
 local rpc = require "splay.urpc"
 
+view = nil -- set at the start
+
 local M = {}
 
 local MAX_VALUE = 9999 -- values are random, so that twins of a client send different requests

@@ -67,6 +67,8 @@ local harness = {
   won_election = experiment.won_election,
 }
 
+view = nil -- set at the start
+
 return function(raft)
   local log = raft.start({
     plain = true, replicas = server_count, period = p.period, timeout = timeout, spread = spread,

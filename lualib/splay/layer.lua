@@ -41,6 +41,17 @@ end
 
 local find = M.find
 
+---@class splay.layer.Calls
+---@field serve table<string, any> the functions and variables that other nodes reach
+---@field timeout number? seconds for calls without a timeout of their own
+---@field call function as in `splay.urpc`
+---@field acall function as in `splay.urpc`
+---@field ping function as in `splay.urpc`, but it fails if the layer does not answer there
+---@field open function begins to answer
+---@field close function ceases to answer
+---@field suspects fun(period: number, recovered: function): function as `suspects.watch`, until
+--- the layer stops
+
 --- One running instance of a protocol. It is a plain table, to which the protocol adds the
 --- functions of its interface.
 ---
@@ -109,14 +120,16 @@ end
 ---
 --- `flood:thread(function() events.sleep(1) end)`
 ---@param f function
+---@return splay.thread? thread nil if the layer has stopped
 function Layer:thread(f)
-  if self.is_stopped then return end
+  if self.is_stopped then return nil end
   local threads, thread = self._threads or {}, nil
   thread = require("splay.events_core").thread(function()
     f()
     threads[thread] = nil
   end)
   self._threads, threads[thread] = threads, true
+  return thread
 end
 
 --- Calls functions as `events.periodic` does, until the layer stops. Unlike `every`, it skips a
@@ -125,11 +138,19 @@ end
 --- `flood:periodic(1, function() events.sleep(0.5) end)`
 ---@param period number seconds
 ---@param f function|function[]
+---@param force boolean? true: skip no call
 ---@return function stop ends the calls earlier
-function Layer:periodic(period, f)
+function Layer:periodic(period, f, force)
   if self.is_stopped then return ignore end
   local events = require "splay.events"
-  local ticker = events.periodic(period, f)
+  local running = {}
+  local function call_quietly()
+    for i, one in ipairs(type(f) == "table" and f or { f }) do
+      if force or not running[i] or events.dead(running[i]) then running[i] = self:thread(one) end
+    end
+  end
+  -- Warnings of skipped calls are of no use to the users of a layer.
+  local ticker = events.periodic(period, getmetatable(self).plain and f or call_quietly, force)
   local function stop() events.kill(ticker) end
   self:on_stop(stop)
   return stop
@@ -275,9 +296,12 @@ end
 ---
 --- Errors: raises an error if the UDP port is in use.
 ---@param timeout number? seconds for calls without a timeout of their own
----@return { call: function, acall: function, ping: function, serve: table<string, function> }
-function Layer:rpc(timeout)
-  return require "splay.layer_calls"(self, getmetatable(self).plain, timeout)
+---@param is_closed boolean? true: the node answers only after `open`, for example after its join
+---@return splay.layer.Calls calls the same table at each call
+function Layer:rpc(timeout, is_closed)
+  self._rpc = self._rpc or require "splay.layer_calls"(self, getmetatable(self).plain, timeout)
+  if not is_closed then self._rpc.open() end
+  return self._rpc
 end
 
 -- Setting a field that was nil tells the runtime that the handler is no accident.
@@ -289,7 +313,6 @@ end
 
 -- Closes the sockets that only layers have used, so that the program can end.
 local function close_sockets()
-  core.stop_serving()
   for _, handler in pairs(messages.handlers()) do
     if handler ~= ignore then return end
   end

@@ -200,8 +200,10 @@ fn the_manuals_way_of_running_many() {
 fn a_chord_ring_of_processes() {
     let workspace = Workspace::new();
     let first = free_ports(8);
-    let chord = include_str!("../../../apps/chord.lua").replace("20001", &first.to_string());
-    workspace.write("chord.lua", &chord);
+    workspace.write("chord.lua", include_str!("../../../apps/chord.lua"));
+    std::fs::create_dir(workspace.path().join("chord")).unwrap();
+    let demo = include_str!("../../../apps/chord/demo.lua");
+    workspace.write("chord/demo.lua", &demo.replace("20001", &first.to_string()));
     let mut running: Vec<_> =
         (1..=6).map(|n| workspace.start(&["lua", "chord.lua", &n.to_string(), "6"])).collect();
     let outcome = running.remove(0).wait().ended(0);

@@ -46,8 +46,12 @@ pub fn find(name: &str) -> Option<&'static Application> {
 /// programs, which would never return.
 pub fn module(name: &str) -> Option<&'static [u8]> {
     let path = format!("{}.lua", name.replace('.', "/"));
-    let (_, source) = FILES.iter().find(|(file, _)| *file == path)?;
-    (path.contains('/') || defines_layer(source, name)).then_some(source)
+    file(&path).filter(|source| path.contains('/') || defines_layer(source, name))
+}
+
+/// The content of a file, by its path in apps/.
+pub fn file(path: &str) -> Option<&'static [u8]> {
+    FILES.iter().find(|(file, _)| *file == path).map(|(_, content)| *content)
 }
 
 /// Returns names of applications that are similar to an unknown name.
@@ -104,12 +108,18 @@ impl Application {
         Some(text[..after + year + 4].to_owned())
     }
 
-    /// The lines of the header about its parameters.
-    pub fn parameters(&self) -> Vec<&'static str> {
-        let comment = self.source.lines().map_while(|line| line.strip_prefix("--"));
-        let mut lines = comment.skip_while(|line| !line.starts_with(" Parameters:"));
+    /// The lines of a field such as `Parameters`, from its header or from that of its demonstration.
+    pub fn field(&self, name: &str) -> Vec<&'static str> {
+        let demo = file(&format!("{}/demo.lua", self.name)).and_then(|demo| str::from_utf8(demo).ok());
+        let header = |source: &'static str| source.lines().map_while(|line| line.strip_prefix("--"));
+        let start = format!(" {name}: ");
+        let mut lines = [self.source]
+            .into_iter()
+            .chain(demo)
+            .flat_map(header)
+            .skip_while(|line| !line.starts_with(&start));
         let Some(first) = lines.next() else { return Vec::new() };
-        let indent = " Parameters: ".len();
+        let indent = start.len();
         // The next field begins at the margin.
         let rest = lines.take_while(|line| line.get(..indent).is_some_and(|margin| margin.trim().is_empty()));
         std::iter::once(first).chain(rest).map(|line| line.get(indent..).unwrap_or_default()).collect()
@@ -286,7 +296,7 @@ mod tests {
             paper.starts_with("I. Stoica et al., \"Chord: ") && paper.ends_with(" 11(1), 2003"),
             "{paper}"
         );
-        let parameters = chord.parameters();
+        let parameters = chord.field("Parameters");
         assert!(parameters.iter().any(|line| line.starts_with("timeout=")), "{parameters:?}");
         assert!(!parameters.iter().any(|line| line.contains("Prints")), "{parameters:?}");
         let papers = all().iter().filter(|application| application.paper().is_some()).count();
@@ -321,7 +331,7 @@ mod tests {
         store(&folder).unwrap();
         assert_eq!(fs::read_to_string(folder.join("chord.lua")).unwrap(), find("chord").unwrap().source);
         let folders = all().iter().filter(|application| application.files().next().is_some()).count();
-        assert_eq!(fs::read_dir(&folder).unwrap().count(), all().len() + folders);
+        assert_eq!(fs::read_dir(&folder).unwrap().count(), all().len() + folders + 1, "with bench/");
         for file in FIGURE_FILES.iter() {
             assert_eq!(fs::read(folder.join(file.name)).unwrap(), file.content, "{}", file.name);
         }

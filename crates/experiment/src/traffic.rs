@@ -24,10 +24,17 @@ struct Row {
 
 impl Row {
     /// Its values, under the names of their metrics without a group.
-    fn values(&self) -> [(String, f64); 2] {
-        let kind = if self.kind == ALL_TRAFFIC { String::new() } else { format!(":{}", self.kind) };
-        [(format!("messages{kind}"), self.messages), (format!("bytes{kind}"), self.bytes)]
+    fn values(&self) -> Vec<(String, f64)> {
+        let ending = |kind| if kind == ALL_TRAFFIC { String::new() } else { format!(":{kind}") };
+        let both =
+            |ending| [(format!("messages{ending}"), self.messages), (format!("bytes{ending}"), self.bytes)];
+        counted_as(&self.kind).map(ending).flat_map(both).collect()
     }
+}
+
+/// The kinds in whose metrics a kind counts: `chord.urpc.call` is a part of `urpc.call`.
+fn counted_as(kind: &str) -> impl Iterator<Item = &str> {
+    [kind].into_iter().chain(kind.find(".urpc.").map(|dot| &kind[dot + 1..]))
 }
 
 fn rows(folder: &Path) -> impl Iterator<Item = Row> {
@@ -79,7 +86,10 @@ pub fn metrics(folder: &Path, messages: Option<f64>) -> Vec<(String, f64)> {
     let mut sums = BTreeMap::from_iter(messages.map(|sum| ("messages".to_owned(), sum)));
     for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
         for (name, field) in [("messages", "sent"), ("bytes", "bytes")] {
-            sums.extend(counts[field].as_f64().map(|sum| (format!("{name}:{kind}"), sum)));
+            for kind in counted_as(kind) {
+                *sums.entry(format!("{name}:{kind}")).or_default() +=
+                    counts[field].as_f64().unwrap_or_default();
+            }
         }
     }
     for (group, totals) in summary["groups"].as_object().into_iter().flatten() {

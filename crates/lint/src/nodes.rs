@@ -63,12 +63,22 @@ impl Seeker<'_> {
     }
 }
 
+impl Seeker<'_> {
+    /// Whether an expression is the table `on` of a layer.
+    fn is_of_layer(&self, table: &Expr) -> bool {
+        let names = self.view.names;
+        let ExprKind::Index(layer, key) = &names.value(table).kind else { return false };
+        let maker = names.value(layer).call().and_then(|call| names.member(&call.callee));
+        key.text() == Some("on") && maker.is_some_and(|(module, _)| module.canonical() == "splay.layer")
+    }
+}
+
 impl Visitor for Seeker<'_> {
     fn stat(&mut self, stat: &Stat) {
         if let StatKind::Assign(targets, values) = &stat.kind {
             for (target, value) in targets.iter().zip(values) {
                 if let (ExprKind::Index(table, _), ExprKind::Function(handler)) = (&target.kind, &value.kind)
-                    && self.origin(table).as_deref() == Some("splay.messages.on")
+                    && (self.origin(table).as_deref() == Some("splay.messages.on") || self.is_of_layer(table))
                 {
                     let locals = &self.view.chunk.locals;
                     self.senders

@@ -65,6 +65,7 @@ local require, pcall, type, next = require, pcall, type, next
 local scope = _G
 local function find(name)
   return package.searchpath(name, path) or package.searchpath(name, cpath)
+    or require("splay.base_core").shipped(name)
 end
 local function library(name) pcall(require, name) end
 local function other(name)

@@ -47,8 +47,8 @@ pub fn selects_datagram(name: &str, datagram: &[u8]) -> bool {
 pub fn layer_of_call(bytes: &[u8]) -> Option<&[u8]> {
     let call = bytes.strip_prefix(b"d4:call").unwrap_or(bytes);
     // A list with nil among its arguments is a dictionary.
-    let mut parts =
-        call.strip_prefix(b"l").or_else(|| call.strip_prefix(b"di1e"))?.split(|byte| *byte == b':');
+    let name = call.strip_prefix(b"l").or_else(|| call.strip_prefix(b"di1e")).unwrap_or(call);
+    let mut parts = name.split(|byte| *byte == b':');
     let length: usize = str::from_utf8(parts.next()?).ok()?.parse().ok()?;
     parts.next().filter(|layer| layer.len() < length)
 }

@@ -43,6 +43,16 @@ pub fn required(source: &[u8]) -> Vec<String> {
     names
 }
 
+/// Whether a source may start a layer whose name is in a variable, as in `require(p.over).start {}` or `self:below()`.
+pub fn chooses_layer(source: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(source);
+    let is_computed = |after: &str| {
+        let argument = after.trim_start().strip_prefix(['(', ',']);
+        argument.is_some_and(|argument| !argument.trim_start().starts_with(['"', '\'', '[']))
+    };
+    text.contains(":below") || text.contains(".start") && text.split("require").skip(1).any(is_computed)
+}
+
 /// Whether a module has a call such as `layer.new("NAME", ...)`.
 pub fn defines_layer(source: &[u8], name: &str) -> bool {
     let has_name = |arguments: &str| {

@@ -94,7 +94,12 @@ fn show(name: &str) -> Result<String, Failure> {
     if let Some(paper) = application.paper() {
         text += &format!("{paper}\n");
     }
-    let parameters = application.parameters();
+    if let Some(interface) = application.field("Interface").first() {
+        text +=
+            &format!("\nSettings of the {interface} layer: require(\"{name}\").start {{ NAME = VALUE }}\n");
+        application.field("Settings").iter().for_each(|line| text += &format!("  {line}\n"));
+    }
+    let parameters = application.field("Parameters");
     if !parameters.is_empty() {
         text += &format!("\nParameters: splay run {name} -n 50 -- NAME=VALUE\n");
         parameters.iter().for_each(|line| text += &format!("  {line}\n"));
@@ -123,12 +128,7 @@ fn copy(name: &str) -> Result<String, Failure> {
             Err(_) => format!("written: {}, which it requires\n", write(module)?.display()),
         });
     }
-    let modules = application.modules();
-    let of_modules = modules
-        .iter()
-        .flat_map(|module| module.files())
-        .filter(|file| file.name.ends_with("/experiment.lua"));
-    for file in application.files().chain(application.borrowed_files()).chain(of_modules) {
+    for file in application.files().chain(application.borrowed_files()) {
         let path = Path::new(file.name);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)

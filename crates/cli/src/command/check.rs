@@ -210,7 +210,10 @@ fn required_files(path: &Path, source: &Source) -> Vec<PathBuf> {
             continue;
         }
         let places = [folder.join(format!("{inner}.lua")), folder.join(inner).join("init.lua")];
-        files.extend(places.into_iter().find(|place| place.is_file()));
+        // The file can itself be a module in a folder of the program.
+        let above =
+            folder.parent().filter(|_| name.contains('.')).map(|above| above.join(format!("{inner}.lua")));
+        files.extend(places.into_iter().chain(above).find(|place| place.is_file()));
     }
     files
 }

@@ -10,7 +10,7 @@ use super::{Command, STYLES, services};
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["apps", "new", "run", "sim", "test", "doc"]),
     ("Write and run", &["check", "lua", "repl", "attach", "plot"]),
-    ("Simulate and hunt", &["experiment", "hunt", "explore", "replay", "churn", "topology"]),
+    ("Simulate and hunt", &["experiment", "hunt", "explore", "bench", "replay", "churn", "topology"]),
     (
         "Use a testbed",
         &[

@@ -3,6 +3,7 @@
 mod apps;
 mod attach;
 mod audit;
+mod bench;
 mod blacklist;
 mod check;
 mod churn;
@@ -91,6 +92,7 @@ enum Command {
     Plot(plot::PlotArgs),
     New(new::NewArgs),
     Apps(apps::AppsArgs),
+    Bench(bench::BenchArgs),
     Test(test::TestArgs),
     Topology(topology::TopologyArgs),
     Check(check::CheckArgs),
@@ -192,6 +194,7 @@ pub fn execute(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Plot(args) => plot::execute(args),
         Command::New(args) => new::execute(args),
         Command::Apps(args) => apps::execute(args),
+        Command::Bench(args) => bench::execute(args),
         Command::Test(args) => test::execute(args),
         Command::Topology(args) => topology::execute(args),
         Command::Check(args) => check::execute(args),

@@ -36,7 +36,7 @@ macro_rules! tests {
 
 tests! {
     antientropy chord cyclon epidemic etcd_registry gossipsub hotstuff hyparview kademlia kvstore nbd_replicas objstore
-    pastry pbft peersampling raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
+    pastry pbft peersampling plumtree raft rbd rumor scribe splitstream swarm tman traffic_matrix trees vivaldi webcache
 }
 
 fn apps() -> PathBuf {

@@ -62,7 +62,8 @@ fn scribe_loses_no_message_when_a_parent_changes() {
         r#"require "splay.base"
 local rpc = require "splay.urpc"
 pastry = { me = { ip = job.me.ip, port = job.me.port, id = job.position } }
-package.loaded.pastry, view = pastry, {}
+require("splay.layer").new("pastry").node = pastry
+function pastry.forward() end
 function pastry.start() assert(rpc.server(job.me.port)) end
 function pastry.route(key, message)
   if job.position == 1 then return pastry.deliver(key, message) end

@@ -73,6 +73,7 @@ pub const APPLICATIONS: &[Application] = &[
         ],
         ..row("hyparview", "broadcast correct: ")
     },
+    row("plumtree", "broadcast correct: "),
     Application {
         variants: &[(&["crash=0.1"], 50, "table correct: ")],
         ..row("kademlia", "table correct: ")

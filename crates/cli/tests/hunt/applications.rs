@@ -112,7 +112,10 @@ subjects! {
         ])
     },
     peersampling: application("apps/peersampling.lua", &[
-        patched("a silent partner never returns", "rejoin = true", "rejoin = false", &[SILENCE]),
+        patched("a silent partner never returns", "  suspect(partner)\n", "", &[SILENCE]),
+    ]),
+    plumtree: application("apps/plumtree.lua", &[
+        patched("only the origin pushes", "node ~= from and not lazy[node]", "hops == 0 and node.position > 2", &["gossip(|broadcast(|lacks("]),
     ]),
     raft: Subject { limits: IN_MEMORY, ..application("apps/raft.lua", &[]) },
     raft_with_files: Subject {
@@ -158,7 +161,7 @@ subjects! {
         ])
     },
     tman: application("apps/tman.lua", &[
-        patched("a node ranks one side of the ring", "  return turns\n", "  return upwards\n", &["request(|reply("]),
+        patched("a node ranks one side of the ring", "  nodes:rank(function(node) return turn[node] end)\n", "", &["request(|reply("]),
     ]),
     traffic_matrix: Subject {
         quick_runs: 2,

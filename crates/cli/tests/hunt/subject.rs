@@ -17,15 +17,8 @@ const MAX_RUNS: u64 = 1500;
 /// With the sentences about the nearest passing run.
 const MAX_EXPLANATION_LINES: usize = 15;
 
-/// Files of `apps/` that applications require.
-const MODULES: [&str; 6] = [
-    "pastry.lua",
-    "scribe.lua",
-    "raft/experiment.lua",
-    "raft/machine.lua",
-    "pbft/experiment.lua",
-    "pbft/service.lua",
-];
+/// Parts of applications that have planted bugs.
+const MODULES: [&str; 2] = ["raft/machine.lua", "pbft/service.lua"];
 
 /// An answer that does not come in time.
 pub const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";

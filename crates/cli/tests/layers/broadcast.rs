@@ -1,6 +1,7 @@
 //! Tests the broadcast protocols and their bench.
 
-use crate::support::{Outcome, Workspace};
+use super::splay;
+use crate::support::Workspace;
 
 const PROTOCOLS: [&str; 4] = ["rumor", "plumtree", "gossipsub", "scribe"];
 const MEMBERSHIPS: &[&str] = &["cyclon", "hyparview", "peersampling"];
@@ -14,10 +15,6 @@ fn bench() -> Workspace {
     let workspace = Workspace::with("require 'direct' require('bench.broadcast').run 'direct'");
     workspace.write("direct.lua", &fixture("direct"));
     workspace
-}
-
-fn splay(workspace: &Workspace, command: &str) -> Outcome {
-    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>()))
 }
 
 fn is_accepted(protocol: &str, lower_layers: &[&str]) {

@@ -6,3 +6,38 @@ mod log;
 mod mechanism;
 mod membership;
 mod routing;
+
+use crate::support::{Outcome, Workspace};
+
+fn splay(workspace: &Workspace, command: &str) -> Outcome {
+    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>()))
+}
+
+/// Runs a command that has this status and says this text.
+fn says(workspace: &Workspace, command: &str, status: i32, text: &str) {
+    let outcome = splay(workspace, command).ended(status);
+    let said = outcome.out + &outcome.err;
+    assert!(said.contains(text), "{command}: no `{text}` in {said}");
+}
+
+/// The bench of an interface as app.lua, for the module `wrong`.
+fn bench_with(interface: &str, wrong: &str) -> Workspace {
+    let workspace = Workspace::with(&format!("require('bench.{interface}').run 'wrong'"));
+    workspace.write("wrong.lua", wrong);
+    workspace
+}
+
+/// Two layers of a protocol set no global, the second works after the first has stopped, and then the program ends.
+fn two_layers_stop(protocol: &str, works: &str) {
+    let workspace = Workspace::with(&format!(
+        "require 'splay.base'
+         local globals, module = misc.size(_G), require '{protocol}'
+         local first, second = module.start {{}}, module.start {{ name = 'second' }}
+         events.run(function()
+           events.sleep(20) assert(first.is_ready) first:stop() events.sleep(20)
+           assert({works}) assert(misc.size(_G) == globals)
+           events.sleep(10 * job.position) second:stop()
+         end)"
+    ));
+    says(&workspace, "sim app.lua -n 4 --for 10m", 0, "4 finished");
+}

@@ -1,1 +1,34 @@
-//! Tests.
+//! Tests the membership protocols and their bench.
+
+use super::{bench_with, says, two_layers_stop};
+use crate::support::Workspace;
+
+const PROTOCOLS: [&str; 3] = ["cyclon", "hyparview", "peersampling"];
+const WRONG: &str = include_str!("membership_wrong.lua");
+
+#[test]
+fn each_protocol_passes_the_bench_averages_and_stops() {
+    let average = Workspace::with(include_str!("../../../../docs/guide/code/layers/average.lua"));
+    for protocol in PROTOCOLS {
+        let command = format!("sim app.lua -n 20 --sandbox -- protocol={protocol}");
+        says(&bench_with("membership", WRONG), &command, 0, "membership correct: 14 nodes");
+        says(&average, &format!("sim app.lua -n 70 --for 45s -- over={protocol}"), 0, "average 35.5");
+        two_layers_stop(protocol, "#second:neighbours() >= 2");
+    }
+}
+
+#[test]
+fn the_bench_rejects_each_planted_bug_for_its_reason() {
+    let workspace = bench_with("membership", WRONG);
+    says(&workspace, "sim app.lua -n 12 -- wrong.bug=ring fail=0", 0, "12 nodes, in-degree 1 to 1");
+    for (bug, reason) in [
+        ("self", "has a wrong view"),
+        ("ring", "knows a dead node"),
+        ("pairs", "2 of 12 nodes reached"),
+        ("fixed", "`sample` is not random"),
+        ("short", "is not k different neighbours"),
+        ("mute", "missed a change"),
+    ] {
+        says(&workspace, &format!("sim app.lua -n 12 -- limit=5 wrong.bug={bug}"), 1, reason);
+    }
+}

@@ -1,1 +1,49 @@
-//! Tests.
+//! Tests the routing protocols and their bench.
+
+use super::{bench_with, says, two_layers_stop};
+use crate::support::Workspace;
+
+const PROTOCOLS: [&str; 3] = ["chord", "pastry", "kademlia"];
+const WRONG: &str = include_str!("routing_wrong.lua");
+
+#[test]
+fn each_protocol_passes_the_bench_and_stops() {
+    for protocol in PROTOCOLS {
+        let command = format!("sim app.lua -n 10 --sandbox -- protocol={protocol} lookups=5");
+        says(&bench_with("routing", WRONG), &command, 0, "routing correct: 8 nodes");
+        two_layers_stop(
+            protocol,
+            "#second:replicas('a', 9) == 4 and select(2, first:lookup 'a') == 'stopped'",
+        );
+    }
+}
+
+#[test]
+fn the_store_keeps_its_keys_while_nodes_join() {
+    let workspace = Workspace::with(include_str!("../../../../docs/guide/code/layers/store.lua"));
+    workspace.write("joins", "at 25s join 8");
+    for protocol in PROTOCOLS {
+        let command = format!("sim app.lua -n 3 --churn joins --for 45s -- over={protocol}");
+        says(&workspace, &command, 0, "30 of 30 keys");
+    }
+}
+
+#[test]
+fn the_bench_rejects_each_planted_bug_for_its_reason() {
+    let workspace = bench_with("routing", WRONG);
+    for (bug, reason) in [
+        ("self", "fail or disagree"),
+        ("one", "one node has all keys"),
+        ("twice", "`replicas` is not the owner and further live nodes"),
+        ("order", "the next replica has not taken over"),
+        ("mute", "without `keys_changed`"),
+        ("stale", "routing wrong"),
+    ] {
+        says(
+            &workspace,
+            &format!("sim app.lua -n 10 -- limit=3 lookups=1 fail=0.3 wrong.bug={bug}"),
+            1,
+            reason,
+        );
+    }
+}

@@ -1,12 +1,13 @@
-//! The files that make a program: its own, and the modules that it requires from its folder.
+//! The files that make a program: its own, and the modules that it requires from its folder or from the shipped ones.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
-use splay_runtime::requires::required;
+use splay_runtime::requires::{chooses_layer, defines_layer, required};
 
 use crate::failure::Failure;
+use crate::shipped;
 
 /// The files of a program by their path within its folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,21 +30,29 @@ impl ProgramFiles {
         let mut files: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         let mut to_read = vec![source.clone()];
         files.insert(name.clone(), source);
+        let mut has_layers = false;
         while let Some(text) = to_read.pop() {
-            for module in required(&text) {
+            let mut modules = required(&text);
+            // A protocol runs its demonstration only as the program.
+            let is_unused =
+                |module: &str| module.strip_suffix(".demo").is_some_and(|of| defines_layer(&text, of));
+            modules.retain(|module| text == files[&name] || !is_unused(module));
+            if !has_layers && chooses_layer(&text) {
+                has_layers = true;
+                modules.extend(layers(folder));
+            }
+            for module in modules {
                 let path = module.replace('.', "/");
-                for candidate in [format!("{path}.lua"), format!("{path}/init.lua")] {
-                    let file = folder.join(&candidate);
-                    if files.contains_key(&candidate) {
-                        break;
-                    }
-                    if file.is_file() {
-                        let bytes = read_file(&file)?;
-                        to_read.push(bytes.clone());
-                        files.insert(candidate, bytes);
-                        break;
-                    }
+                let candidates = [format!("{path}.lua"), format!("{path}/init.lua")];
+                if candidates.iter().any(|candidate| files.contains_key(candidate)) {
+                    continue;
                 }
+                let (file, bytes) = match candidates.iter().find(|file| folder.join(file).is_file()) {
+                    Some(file) => (file, Some(read_file(&folder.join(file))?)),
+                    None => (&candidates[0], shipped::module(&module).map(<[u8]>::to_vec)),
+                };
+                to_read.extend(bytes.clone());
+                files.extend(bytes.map(|bytes| (file.clone(), bytes)));
             }
         }
         Ok(ProgramFiles { app: name, files })
@@ -61,6 +70,21 @@ impl ProgramFiles {
     pub fn hash(&self) -> String {
         hex::encode(Sha256::digest(self.checksums("")))
     }
+}
+
+/// The modules that a program can choose as a layer while it runs: those in its folder, and the shipped ones.
+fn layers(folder: &Path) -> Vec<String> {
+    let name_of_layer = |file: PathBuf| {
+        let name = file.file_name()?.to_str()?.strip_suffix(".lua").filter(|_| file.is_file())?;
+        let is_layer = required(&std::fs::read(&file).ok()?).iter().any(|module| module == "splay.layer");
+        is_layer.then(|| name.to_owned())
+    };
+    let entries = std::fs::read_dir(folder.join(".")).into_iter().flatten().flatten();
+    let protocols = shipped::all()
+        .iter()
+        .map(|application| application.name)
+        .filter(|name| shipped::module(name).is_some());
+    entries.filter_map(|entry| name_of_layer(entry.path())).chain(protocols.map(str::to_owned)).collect()
 }
 
 pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {

@@ -33,7 +33,7 @@ pub static APPLICATIONS: LazyLock<Vec<Application>> = LazyLock::new(|| {
 });
 
 pub static FIGURE_FILES: LazyLock<Vec<FigureFile>> = LazyLock::new(|| {
-    let in_folders = FILES.iter().filter(|(name, _)| name.contains('/'));
+    let in_folders = FILES.iter().filter(|(name, _)| name.contains('/') && !name.starts_with("bench/"));
     in_folders.map(|&(name, content)| FigureFile { name, content }).collect()
 });
 

@@ -81,7 +81,9 @@ fn named_files(loaded: &Loaded, file: &Path) -> Result<(Vec<PathBuf>, Vec<PathBu
         if is_shipped(app) && !is_within(app, file) {
             shipped.push(app.to_owned());
         } else {
-            own.extend(ProgramFiles::load(app)?.files.keys().map(|name| app.with_file_name(name)));
+            // Shipped modules come with the command too.
+            let files = ProgramFiles::load(app)?.files.into_keys().map(|name| app.with_file_name(name));
+            own.extend(files.filter(|file| file.exists()));
         }
     }
     let inputs = loaded.inputs.iter().filter_map(|input| input.file.as_deref());

@@ -18,6 +18,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"is_name", is_name),
                 (c"arguments", arguments),
                 (c"is_protocol", is_protocol),
+                (c"count_calls", count_calls),
                 (c"serve", serve),
                 (c"stop_serving", stop_serving),
             ],
@@ -105,9 +106,14 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `serve(layer)`: serves remote calls on the port of the instance, and counts those of this layer apart.
-    fn serve(cx, stack) {
+    /// `count_calls(layer)`: gives the remote calls of a layer their own kinds.
+    fn count_calls(cx, stack) {
         cx.totals.kinds.borrow_mut().add_layer(stack.check_bytes(1)?)?;
+        Ok(Return::Values(0))
+    }
+
+    /// `serve()`: serves remote calls on the port of the instance.
+    fn serve(cx, stack) {
         let me = messages::own_address(cx, stack)?;
         urpc::serve_layers(cx, me).map_err(|error| format!("cannot serve calls on port {}: {error}", me.port()))?;
         Ok(Return::Values(0))

@@ -1,4 +1,5 @@
-//! Lets evaluated code use the local variables of the program's file, where most programs keep their state.
+//! Lets evaluated code use the local variables of the program's file, where most programs keep their state, and the
+//! variables of its layers.
 
 use std::collections::BTreeSet;
 use std::ffi::{CStr, c_int};
@@ -6,8 +7,9 @@ use std::ffi::{CStr, c_int};
 use mlua::ffi;
 
 use super::ctx::Ctx;
-use super::layout::{CollectorState, FileUpvalue, Slot};
+use super::layout::{CollectorState, FileUpvalue, Function, Slot};
 use super::libraries::{chunk_name, load_source};
+use super::links::raw_field;
 use super::parts::MAIN_THREAD;
 use super::stack::{Stack, State};
 
@@ -25,6 +27,8 @@ enum Local {
     Upvalue(Slot, c_int),
     /// No function uses it: it is this variable of the waiting main chunk, from 1.
     OfMainChunk(c_int),
+    /// The name is that of this running layer.
+    Layer(Slot),
 }
 
 impl Ctx {
@@ -36,17 +40,21 @@ impl Ctx {
         let declared = upvalues.iter().map(|upvalue| &upvalue.name).chain(&in_main);
         let declared: BTreeSet<&str> = declared.filter_map(|name| str::from_utf8(name).ok()).collect();
         let mut locals = Vec::new();
-        for name in words.intersection(&declared).take(MAX_LOCALS) {
+        for name in &words {
+            if locals.len() == MAX_LOCALS || !stack.reserve(8) {
+                break;
+            }
             let in_main = in_main.iter().rposition(|local| local == name.as_bytes());
             let in_main = in_main.map(|index| Local::OfMainChunk(index as c_int + 1));
-            let Some(local) = self.find_upvalue(name, &upvalues).or(in_main) else { continue };
+            let of_file = declared.contains(name).then(|| self.find_upvalue(name, &upvalues).or(in_main));
+            let Some(local) = of_file.flatten().or_else(|| self.find_in_layers(stack, name)) else {
+                continue;
+            };
             // The stack keeps the value alive while the source is loaded.
-            if !stack.reserve(8) {
-                return Err("stack overflow".to_owned());
-            }
             match local {
                 Local::Upvalue(function, _) => stack.push_slot(function),
                 Local::OfMainChunk(number) => self.push_main_chunk_local(stack, number),
+                Local::Layer(layer) => self.push_layer_variables(stack, layer),
             }
             locals.push((*name, local, stack.top()));
         }
@@ -78,6 +86,31 @@ impl Ctx {
         Ok(())
     }
 
+    /// Finds a layer by its name, or a variable of a program that is a layer itself. Globals come first.
+    fn find_in_layers(&self, stack: Stack, name: &str) -> Option<Local> {
+        let layers = self.layers(stack);
+        raw_field(stack, ffi::LUA_GLOBALSINDEX, name);
+        let is_global = !stack.is_nil(-1);
+        stack.pop(1);
+        if layers.is_empty() || is_global {
+            return None;
+        }
+        if let Some((_, layer)) = layers.iter().find(|(own, _)| own == name) {
+            return Some(Local::Layer(*layer));
+        }
+        let file = format!("@{}", self.setup.program.name);
+        let parts = format!("{}/", file.trim_end_matches(".lua").rsplit(['/', '@']).next()?);
+        let uses = self.own_functions().filter_map(|(object, function)| {
+            let index = (0..function.upvalues()?.len())
+                .find(|index| function.upvalue_name(*index) == name.as_bytes())?;
+            let chunk = String::from_utf8_lossy(function.chunk_name());
+            (chunk == file || chunk.contains(&parts))
+                .then_some((chunk == file, Local::Upvalue(object, index as c_int + 1)))
+        });
+        // The oldest function is the last. Later ones can have a short-lived variable of the same name.
+        uses.max_by_key(|(is_in_file, _)| *is_in_file).map(|(_, local)| local)
+    }
+
     /// Reads from the program's bytecode which upvalues of its functions are locals of the file.
     fn file_upvalues(&self, stack: Stack) -> Vec<FileUpvalue> {
         let is_loaded = stack.load(&self.setup.program.bytecode, c"=locals");
@@ -88,25 +121,30 @@ impl Ctx {
         upvalues.unwrap_or_default()
     }
 
-    /// Finds a function of this instance that has the local as an upvalue. Only the collector knows them all, because
+    /// The Lua functions of this instance, for use before Lua allocates again. Only the collector knows them all, because
     /// timers, sockets and libraries keep functions too.
-    fn find_upvalue(&self, name: &str, upvalues: &[FileUpvalue]) -> Option<Local> {
-        let chunk = chunk_name(&format_args!("@{}", self.setup.program.name));
-        let named: Vec<_> = upvalues.iter().filter(|upvalue| upvalue.name == name.as_bytes()).collect();
+    pub(super) fn own_functions(&self) -> impl Iterator<Item = (Slot, &Function)> {
         // Instances that share a state differ in their globals.
         let globals = self.member.as_ref().map(|member| member.globals_table());
         // SAFETY: the state is open, and nothing allocates while its objects are visited.
         let objects = unsafe { (*CollectorState::of(self.main)).live_objects() };
-        let uses = objects.filter_map(|object| {
+        objects.filter_map(move |object| {
             // SAFETY: the object is alive.
             let function = unsafe { &*object.function()? };
             function.upvalues()?;
-            let is_own = globals.is_none_or(|globals| globals == function.globals_table());
+            globals.is_none_or(|globals| globals == function.globals_table()).then_some((object, function))
+        })
+    }
+
+    /// Finds a function of this instance that has the local as an upvalue.
+    fn find_upvalue(&self, name: &str, upvalues: &[FileUpvalue]) -> Option<Local> {
+        let chunk = chunk_name(&format_args!("@{}", self.setup.program.name));
+        let named: Vec<_> = upvalues.iter().filter(|upvalue| upvalue.name == name.as_bytes()).collect();
+        let uses = self.own_functions().filter_map(|(object, function)| {
             let is_it = |upvalue: &&&FileUpvalue| {
                 upvalue.lines == function.lines() && upvalue.name == function.upvalue_name(upvalue.index)
             };
-            let upvalue =
-                named.iter().find(is_it).filter(|_| is_own && function.chunk_name() == chunk.to_bytes())?;
+            let upvalue = named.iter().find(is_it).filter(|_| function.chunk_name() == chunk.to_bytes())?;
             Some((upvalue.register, Local::Upvalue(object, upvalue.index as c_int + 1)))
         });
         uses.max_by_key(|(register, _)| *register).map(|(_, local)| local)

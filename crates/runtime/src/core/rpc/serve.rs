@@ -181,13 +181,15 @@ pub(super) fn push_named(
     origin: Origin,
 ) -> Result<(), String> {
     let plain = !name.is_empty() && identifier_length(name) == name.len();
-    if !plain && name.get(identifier_length(name)) == Some(&b':') && offered.is_none() {
-        Ctx::current().push_layer_function(stack, name);
-        return if stack.is_nil(-1) {
-            Err(format!("no layer serves {}", name.escape_ascii()))
-        } else {
-            Ok(())
-        };
+    if !plain && let (layer, [b':', function @ ..]) = name.split_at(identifier_length(name)) {
+        Ctx::current().push_served(stack, layer);
+        if stack.kind(-1) != LuaType::Table || offered.is_some() || origin == Origin::Outsider {
+            return Err(format!("no layer serves {}", name.escape_ascii()));
+        }
+        push_text(stack, function);
+        stack.raw_get(-2);
+        stack.replace(-2);
+        return Ok(());
     }
     let single = [Step::Name(name)];
     let path;

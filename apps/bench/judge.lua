@@ -1,0 +1,61 @@
+-- The steps that the judges of several benches share.
+local events, misc = require "splay.events", require "splay.misc"
+local messages = require "splay.messages"
+local parallel, rpc = require "splay.parallel", require "splay.urpc"
+
+local M = {}
+
+bench = {} -- the functions that the judge calls in each node
+
+local ANSWER_SECONDS = 5 -- a node that is silent for longer counts as crashed
+local CRASH_SECONDS = 0.5 -- for a node to answer the call that crashes it
+
+--- Starts the protocol under test.
+---@param protocol string
+---@param settings table
+---@param ... string the functions of its interface
+---@return table layer
+function M.start(protocol, settings, ...)
+  assert(job.list_type ~= "random", "the bench needs a head list of all nodes")
+  local layer = require(protocol).start(settings)
+  for _, name in ipairs { "wait_ready", ... } do
+    if type(layer) ~= "table" or not layer[name] then
+      error(("%s.start must return a layer with the function `%s`"):format(protocol, name), 0)
+    end
+  end
+  function bench.is_ready() return layer.is_ready and "yes" or "no" end
+  function bench.crash() require("splay.cli").crash(1, CRASH_SECONDS, CRASH_SECONDS) end
+  assert(rpc.server(job.me.port))
+  return layer
+end
+
+--- Returns the nodes that answer, and a reason if one of them is not ready.
+---@async
+---@return table live
+---@return string? reason
+function M.live_nodes()
+  local all, live, reason = messages.nodes(), {}, nil
+  local answers = parallel.ask(rpc, all, "bench.is_ready", ANSWER_SECONDS)
+  for i, node in ipairs(all) do
+    if answers[i] then live[#live + 1] = node end
+    if answers[i] == "no" then reason = reason or ("node %d is not ready"):format(node.position) end
+  end
+  return live, reason
+end
+
+--- Crashes a fraction of the nodes, but not the judge.
+---@async
+---@param nodes table
+---@param fraction number
+---@return table survivors
+function M.crash(nodes, fraction)
+  assert(fraction >= 0 and fraction < 1, "`fail` must be a fraction below 1")
+  local survivors, victims = misc.shuffle(require("splay.nodes").without(nodes, job.me)), {}
+  for i = 1, math.floor(fraction * #nodes + 0.5) do victims[i] = table.remove(survivors) end
+  parallel.ask(rpc, victims, { "bench.crash", CRASH_SECONDS })
+  events.sleep(CRASH_SECONDS)
+  table.insert(survivors, messages.me())
+  return survivors
+end
+
+return M

@@ -1,0 +1,100 @@
+-- The test bench of the membership interface. The first node checks the overlay, crashes some
+-- nodes, and checks it again. docs/reference/bench.md defines the metrics.
+require "splay.base"
+local check, measure, proof = require "splay.check", require "splay.measure", require "splay.proof"
+local parallel, rpc = require "splay.parallel", require "splay.urpc"
+local judge, check_views = require "bench.judge", require "bench.membership_views"
+
+local M = {}
+
+local SAMPLE_SIZE = 2
+local DRAWS = 40 -- of a random sample; all begin with the same node once in 2^39 times
+
+local function set_of(nodes)
+  local set = {}
+  for _, node in ipairs(nodes) do set[node] = true end
+  return set
+end
+
+local function expect(holds, name, text) return holds or check.unreachable(name, text) end
+
+local function check_samples(overlay, is_neighbour)
+  local count, firsts = misc.size(is_neighbour), {}
+  for _ = 1, count > 0 and DRAWS or 0 do
+    local sample, size = overlay:sample(SAMPLE_SIZE), math.min(SAMPLE_SIZE, count)
+    local is_right = #sample == size and misc.size(set_of(sample)) == size
+    for _, node in ipairs(sample) do is_right = is_right and is_neighbour[node] end
+    if not expect(is_right, "samples", "`sample(k)` is not k different neighbours") then return end
+    firsts[sample[1]] = true
+  end
+  expect(count <= SAMPLE_SIZE or misc.size(firsts) > 1, "samples", "`sample` is not random")
+end
+
+local function start_node(protocol)
+  local overlay = judge.start(protocol, {}, "sample", "neighbours")
+  local reported = set_of(overlay:neighbours())
+  overlay:watch("up", function(node) reported[node] = true end)
+  overlay:watch("down", function(node) reported[node] = nil end)
+
+  function bench.neighbours()
+    local neighbours = overlay:neighbours()
+    local is_neighbour = set_of(neighbours)
+    for node in pairs(misc.merge(reported, is_neighbour)) do
+      expect(reported[node] == is_neighbour[node], "callbacks", "`up` or `down` missed a change")
+    end
+    check_samples(overlay, is_neighbour)
+    return neighbours
+  end
+end
+
+local function check_overlay(live)
+  local limits = { entries = math.min(1, #live - 1), indegree = math.huge }
+  local views = parallel.ask(rpc, live, "bench.neighbours")
+  return views, check_views(live, views, limits)
+end
+
+local function measure_recovery(p, survivors)
+  local start, is_live, has_recovered = misc.time(), set_of(survivors), false
+  for second = 0, p.watch do
+    events.sleep(start + second - misc.time())
+    local links, dead, views, is_right = 0, 0, check_overlay(survivors)
+    for _, view in pairs(views) do
+      for _, node in ipairs(view) do links, dead = links + 1, dead + (is_live[node] and 0 or 1) end
+    end
+    measure("dead_links", dead / math.max(links, 1), second)
+    if is_right and not has_recovered then measure("recovery", second) end
+    has_recovered = has_recovered or is_right
+  end
+end
+
+--- Runs the bench as the program.
+---@param default_protocol string the module to test, unless the parameter `protocol` names another
+function M.run(default_protocol)
+  local p = require("splay.cli").parameters {
+    protocol = default_protocol, settle = 20, fail = 0.3, watch = 30, limit = 120,
+  }
+  start_node(p.protocol)
+  local is_measured = false
+
+  local function property()
+    local live, reason = judge.live_nodes()
+    if reason then return false, reason end
+    local _, degrees, detail = check_overlay(live)
+    if not degrees then return false, detail end
+    if is_measured then
+      return true, ("%d nodes, in-degree %d to %d"):format(#live, degrees.min, degrees.max)
+    end
+    is_measured = true
+    for _, indegree in ipairs(detail) do measure("indegree", indegree) end
+    if p.fail > 0 then measure_recovery(p, judge.crash(live, p.fail)) end
+    return property()
+  end
+
+  events.run(function()
+    events.sleep(p.settle)
+    proof.after_faults()
+    proof.judge { what = "membership", rpc = rpc, limit = p.limit + p.watch, property = property }
+  end)
+end
+
+return M

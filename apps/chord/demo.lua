@@ -1,0 +1,99 @@
+-- Runs Chord alone. The first node checks the ring, or `chord/experiment.lua` measures it.
+--
+-- Run:    splay run apps/chord.lua -n 50
+--    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
+-- Needs:  a head list, of which only the first node is used: all nodes join through it
+--         (--list-size 1 saves memory with thousands of instances)
+-- Parameters: after=0      seconds before the check begins; with churn, the churn must end before
+--                          that and spare the first node
+--             timeout=6    seconds after which a silent node counts as failed
+--             r=8          length of the successor list
+--             period=0.25  seconds between two rounds of maintenance; more for over 600 nodes
+--             fingers=true false: lookups only follow successors
+--             stay         keep the ring running after the verdict
+--             lookups=0    if above 0, no check: each node looks up N random keys
+--             during=10    seconds that these lookups take, from `after` on
+--             stable       with `lookups`: start from a correct ring, which is ready after 60 s
+--             lazy         with `lookups`: maintain the ring as the paper's simulator does
+-- Measures: `hops` of each lookup up to the predecessor of the key, `route` (one more, up to its
+--    successor), and `timeouts` (silent nodes before the predecessor). `failed` is 1 if the result
+--    is not the live successor of the key, and `lost` if it is not its successor at the start.
+-- Prints: `ring correct: 50 nodes` or `ring wrong: reason`, once, on the first node. Then all nodes
+--    end.
+-- Proves: The successors from the first node onwards visit every live node exactly once, in the
+--    order of their identifiers. Each node is the predecessor of its successor. Lookups of random
+--    keys return the node that is responsible in this ring.
+require "splay.base"
+local dht, parallel, proof = require "splay.dht", require "splay.parallel", require "splay.proof"
+local nodes, rpc = require "splay.nodes", require "splay.urpc"
+
+job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local total = job.total or #job.nodes
+local p = require("splay.cli").parameters {
+  stay = false, after = 0, timeout = 6, r = 8, period = math.max(0.25, total / 2500), lookups = 0,
+  during = 10, fingers = true, stable = false, lazy = false,
+}
+rpc.settings.default_timeout = p.timeout
+
+view = nil -- set at the start
+
+local m, n, finger -- those of chord.lua; the fields of its table `N` are globals
+
+-- The state that the first node reads to judge the ring; `nodes` leads it to the others.
+function state()
+  local known = { _G.successors[1] }
+  for _, node in pairs(finger) do known[#known + 1] = node end
+  return { ip = n.ip, port = n.port, id = n.id, successor = _G.successors[1].id,
+    predecessor = _G.predecessor and _G.predecessor.id, nodes = known }
+end
+
+-- Whether each node of a ring, in the order of identifiers, has its neighbours on both sides.
+local function closed(ring)
+  for i, node in ipairs(ring) do
+    local after = ring[i % #ring + 1]
+    if node.successor ~= after.id or after.predecessor ~= node.id then
+      return nil, ("%s and %s are not neighbours"):format(nodes.name(node), nodes.name(after))
+    end
+  end
+  return true
+end
+
+-- Whether a lookup finds the first node from the key on.
+local function lookup_agrees(ring)
+  local key, owner = math.random(0, 2 ^ 31) * 2 ^ (m - 31) % 2 ^ m, ring[1]
+  for i = #ring, 1, -1 do
+    if ring[i].id >= key then owner = ring[i] end
+  end
+  local found = _G.find_successor(key)
+  return found and found.id == owner.id
+end
+
+local function property()
+  local ring, live = proof.explore(rpc, n, "state", p.timeout), job.get_live_nodes()
+  local there = live == job.nodes and total or #live -- under churn, not all nodes are live
+  if #ring ~= there then return nil, ("%d of %d nodes"):format(#ring, there) end
+  table.sort(ring, function(a, b) return a.id < b.id end)
+  local ok, reason = closed(ring)
+  if not ok then return nil, reason end
+  local right = parallel.times(20, function() return lookup_agrees(ring) or nil end)
+  if misc.size(right) < 20 then return nil, misc.size(right) .. " of 20 lookups" end
+  return true, #ring .. " nodes", ring
+end
+
+return function(chord)
+  local node = chord.new {
+    plain = true, r = p.r, period = p.period, timeout = p.timeout, fingers = p.fingers,
+  }
+  m, n, finger, node.id_of, view = chord.bits, node.n, node.finger, chord.id_of, node.view
+  events.run(function()
+    if p.lookups > 0 then return require("chord.experiment").run(p, node) end
+    events.thread(function()
+      events.sleep(p.after)
+      proof.judge { what = "ring", rpc = rpc, property = property, stay = p.stay }
+    end)
+    events.sleep(node.started + node.join_time - misc.time())
+    node.join()
+    node.maintain()
+  end)
+end

@@ -1,0 +1,70 @@
+-- Gives a node of chord.lua the routing interface, its picture and the time of its join.
+local dht, events, misc = require "splay.dht", require "splay.events", require "splay.misc"
+local messages, nodes = require "splay.messages", require "splay.nodes"
+
+return function(self, rpc, n, finger, bits)
+  assert(job.list_type ~= "random", "chord needs a head list: all nodes join through the first")
+  local N = rpc.serve
+  self.n, self.finger, self.started = n, finger, job.started or misc.time()
+  self.open, self.close = rpc.open, rpc.close
+  self.join_time = 7 * self.p.period * math.log(job.position) -- the ring doubles every five rounds
+
+  function self:lookup(key)
+    if type(key) ~= "string" then error("a key is a string, not a " .. type(key), 2) end
+    if not self:wait_ready() then return nil, "stopped" end
+    local node, hops = N.find_successor(dht.id(key, bits))
+    if not node then return nil, "timeout" end
+    return messages.node(node), node.id == n.id and hops or hops + 1
+  end
+
+  function self:replicas(key, k)
+    local owner, reason = self:lookup(key)
+    local successors = owner and rpc.call(owner, "successors")
+    if not successors then return nil, owner and "timeout" or reason end
+    local replicas = { owner }
+    for _, node in ipairs(successors) do
+      if nodes.find(replicas, node) then break end -- the list goes round a small ring
+      replicas[#replicas + 1] = messages.node(node)
+    end
+    return { unpack(replicas, 1, math.min(k, #replicas)) }
+  end
+
+  local reported = {}
+
+  -- The successors are the replicas of this node's keys.
+  local function report_successors()
+    local before = reported
+    reported = misc.merge(N.successors)
+    for i = 1, math.max(#before, #reported) do
+      local is_same = before[i] and reported[i] and before[i].id == reported[i].id
+      if not is_same then return self.p.keys_changed() end
+    end
+  end
+
+  function self:run()
+    self:thread(function()
+      events.sleep(self.started + self.join_time - misc.time())
+      self.join()
+      self.maintain()
+      self:every(self.p.period, report_successors)
+      self:set_ready()
+    end)
+    return self
+  end
+
+  self.view = { id = n.id, size = 2 ^ bits }
+
+  function self.view.links()
+    return {
+      { to = N.successors[1], kind = "successor" }, { to = N.predecessor, kind = "predecessor" },
+      { to = finger, kind = "finger" },
+    }
+  end
+
+  function self.view.status()
+    if not N.successors[1] or N.successors[1].id == n.id then return "alone" end
+    return N.predecessor and "in the ring" or "joining"
+  end
+
+  return self
+end

@@ -1,0 +1,102 @@
+-- Runs Kademlia alone. The first node checks lookups and values, or all nodes measure lookups.
+--
+-- Run:    splay run apps/kademlia.lua -n 50     (a head list: all nodes join through the first)
+--    or:  splay lua apps/kademlia.lua POSITION TOTAL, once per node
+-- Parameters: k=8         contacts in a bucket, and copies of a value
+--             alpha=3     parallel calls of a lookup
+--             refresh=10  seconds between two refreshes
+--             buckets=160 number of buckets; the last one takes all nearer contacts
+--             expire=600  seconds until a value expires
+--             lookups=0   if above 0, no check: each node looks up N random identifiers
+--             crash=0     probability that a node crashes
+--             stay        keep all nodes running after the verdict
+-- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one found.
+--    Then each node looks up a random node: `missed` is 1 if the lookup does not find it, else 0.
+-- Prints: `table correct: 50 nodes, 50 values, ...` or `table wrong: reason`, once, on the first
+--    node. Then all nodes end.
+-- Proves: Lookups of random identifiers from random nodes find the k closest live nodes. Random
+--    nodes find every value that a live or a crashed node has stored. They do not find an
+--    identifier that no node has stored.
+require "splay.base"
+local cli, dht = require "splay.cli", require "splay.dht"
+local parallel, proof = require "splay.parallel", require "splay.proof"
+local nodes, rpc = require "splay.nodes", require "splay.urpc"
+
+job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local p = cli.parameters {
+  k = 8, alpha = 3, refresh = 10, buckets = 160, expire = 600, lookups = 0, crash = 0, stay = false,
+}
+local total = job.total or #job.nodes
+rpc.settings.default_timeout = 2
+
+put, get, locate, view = nil, nil, nil, nil -- set at the start
+
+local contact_of, join_time
+local joined_all -- seconds until all nodes have joined, and values are stored
+local crash_time = p.crash > 0 and 1.5 * p.refresh or 0
+
+local function key_of(position) return dht.hex_id("key " .. position) end
+
+-- Whether a node finds the k live nodes closest to an identifier.
+local function finds(node, id, alive)
+  local found = rpc.call(node, { "locate", id }, 20) or {}
+  for i, right in ipairs(dht.closest(alive, id, p.k)) do
+    if not found[i] or found[i].id ~= right.id then return false end
+  end
+  return true
+end
+
+local function property()
+  local alive, reason = proof.alive(rpc, p.crash)
+  if not alive then return nil, reason end
+  for i, node in ipairs(alive) do alive[i] = contact_of(node) end
+  local lookups = parallel.times(20, function()
+    return finds(misc.random_pick_one(alive), dht.random_id(), alive) and "right"
+  end)
+  if misc.size(lookups) < 20 then return nil, misc.size(lookups) .. " of 20 lookups" end
+  local got = parallel.each(job.nodes, function(_, i)
+    return rpc.call(misc.random_pick_one(alive), { "get", key_of(i) }, 20) == "value " .. i
+  end)
+  for i = 1, total do
+    if not got[i] then return nil, "value " .. i .. " is not found" end
+  end
+  if get(dht.random_id()) then return nil, "something is found that nobody has stored" end
+  return true, ("%d nodes, %d values, 20 lookups"):format(#alive, total)
+end
+
+-- Experiments ---------------------------------------------------------------------------------
+
+local function sample_lookups()
+  local measure = require "splay.measure"
+  events.sleep(joined_all + 2 * p.refresh - join_time)
+  for _ = 1, p.lookups do
+    events.sleep(math.random())
+    local found, _, steps = locate(dht.random_id())
+    measure("steps", steps[found[1].id])
+  end
+  local wanted = contact_of(nodes.random(1)[1] or job.me)
+  measure("missed", locate(wanted.id)[1].id == wanted.id and 0 or 1)
+  events.sleep(10)
+  events.exit()
+end
+
+return function(kademlia)
+  local node = kademlia.new {
+    plain = true, k = p.k, alpha = p.alpha, refresh = p.refresh, buckets = p.buckets,
+    expire = p.expire,
+  }
+  put, get, locate, view = node.put, node.get, node.locate, node.view
+  contact_of = kademlia.contact_of
+  join_time, joined_all = kademlia.join_time(job.position), kademlia.join_time(total) + 4
+  events.run(function()
+    node.run()
+    if p.lookups > 0 then return sample_lookups() end
+    events.sleep(joined_all - 2 - join_time)
+    put(key_of(job.position), "value " .. job.position)
+    events.sleep(2)
+    cli.crash(p.crash, crash_time)
+    events.sleep(crash_time)
+    proof.judge { what = "table", rpc = rpc, property = property, stay = p.stay }
+  end)
+end

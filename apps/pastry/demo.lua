@@ -1,0 +1,128 @@
+-- Runs Pastry alone. The first node checks the ring, or `pastry/experiment.lua` measures it.
+--
+-- Run:    splay run apps/pastry.lua -n 50 [-- crash=0.1 leafs=16 ...]
+--    or:  splay lua apps/pastry.lua POSITION TOTAL, once per node
+-- Parameters: leafs=16        nodes in the leaf set
+--             neighbours=32   nodes in the neighbourhood set
+--             period=0.5      seconds between two rounds of keep-alives; more in large rings
+--             timeout=3       seconds after which a silent node counts as failed
+--             proximity=true  whether nodes prefer near ones, in the table and for the join
+--             repair=true     whether nodes drop and replace silent ones
+--             retries=true    whether a message takes another route after a silent hop
+--             crash=0         fraction of the nodes that crash within 15 seconds
+--             lookups=0       if above 0, no check: each node looks up N random keys
+--             after=40        seconds until these lookups begin
+--             warmup=0        unmeasured lookups in the 40 seconds before, which repair tables
+--             scenario=       no check, but the set-up of an experiment: hops, stretch, failures,
+--                             massive-failure or memory
+--             messages=1000   messages of the first three scenarios, from all nodes together
+--             state=all       the one state that the scenario `failures` measures, such as `failed`
+--             stay            keep the ring running after the verdict
+-- Measures: the `hops` of each lookup. `pastry/experiment.lua` lists the measures of the scenarios.
+-- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
+-- Proves: The leaf set of each live node holds exactly its nearest live nodes on both sides. Every
+--    entry of a routing table has the prefix of its slot. Lookups of random keys from random nodes
+--    find the live node closest to the key, in at most log16(n) + 2 hops on average. All this holds
+--    again after crashes.
+require "splay.base"
+local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
+local parallel, rpc = require "splay.parallel", require "splay.urpc"
+
+job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local bits = 128
+local p, ring -- the parameters and the layer
+pastry, view = nil, nil -- set at the start
+local total = job.total or #job.nodes
+local crash_time -- seconds within which instances crash
+local started = misc.time()
+
+-- Returns the state of the node, for the check of the run.
+local function own_state()
+  local entries = {}
+  for number in pairs(ring.rows) do
+    for d, node in pairs(ring.rows[number]) do entries[#entries + 1] = { number, d, node.id } end
+  end
+  local ids = { {}, {} }
+  for number, side in ipairs(ring.sides) do
+    for i, leaf in ipairs(side) do ids[number][i] = leaf.id end
+  end
+  return { id = pastry.me.id, sides = ids, entries = entries }
+end
+
+-- Whether the leafs of the i-th of nodes in the order of the ring are its neighbours.
+local function leafs_right(states, i)
+  for number, step in ipairs { 1, -1 } do
+    local leafs = states[i].sides[number]
+    local expected = math.min(p.leafs / 2, #states - 1)
+    if #leafs ~= expected then return false end
+    for k = 1, expected do
+      if leafs[k] ~= states[(i - 1 + step * k) % #states + 1].id then return false end
+    end
+  end
+  return true
+end
+
+local function entries_right(state)
+  for _, entry in ipairs(state.entries) do
+    local shared = dht.common_digits(state.id, entry[3])
+    if shared + 1 ~= entry[1] or dht.digit(entry[3], shared + 1) ~= entry[2] then return false end
+  end
+  return true
+end
+
+local function property()
+  if misc.time() < started + pastry.join_time(total) + crash_time + 1 then
+    return nil, "nodes are still joining or crashing", "unfinished"
+  end
+  local nodes, reason = proof.alive(rpc, p.crash)
+  if not nodes then return nil, reason end
+  local answers, count = parallel.ask(rpc, nodes, "pastry.state")
+  if count < #nodes then return nil, "a node does not tell its state" end
+  local states = misc.dup(answers)
+  table.sort(states, function(a, b) return a.id < b.id end)
+  for i, state in ipairs(states) do
+    if not leafs_right(states, i) then return nil, state.id .. " has other leafs" end
+    if not entries_right(state) then return nil, state.id .. " has a misplaced entry" end
+  end
+  local hops, asked, problem = 0, 40, nil
+  parallel.times(asked, function()
+    local key = dht.random_id(bits)
+    local found, n = rpc.call(misc.random_pick_one(nodes), { "pastry.lookup", key }, 30)
+    local right = dht.closest(states, key, 1, dht.ring_distance)[1]
+    if not found or found.id ~= right.id then
+      problem = ("lookup of %s leads to %s"):format(key, found and found.id or "nobody")
+    end
+    hops = hops + (found and n or 0)
+  end)
+  if problem then return nil, problem end
+  if hops / asked > math.log(#nodes) / math.log(16) + 2 then
+    return nil, ("%.1f hops"):format(hops / asked)
+  end
+  return true, ("%d nodes, %.1f hops"):format(#nodes, hops / asked), nodes
+end
+
+return function(module)
+  local settings = module.defaults()
+  settings.keys_changed = nil
+  p = cli.parameters(misc.merge(settings, {
+    crash = 0, stay = false, lookups = 0, after = 40, warmup = 0, scenario = "", messages = 1000,
+    state = "all",
+  }))
+  for name in pairs(settings) do settings[name] = p[name] end
+  ring = module.new(misc.merge(settings, { plain = "pastry" }))
+  pastry, view, crash_time = ring.node, ring.view, p.crash > 0 and 15 or 0
+  pastry.state = own_state
+  function view.status() return pastry.leafs()[1] and "in the ring" or "alone" end
+  events.run(function()
+    if p.lookups > 0 or p.scenario ~= "" then
+      return require("pastry.experiment").run(p, pastry, ring.p)
+    end
+    cli.crash(p.crash, crash_time)
+    pastry.start()
+    proof.judge {
+      what = "ring", rpc = rpc, property = property, stay = p.stay,
+      limit = 60 + crash_time + 4 * pastry.join_time(total),
+    }
+  end)
+end

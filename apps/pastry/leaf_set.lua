@@ -1,0 +1,57 @@
+-- The leaf set of pastry.lua, as a data structure.
+local dht = require "splay.dht"
+
+return function(me, settings)
+  local sides = { {}, {} } -- the nodes above and below this one, nearest first
+  local set = { sides = sides }
+
+  -- The position of a new node on one side of the leaf set, or nil. Most nodes are too far away.
+  local function position_on(number, node)
+    local side, i = sides[number], #sides[number]
+    while i > 0 and side[i].id ~= node.id do
+      local near, far = me.id, side[i].id
+      if number == 2 then near, far = far, near end
+      if not dht.between(node.id, near, far) then break end
+      i = i - 1
+    end
+    if i >= settings.leafs / 2 or side[i] and side[i].id == node.id then return nil end
+    return i + 1
+  end
+
+  -- Adds a node to the sides of the leaf set that it fits; returns whether it fits one.
+  function set.add(node)
+    local added = false
+    for number, side in ipairs(sides) do
+      local position = position_on(number, node)
+      if position then
+        table.insert(side, position, node)
+        side[settings.leafs / 2 + 1], added = nil, true
+      end
+    end
+    return added
+  end
+
+  function set.fits(node) return position_on(1, node) or position_on(2, node) end
+
+  local function closer(key, a, b)
+    return dht.ring_distance(b.id, key) < dht.ring_distance(a.id, key) and b or a
+  end
+
+  -- The closest to a key of this node and its leafs, or nil if the key lies beyond them.
+  function set.closest(key, failed)
+    if key == me.id then return me end
+    for number, side in ipairs(sides) do
+      local last = me
+      for _, leaf in ipairs(side) do
+        local from, to = last.id, leaf.id
+        if number == 2 then from, to = to, from end
+        if not failed[leaf.id] then
+          if key == leaf.id or dht.between(key, from, to) then return closer(key, last, leaf) end
+          last = leaf
+        end
+      end
+    end
+  end
+
+  return set
+end

@@ -1,0 +1,72 @@
+-- Runs peer sampling alone. The first node checks the views, or measures them.
+--
+-- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
+--    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
+-- Parameters: c=8          entries of a view
+--             H=1, S=3     healing and swapping
+--             pull=true    whether the partner returns entries
+--             tail=true    choose the oldest entry as partner; false: a random one
+--             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
+--             gossip=true  false: the views stay as they start
+--             sample=0     if above 0, no check: properties of the overlay after N rounds
+--             crash=0      probability that a node crashes
+--             stay         keep all nodes running after the verdict
+-- Measures: with `sample`, in a simulation, the `indegree` of each node and its `deviation`,
+--    `clustering`, `path` (mean path length), `diameter`, and `outside`: the fraction of nodes
+--    outside the largest connected component after removing a percentage of them (the key).
+-- Prints: `views correct: 50 nodes, in-degree 4 to 13, deviation 2.1, ...` or `views wrong:
+--    reason`, once, on the first node. Then all nodes end.
+-- Proves: Views are full. They contain no node twice, no dead node and not their owner. The graph
+--    of all views is connected. The number of views that contain a node is at most four times the
+--    size of a view. Policies without swapping may violate this limit, as the paper shows.
+require "splay.base"
+local cli, proof = require "splay.cli", require "splay.proof"
+local parallel, rpc = require "splay.parallel", require "splay.urpc"
+
+job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local total = job.total or #job.nodes
+local p = cli.parameters {
+  c = 8, H = 1, S = 3, pull = true, tail = true, gossip = true, sample = 0, crash = 0, stay = false,
+  period = math.min(math.max(0.25, total / 1000), 10),
+}
+local c = math.max(math.min(p.c, total - 1), 1)
+rpc.settings.default_timeout = 2
+
+sample, view = nil, nil -- set at the start
+
+local crash_time = p.crash > 0 and 20 * p.period or 0
+
+local function property()
+  local alive, reason = proof.alive(rpc, p.crash)
+  if not alive then return nil, reason end
+  local limits = { entries = math.min(c, #alive - 1), indegree = 4 * c }
+  local views = parallel.ask(rpc, alive, { "sample" })
+  local degrees, fault = require "bench.membership_views"(alive, views, limits)
+  if not degrees then return nil, fault end
+  return true, ("%d nodes, in-degree %d to %d, deviation %.1f"):format(
+    #alive, degrees.min, degrees.max, degrees:deviation())
+end
+
+local function sample_overlay()
+  events.sleep(p.sample * p.period)
+  if job.position == 1 then assert(require("splay.graph").record(nil, { 0, 50, 70, 80, 90, 95 }))
+  else events.sleep(1) end
+  events.exit()
+end
+
+return function(peersampling)
+  assert(rpc.server(job.me.port))
+  local overlay = peersampling.start {
+    plain = true, c = c, H = p.H, S = p.S, pull = p.pull, tail = p.tail, period = p.period,
+  }
+  if not p.gossip then overlay:stop() end
+  sample, view = overlay.neighbours, { links = overlay.neighbours }
+  events.run(function()
+    if p.sample > 0 then return sample_overlay() end
+    events.sleep(20 * p.period) -- twenty rounds erase the initial topology
+    cli.crash(p.crash, crash_time)
+    events.sleep(crash_time)
+    proof.judge { what = "views", rpc = rpc, property = property, stay = p.stay }
+  end)
+end

@@ -1,0 +1,129 @@
+-- Plumtree, a broadcast along a tree of neighbours, which announcements to the others repair.
+--
+-- J. Leitao, J. Pereira, L. Rodrigues, "Epidemic Broadcast Trees", SRDS 2007. The program
+-- implements algorithms 1 to 4: eager and lazy push, graft and prune, changes of neighbours, and
+-- tree optimization. Left out: several announcements in one message. The tree needs stable
+-- neighbours: over a membership that renews them, Plumtree floods.
+--
+-- Interface: broadcast
+-- Settings: over=hyparview  the membership layer
+--           timeout=0.5     seconds from an announcement to a graft
+--           threshold=3     hops that a shorter path must save; the paper has 7 for many senders
+--           flood=false     send each message to all neighbours
+--           tcp=true        false: datagrams, for a network that neither loses nor reorders them
+local events, misc = require "splay.events", require "splay.misc"
+local layer, messages = require "splay.layer", require "splay.messages"
+
+local M = {}
+
+local KEEP_SECONDS = 300 -- for at least this time, a node can answer a graft
+
+function M.start(settings)
+  local self = layer.new("plumtree", settings, {
+    over = "hyparview", timeout = 0.5, threshold = 3, flood = false, tcp = true,
+    deliver = layer.ignore,
+  })
+  local p, on, me, overlay = self.p, self.on, messages.me(), self:below("neighbours")
+  local datagrams = { send = self.send, broadcast = self.multicast, close = layer.ignore }
+  local links = p.tcp and self:links() or datagrams
+  local is_neighbour = {}
+  local lazy = {} -- neighbours that get announcements only; the others are eager
+  local announced = {} -- by missing message: array of { node, hops }
+  local got, payloads, old_payloads = {}, {}, {} -- by message: its hops, and its content
+  links.broken = layer.ignore -- failures are the business of the membership
+
+  -- Only the links to neighbours stay open.
+  local function send(node, kind, ...)
+    if self.is_stopped then return end
+    links.send(node, kind, ...)
+    if not is_neighbour[node] then links.close(node) end
+  end
+
+  local function spread(id, payload, hops, from)
+    got[id], payloads[id] = hops, payload
+    for _, node in ipairs(overlay:neighbours()) do
+      if node ~= from and lazy[node] then send(node, "i_have", id, hops) end
+      if node ~= from and not lazy[node] then send(node, "gossip", id, payload, hops) end
+    end
+    p.deliver(misc.dup(payload).value, payload.origin)
+  end
+
+  function on.gossip(from, id, payload, hops)
+    if got[id] and p.flood then return end
+    if got[id] then -- a duplicate: prune the second path
+      on.prune(from)
+      return send(from, "prune")
+    end
+    lazy[from] = nil
+    spread(id, payload, hops + 1, from) -- first, or a grafted node would prune at a duplicate
+    for _, other in ipairs(announced[id] or {}) do
+      if hops - other.hops >= p.threshold then -- a shorter path becomes part of the tree
+        lazy[other.node], lazy[from] = nil, true
+        send(other.node, "graft")
+        send(from, "prune")
+        break
+      end
+    end
+    announced[id] = nil
+  end
+
+  function on.prune(from)
+    if is_neighbour[from] then lazy[from] = true end
+  end
+
+  function on.graft(from, id)
+    lazy[from] = nil
+    local payload = payloads[id] or old_payloads[id]
+    if payload then send(from, "gossip", id, payload, got[id]) end
+  end
+
+  function on.i_have(from, id, hops)
+    if got[id] then return end
+    local list = announced[id] or {}
+    list[#list + 1] = { node = from, hops = hops }
+    if announced[id] then return end
+    announced[id] = list
+    local wait = p.timeout
+    while events.sleep(wait) and not got[id] and #list > 0 do
+      local first = table.remove(list, 1)
+      lazy[first.node], wait = nil, p.timeout / 2
+      send(first.node, "graft", id)
+    end
+    announced[id] = nil -- one that comes later starts anew
+  end
+
+  local function neighbour_up(node) is_neighbour[node], lazy[node] = true, nil end
+
+  local function neighbour_down(node)
+    is_neighbour[node], lazy[node] = nil, nil
+    for _, list in pairs(announced) do
+      for i = #list, 1, -1 do
+        if list[i].node == node then table.remove(list, i) end
+      end
+    end
+    links.close(node)
+  end
+
+  local sequence = math.floor(misc.time() * 1e6) -- a restarted node repeats no identifier
+
+  function self:broadcast(value)
+    sequence = sequence + 1
+    local id, payload = me .. ("/%.0f"):format(sequence), { origin = me, value = value }
+    local fits, reason = pcall(links.broadcast, {}, "gossip", id, payload, 0)
+    if not fits then error("plumtree cannot broadcast this value: " .. reason, 2) end
+    payload = misc.dup(payload)
+    self:thread(function() return self:wait_ready() and spread(id, payload, 0, me) end)
+    return id
+  end
+
+  self.spread, self.hops = spread, got
+  for _, node in ipairs(overlay:neighbours()) do neighbour_up(node) end
+  overlay:watch("up", neighbour_up)
+  overlay:watch("down", neighbour_down)
+  self:every(KEEP_SECONDS, function() payloads, old_payloads = {}, payloads end, KEEP_SECONDS)
+  self:thread(function() return overlay:wait_ready() and self:set_ready() end)
+  return self
+end
+
+if not layer.is_required(...) then return require "plumtree.demo"(M) end
+return M

@@ -1,0 +1,17 @@
+-- Finds the Pastry below a layer of scribe.lua, which may not have started yet.
+local layer = require "splay.layer"
+
+-- Returns that layer, and a function that waits for its join.
+return function(scribe)
+  local pastry = require "pastry"
+  if scribe.p.over == "pastry" and not layer.find "pastry" then pastry.new {} end
+  local ring = scribe:below()
+  if not (ring.node and ring.node.forward) then
+    error(("scribe cannot run over %s, which lacks the upcalls of Pastry"):format(ring.name), 0)
+  end
+  return ring, function(given)
+    local changes = {}
+    for name in pairs(pastry.defaults()) do changes[name] = given[name] end
+    ring.node.start(changes)
+  end
+end
