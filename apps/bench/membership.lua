@@ -63,7 +63,7 @@ local function measure_recovery(p, survivors)
     end
     measure("dead_links", dead / math.max(links, 1), second)
     if is_right and not has_recovered then measure("recovery", second) end
-    has_recovered = has_recovered or is_right
+    has_recovered = has_recovered or is_right ~= nil
   end
 end
 
@@ -85,7 +85,7 @@ function M.run(default_protocol)
       return true, ("%d nodes, in-degree %d to %d"):format(#live, degrees.min, degrees.max)
     end
     is_measured = true
-    for _, indegree in ipairs(detail) do measure("indegree", indegree) end
+    for _, indegree in ipairs(detail --[[@as table]]) do measure("indegree", indegree) end
     if p.fail > 0 then measure_recovery(p, judge.crash(live, p.fail)) end
     return property()
   end

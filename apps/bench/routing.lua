@@ -65,7 +65,7 @@ end
 -- Returns the replicas of a key, or a reason.
 local function check_key(live, key)
   local _, owner, votes = vote(live, key)
-  if votes < math.min(ASKERS, #live) then return "lookups of a key fail or disagree" end
+  if not owner or votes < math.min(ASKERS, #live) then return "lookups fail or disagree" end
   if not nodes.find(live, owner) then return "a lookup returns a dead node" end
   local replicas = rpc.call(misc.random_pick(live), { "bench.replicas", key }) or {}
   local others = nodes.without(live, unpack(replicas))

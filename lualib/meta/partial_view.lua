@@ -41,7 +41,7 @@ function View:get(node) end
 ---
 --- `view:at(2) == b  --> true`
 ---@param position integer
----@return splay.messages.Node? node nil if the view is shorter
+---@return splay.messages.Node node nil if the view is shorter
 ---@return integer? age
 ---@return any data
 function View:at(position) end
@@ -62,7 +62,7 @@ function View:nodes(count) end
 --- Returns the first of the entries with the highest age.
 ---
 --- `view:oldest() == a  --> true`
----@return splay.messages.Node? node nil if the view is empty
+---@return splay.messages.Node node nil if the view is empty
 ---@return integer? age
 ---@return any data
 function View:oldest() end

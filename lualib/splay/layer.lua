@@ -123,7 +123,8 @@ end
 ---@return splay.thread? thread nil if the layer has stopped
 function Layer:thread(f)
   if self.is_stopped then return nil end
-  local threads, thread = self._threads or {}, nil
+  local threads = self._threads or {}
+  local thread
   thread = require("splay.events_core").thread(function()
     f()
     threads[thread] = nil
@@ -143,9 +144,9 @@ end
 function Layer:periodic(period, f, force)
   if self.is_stopped then return ignore end
   local events = require "splay.events"
-  local running = {}
+  local running, functions = {}, type(f) == "table" and f or { f } ---@type table, table
   local function call_quietly()
-    for i, one in ipairs(type(f) == "table" and f or { f }) do
+    for i, one in ipairs(functions) do
       if force or not running[i] or events.dead(running[i]) then running[i] = self:thread(one) end
     end
   end

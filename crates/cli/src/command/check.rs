@@ -209,7 +209,7 @@ fn required_files(path: &Path, source: &Source) -> Vec<PathBuf> {
         if is_library(name) || inner.is_empty() || inner.starts_with('/') {
             continue;
         }
-        let places = [folder.join(format!("{inner}.lua")), folder.join(inner).join("init.lua")];
+        let places = [folder.join(format!("{inner}.lua")), folder.join(&inner).join("init.lua")];
         // The file can itself be a module in a folder of the program.
         let above =
             folder.parent().filter(|_| name.contains('.')).map(|above| above.join(format!("{inner}.lua")));

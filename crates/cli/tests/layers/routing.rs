@@ -21,9 +21,9 @@ fn each_protocol_passes_the_bench_and_stops() {
 #[test]
 fn the_store_keeps_its_keys_while_nodes_join() {
     let workspace = Workspace::with(include_str!("../../../../docs/guide/code/layers/store.lua"));
-    workspace.write("joins", "at 25s join 8");
+    workspace.write("joins", "at 0s join 3\nat 25s join 8");
     for protocol in PROTOCOLS {
-        let command = format!("sim app.lua -n 3 --churn joins --for 45s -- over={protocol}");
+        let command = format!("sim app.lua --churn joins --for 45s -- over={protocol}");
         says(&workspace, &command, 0, "30 of 30 keys");
     }
 }

@@ -4,7 +4,7 @@ local M = {}
 
 function M.start(settings)
   local self = layer.new("flood", settings, { over = "cyclon", deliver = layer.ignore })
-  local overlay, seen = self:below("neighbours"), {}
+  local overlay, seen, me = self:below("neighbours"), {}, messages.me()
 
   function self.on.gossip(_, id, origin, value)
     if seen[id] then return end
@@ -13,7 +13,7 @@ function M.start(settings)
     self.p.deliver(value, origin)
   end
 
-  function self:broadcast(value) self.on.gossip(nil, math.random(), messages.me(), value) end
+  function self:broadcast(value) self.on.gossip(me, math.random(), me, value) end
 
   self:thread(function()
     if overlay:wait_ready() then self:set_ready() end
