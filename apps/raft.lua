@@ -271,7 +271,7 @@ function M.start(settings, harness)
     replicas = 5, period = 0.1, timeout = 1, spread = 1, compact = 100, files = "",
     apply = layer.ignore, snapshot = layer.ignore, restore = layer.ignore,
   })
-  local count, file = interface.configure(self), storage.file_of(self)
+  local count, file = interface.configure(self, harness), storage.file_of(self)
   if not (file or harness) then
     interface.assume_lasting_replicas(count, "without `raft.files`, the log is in memory")
   end

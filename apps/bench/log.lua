@@ -133,7 +133,8 @@ function M.run(default_protocol)
     protocol = default_protocol, replicas = 4, clients = 12, think = 1, timeout = 5, warm_up = 3,
     seconds = 10, snapshots = true,
   }
-  p.replicas = math.min(p.replicas, job.total)
+  local group = require("splay.groups").size "replicas"
+  p.replicas = group > 0 and group or math.min(p.replicas, job.total)
   local settings = { replicas = p.replicas, apply = service.apply }
   if p.snapshots then settings.snapshot, settings.restore = service.snapshot, service.restore end
   bench_report = report

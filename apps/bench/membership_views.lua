@@ -22,7 +22,7 @@ return function(alive, views, limits)
     if #view < limits.entries then return nil, own .. " has a short view" end
     for _, entry in ipairs(view) do
       local other = place[messages.node(entry)]
-      if not other then return nil, own .. " knows a dead node" end
+      if not other then return nil, own .. " knows a dead node, " .. messages.node(entry) end
       if seen[other] then return nil, own .. " has a wrong view: itself, or a node twice" end
       seen[other], indegrees[other] = true, indegrees[other] + 1
       table.insert(links[i], other)

@@ -31,7 +31,7 @@ function M.is_too_long(command) return #benc.encode(command) > MAX_BYTES end
 
 -- Checks the common settings. Sets `is_replica` and `has_snapshots` of the layer, and returns the
 -- number of replicas.
-function M.configure(log)
+function M.configure(log, is_demo)
   local p = log.p
   local function refuse(reason)
     log:stop()
@@ -41,6 +41,11 @@ function M.configure(log)
   log.has_snapshots = p.snapshot ~= layer.ignore
   if log.has_snapshots ~= (p.restore ~= layer.ignore) then
     refuse "set both `snapshot` and `restore`, or neither"
+  end
+  local members = require("splay.groups").positions "replicas"
+  if members[1] and not is_demo then
+    if members[#members] ~= #members then refuse "the group `replicas` must come first" end
+    p.replicas = #members
   end
   log.is_replica = job.position <= p.replicas
   return math.min(p.replicas, job.total or #job.nodes)

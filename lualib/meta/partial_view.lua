@@ -1,7 +1,7 @@
 ---@meta
 
 --- A list of entries in which no node is twice. `#view` is their number. A view that arrives in a
---- message is a full copy.
+--- message is a copy without an empty slot, as a sample is: `copy` gives it room.
 ---
 --- ```lua
 --- local a, b, c = unpack(require("splay.messages").nodes())
@@ -49,7 +49,7 @@ function View:at(position) end
 --- Iterates over the position, node, age and data of each entry. The loop may change the view.
 ---
 --- `for _, node, age in view:entries() do if age > 9 then view:remove(node) end end`
----@return fun(): integer, splay.messages.Node, integer, any
+---@return function iterator
 function View:entries() end
 
 --- Returns the nodes as a new array. With `count`, it returns at most that many random ones.
@@ -116,7 +116,7 @@ function View:refresh(other) end
 --- Sorts the entries by a number, the lowest first. Equal ones keep their order.
 ---
 --- ```lua
---- view:rank(function(node) return -node.position end)
+--- view:rank(function(node) return node == b and 1 or 2 end)
 --- view:at(1) == b  --> true
 --- ```
 ---

@@ -19,6 +19,8 @@ local concat, remove, sort = table.concat, table.remove, table.sort
 
 local M = {}
 
+local WARNING_SECONDS = 60 -- of a wait for a layer that is not ready
+
 --- Does nothing. It is the default of a callback.
 ---
 --- `layer.new("flood", {}, { deliver = layer.ignore }).p.deliver("news")`
@@ -157,6 +159,19 @@ function Layer:periodic(period, f, force)
   return stop
 end
 
+local function warn_later(layer)
+  return layer:after(WARNING_SECONDS, function()
+    local text = "[splay.layer] W: %s is not ready after %d s; does the first node run it?\n"
+    base.write(2, text:format(layer.name, WARNING_SECONDS))
+  end)
+end
+
+local function end_waits(layer)
+  if not layer._awaited then return end
+  layer._awaited.cancel_warning()
+  require("splay.events").fire(layer._awaited)
+end
+
 --- Announces that the layer's interface can be used, for example after a join.
 ---
 --- ```lua
@@ -166,7 +181,7 @@ end
 function Layer:set_ready()
   if self.is_ready or self.is_stopped then return end
   self.is_ready = true
-  if self._awaited then require("splay.events").fire(self._awaited) end
+  end_waits(self)
 end
 
 --- Waits until the layer is ready.
@@ -180,7 +195,7 @@ end
 ---@return string? reason
 function Layer:wait_ready(timeout)
   if not (self.is_ready or self.is_stopped) then
-    self._awaited = self._awaited or {}
+    self._awaited = self._awaited or { cancel_warning = warn_later(self) }
     require("splay.events").wait(self._awaited, timeout)
   end
   if self.is_ready then return true end
@@ -339,7 +354,7 @@ function Layer:stop()
     if layers[i] == self then remove(layers, i) end
   end
   if not layers[1] then close_sockets() end
-  if self._awaited then events.fire(self._awaited) end
+  end_waits(self)
   local threads = {}
   for thread in pairs(self._threads or {}) do threads[#threads + 1] = thread end
   sort(threads)

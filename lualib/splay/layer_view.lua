@@ -26,7 +26,7 @@ function join.links(all, name, links)
 end
 
 function join.status(all, name, status)
-  return (all and all .. ", " or "") .. name .. " " .. tostring(status)
+  return (all and all .. ", " or "") .. ("%s (%s)"):format(tostring(status), name)
 end
 
 function join.state(all, name, state)

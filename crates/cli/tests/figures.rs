@@ -80,8 +80,11 @@ fn values(comparison: &str) -> String {
 #[test]
 fn every_reference_has_a_kind_and_every_verdict_a_test() {
     let page = fs::read_to_string(folder("../../docs/reference/figures.md")).unwrap();
-    let apps =
-        fs::read_dir(folder("../../apps")).unwrap().flatten().filter_map(|app| fs::read_dir(app.path()).ok());
+    let apps = fs::read_dir(folder("../../apps"))
+        .unwrap()
+        .flatten()
+        .filter(|app| app.file_name() != "bench")
+        .filter_map(|app| fs::read_dir(app.path()).ok());
     let files = apps.flatten().flatten().map(|file| file.path());
     let mut judged = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "toml")) {

@@ -15,8 +15,9 @@ const MAX_SHORT_HELP_LINES: usize = 48;
 /// Helps whose examples run at the same time. Most examples wait more than they compute.
 const THREADS: usize = 4;
 
-/// Examples with one of these texts need another machine, a login or an installation. They are only parsed.
+/// Examples with one of these texts need another machine, a login, an installation or a minute. They are only parsed.
 const ONLY_PARSED: &[&str] = &[
+    "splay bench",
     "0.0.0.0",
     "10.0.0.",
     "example.org:",

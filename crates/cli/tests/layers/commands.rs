@@ -70,3 +70,20 @@ fn bench_stops_at_a_wrong_verdict_and_compares_a_right_module() {
     let plot = workspace.read("runs/experiments/flood-bench/plot-1.csv");
     assert!(["flood", "rumor", "scribe"].iter().all(|name| plot.contains(name)), "{plot}");
 }
+
+#[test]
+fn layers_know_groups() {
+    for protocol in ["raft", "pbft", "hotstuff"] {
+        let program = format!(
+            "require 'splay.base' print(require('{protocol}').start {{ apply = type }}.is_replica) events.run()"
+        );
+        let workspace = Workspace::with(&program);
+        let outcome = splay(&workspace, "sim app.lua --groups replicas=3,clients=2 --for 1ms").ended(0);
+        assert_eq!(outcome.lines(), ["true", "true", "true", "false", "false"], "{protocol}");
+        says(&workspace, "sim app.lua --groups clients=2,replicas=4 --for 1ms", 1, "must come first");
+    }
+    let workspace = Workspace::with(
+        "require 'splay.base' events.run(function() if job.position > 1 then require('chord').start {}:lookup 'a' end end)",
+    );
+    says(&workspace, "sim app.lua -n 2 --for 61s", 0, "chord is not ready after 60 s");
+}

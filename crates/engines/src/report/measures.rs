@@ -25,17 +25,21 @@ pub fn workload_seconds(
     samples_of: impl Fn(&str) -> Vec<Timed>,
 ) -> Option<Range<i64>> {
     let workload = name.strip_suffix("throughput")?;
-    let [own, pending, successes] =
-        ["throughput", "pending", "latency"].map(|name| samples_of(&format!("{workload}{name}")));
+    let [own, pending, successes, failures] =
+        ["throughput", "pending", "latency", "failed"].map(|name| samples_of(&format!("{workload}{name}")));
     let counts_successes = own.iter().all(|(_, value)| value.fract() == 0.0)
         && own.iter().map(|(_, value)| value).sum::<f64>() <= successes.len() as f64;
     if pending.is_empty() || !counts_successes {
         return None;
     }
-    let mut times: Vec<i64> = successes.iter().map(|(at, _)| *at).collect();
-    times.sort_unstable();
-    let start = own.iter().map(|(at, _)| at - MICROSECONDS).chain(times.first().copied()).min()?;
+    let start =
+        own.iter().map(|(at, _)| at - MICROSECONDS).chain(successes.iter().map(|(at, _)| *at)).min()?;
     let last = own.iter().map(|(at, _)| *at).max()?;
+    // The signs of load: its start, the ends of requests, and requests that wait after all of these.
+    let mut times: Vec<i64> = successes.iter().chain(&failures).map(|(at, _)| *at).chain([start]).collect();
+    times.sort_unstable();
+    let waiting = pending.iter().filter(|(_, count)| *count > 0.0).map(|(at, _)| *at).max();
+    times.extend(waiting.filter(|at| Some(at) > times.last()));
     // A run that ends with a second stops the instances before they count it.
     let has_load_at_end = run_end <= last + MICROSECONDS + TIMER_SLACK
         && times
@@ -120,7 +124,7 @@ mod tests {
             |first: i64, step, value| (start + first..stop).step_by(step).map(|at| (at, value)).collect();
         let samples_of = |name: &str| match name {
             "latency" => every(50_000, 100_000, 0.1),
-            "warming_up" => Vec::new(),
+            "warming_up" | "failed" => Vec::new(),
             _ => every(MICROSECONDS, 1_000_000, 10.0),
         };
         service_throughput(
@@ -128,6 +132,20 @@ mod tests {
             workload_seconds("throughput", run_end, samples_of).unwrap(),
             samples_of,
         )
+    }
+
+    #[test]
+    fn the_last_second_of_a_failed_service_counts() {
+        let every = |times: Range<i64>, step, value| times.step_by(step).map(|at| (at, value)).collect();
+        for requests_hang in [false, true] {
+            let samples_of = |name: &str| match name {
+                "latency" => every(50_000..5_000_000, 100_000, 0.1),
+                "failed" if requests_hang => Vec::new(),
+                "failed" => every(5_050_000..10_000_000, 100_000, 0.1),
+                _ => every(MICROSECONDS..10_000_000, 1_000_000, 1.0),
+            };
+            assert_eq!(workload_seconds("throughput", 10_000_000, samples_of), Some(0..10));
+        }
     }
 
     #[test]
