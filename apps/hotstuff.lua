@@ -322,7 +322,7 @@ function M.start(settings, harness)
     replicas = 4, timeout = 1, batch = 100, turn = 8, linear = true,
     reliable = false, apply = layer.ignore, snapshot = layer.ignore, restore = layer.ignore,
   })
-  local service = require("pbft.service").new(self, harness)
+  local service = require("pbft.node").new(self, harness)
   local function receivers() return service.replicas end
   self.service, self.client = service, require "pbft.client"(self, service, receivers)
   if self.is_replica then start_replica(self, service) else self.view = { status = "client" } end

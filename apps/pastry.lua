@@ -36,7 +36,7 @@ function M.defaults()
 end
 
 -- A node with its identifier, which differs from job to job.
-local function identify(node)
+function M.identify(node)
   local name = ("%s %s:%d"):format(job.ref, node.ip, node.port)
   return { ip = node.ip, port = node.port, id = dht.hex_id(name, bits) }
 end
@@ -46,7 +46,7 @@ function M.new(given)
   local self = layer.new("pastry", given, M.defaults())
   local settings, rpc = self.p, self:rpc(self.p.timeout, true)
   local N = rpc.serve -- the functions of the paper's interface, and those that other nodes call
-  local me = identify(job.me)
+  local me = M.identify(job.me)
   local leaf_set = require "pastry.leaf_set"(me, settings)
   local sides = leaf_set.sides
   local rows = {} -- rows[p + 1][d]: a node that shares p digits with this one, then has digit d
@@ -381,7 +381,7 @@ function M.new(given)
       if ok and result[1] and not joined then events.wait(welcomed, settings.timeout) end
       if not joined then
         events.sleep(settings.period)
-        known = identify(require("splay.nodes").random(1)[1])
+        known = M.identify(require("splay.nodes").random(1)[1])
       end
     end
     for _, leaf in ipairs(leafs) do events.thread(function() exchange(leaf) end) end
@@ -430,7 +430,7 @@ function M.new(given)
     joined = job.position == 1
     if not joined then
       events.sleep(N.join_time(job.position))
-      join(identify(job.first))
+      join(M.identify(job.first))
     end
     self:periodic(settings.period, keep_alive)
     self:periodic(4 * settings.period, refresh, true)

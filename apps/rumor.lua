@@ -75,7 +75,10 @@ function M.start(settings)
   -- contact resets the counter.
   local function end_round()
     round = round + 1
-    for name, rumor in pairs(hot) do
+    local names = misc.table_keyset(hot)
+    table.sort(names) -- the order of `pairs` would decide which rumor gets which coin
+    for _, name in ipairs(names) do
+      local rumor = hot[name]
       if rumor.needed and p.feedback then
         rumor.contacts = 0
       elseif rumor.met then

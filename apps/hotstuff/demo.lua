@@ -25,5 +25,5 @@ require "splay.base"
 local experiment = require "pbft.experiment"
 
 return function(hotstuff)
-  experiment.run(hotstuff, { turn = 8, linear = true })
+  experiment.run_layer(hotstuff, { turn = 8, linear = true })
 end

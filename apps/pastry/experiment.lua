@@ -121,22 +121,20 @@ local function random_in(range) return math.random(range.first, range.last) end
 
 -- For each prefix that several nodes have: their ranges in the ring, one for each next digit.
 local function index_prefixes(ring)
-  local ranges = {}
+  local ranges, slots = {}, {}
   for i, node in ipairs(ring) do
     local before, after = ring[(i - 2) % #ring + 1], ring[i % #ring + 1]
     local shared = math.max(dht.common_digits(node.id, before.id),
       dht.common_digits(node.id, after.id))
     for length = 1, shared + 1 do
       local prefix = node.id:sub(1, length)
-      ranges[prefix] = ranges[prefix] or { first = i }
+      if not ranges[prefix] then
+        local parent = prefix:sub(1, -2)
+        ranges[prefix], slots[parent] = { first = i }, slots[parent] or {}
+        table.insert(slots[parent], ranges[prefix])
+      end
       ranges[prefix].last = i
     end
-  end
-  local slots = {}
-  for prefix, range in pairs(ranges) do
-    local parent = prefix:sub(1, -2)
-    slots[parent] = slots[parent] or {}
-    table.insert(slots[parent], range)
   end
   return slots
 end

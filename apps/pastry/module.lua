@@ -1,8 +1,32 @@
 -- Adds `start` to the modules `pastry` and `scribe`. Each also stands for the `node` of its first
--- layer, as in `pastry.route(key, message)`. That use sets the global of its name, and `view`.
+-- layer, as in `pastry.route(key, message)`. Programs of that form need two globals: the module
+-- under its name, and `view`.
 local layer = require "splay.layer"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
+
+local own_view = {} -- while it is empty, pictures show the views of the layers
+view = view or own_view
+
+local FUNCTIONS = {
+  pastry = { "leafs", "lookup", "route" },
+  scribe = { "children", "create", "group", "join", "leave", "multicast", "parent" },
+}
+
+-- The first layer calls the upcalls that a program sets in the module.
+local function add_upcalls(M)
+  local new, defaults = M.new, {}
+  local upcalls = { "deliver", "distance", "forward", "new_leafs" }
+  for _, upcall in ipairs(upcalls) do M[upcall] = function(...) return defaults[upcall](...) end end
+  function M.new(settings)
+    local self = new(settings)
+    for _, upcall in ipairs(self.name == "pastry" and upcalls or {}) do
+      defaults[upcall] = self.node[upcall]
+      self.node[upcall] = function(...) return M[upcall](...) end
+    end
+    return self
+  end
+end
 
 return function(name, M)
   local unstarted -- a layer that a use of the module has made before `start`
@@ -13,7 +37,9 @@ return function(name, M)
       first = M.new {}
       unstarted = first
     end
-    _G[name], _G.view = _G[name] or M, _G.view or first.view
+    for field, value in pairs(view == own_view and first.view or {}) do
+      view[field] = view[field] or value
+    end
     return first.node
   end
 
@@ -40,6 +66,18 @@ return function(name, M)
     return self
   end
 
+  local new = M.new
+  function M.new(settings)
+    if settings.plain then _G[name] = nil end -- the layer's functions take that name
+    return new(settings)
+  end
+
+  _G[name] = _G[name] or M
+  for _, key in ipairs(FUNCTIONS[name]) do M[key] = function(...) return node()[key](...) end end
+  if name == "pastry" then
+    M.me = M.identify(job.me)
+    add_upcalls(M)
+  end
   return setmetatable(M, {
     __index = function(_, key) return node()[key] end,
     __newindex = function(_, key, value) node()[key] = value end,

@@ -43,6 +43,13 @@ end
 
 local find = M.find
 
+--- The remote calls of a layer.
+---
+--- ```lua
+--- local rpc = layer.new("ring"):rpc(2)
+--- rpc.serve.size = 7
+--- rpc.call(job.me, "size")  --> 7
+--- ```
 ---@class splay.layer.Calls
 ---@field serve table<string, any> the functions and variables that other nodes reach
 ---@field timeout number? seconds for calls without a timeout of their own

@@ -294,7 +294,8 @@ impl Archived {
                 return Some(format!("`{name}` is {} and not {}", text(now), text(then)));
             }
         }
-        let is_present = self.has_present_definitions();
+        // Runs of releases up to 0.3.0 have no traffic and no groups, also in a later archive.
+        let is_present = !parts::repeated_rows(&parts.run(&now.id), traffic::NAME, &[]).is_empty();
         let ignored: &[&str] = if is_present { &["cpu_seconds"] } else { &["cpu_seconds", "group"] };
         let differs = |name: &&&str| {
             let rows = |store: &Store| parts::repeated_rows(&store.run(&now.id), name, ignored);

@@ -18,7 +18,7 @@ const MAX_RUNS: u64 = 1500;
 const MAX_EXPLANATION_LINES: usize = 15;
 
 /// Parts of applications that have planted bugs.
-const MODULES: [&str; 2] = ["raft/machine.lua", "pbft/service.lua"];
+const MODULES: [&str; 2] = ["raft/machine.lua", "pbft/node.lua"];
 
 /// An answer that does not come in time.
 pub const SILENCE: &str = "pause {|crash {|restart {|partition {| is lost|, sent at";

@@ -3,7 +3,7 @@
 local events, messages = require "splay.events", require "splay.messages"
 local p = require("splay.cli").parameters { protocol = "" }
 local globals, heard, is_origin = {}, {}, messages.me().position == 2
-if p.protocol == "scribe" then require "splay.base" end -- its released module loads that
+if p.protocol == "scribe" then require("scribe").defaults() end -- released modules have globals
 for name in pairs(_G) do globals[name] = true end
 
 local function note(name)

@@ -87,3 +87,9 @@ fn layers_know_groups() {
     );
     says(&workspace, "sim app.lua -n 2 --for 61s", 0, "chord is not ready after 60 s");
 }
+
+#[test]
+fn a_protocol_over_the_released_service_of_pbft_runs() {
+    let workspace = Workspace::with(include_str!("../released/0.3.0/hotstuff.lua"));
+    says(&workspace, "sim app.lua -n 5 -- replicas=4 crash=1", 0, "log correct: 4 nodes, 4 replicas");
+}

@@ -209,8 +209,8 @@ function example(name, begin, code, taker, places)
     local ok, failure = pcall(run, function(i, from, ...) check(expectations[i], from, ...) end,
       function() return #printed end, function(...) return with_values(places, ...) end)
     print = console
-    local layers = require("splay.base_core").own().layers or {}
-    while layers[1] do layers[1]:stop() end -- the next example may use their names
+    local flood = require("splay.layer").find "flood" -- the next example may use this name again
+    if flood then flood:stop() end
     if not ok then error(failure, 0) end
     assert(not taker or places.is_used, "the first example must pass a node")
     test.expect(true).is_true() -- it has run to its end
