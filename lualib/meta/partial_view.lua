@@ -4,7 +4,8 @@
 --- message is a copy without an empty slot, as a sample is: `copy` gives it room.
 ---
 --- ```lua
---- local a, b, c = unpack(require("splay.messages").nodes())
+--- local node = require("splay.messages").node
+--- local a, b, c = node(job.nodes[1]), node(job.nodes[2]), node(job.nodes[3])
 --- local view = partial_view.new(3, { a, b })
 --- ```
 ---@class splay.partial_view.View
