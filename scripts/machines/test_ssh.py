@@ -133,6 +133,15 @@ class Ssh(common.Machines):
         self.assertRegex(self.cluster.wait_for_status(1), r"2 instances in [5-9]\.\d+ s.*1 lost")
         self.assertEqual(len(self.rows("runs/stay/latest/places.csv")), 2)
 
+    def test_a_run_ends_before_the_timeout_of_a_silent_machine(self):
+        self.cluster.start("splay run stay.lua -n 2 --for 8s --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
+        self.drop("node2", "iifname eth0")
+        self.assertIn("1 lost", self.cluster.wait_for_status(1))
+        summary = json.loads(self.cluster.read("runs/stay/latest/summary.json"))
+        self.assertEqual((summary["status"], summary["failed"]), (1, 1))
+        self.assertLess(summary["mean_live"], 1.95)
+
     def test_failures_end_a_run(self):
         for fault, message in [
             ('require("splay.check").unreachable("far") events.sleep(1000)', "violated in"),

@@ -254,6 +254,12 @@ impl State {
         if left > 0 {
             why.push_str(&format!("; {} did not report the end", counted(left, "splayd")));
         }
+        let stopped = job.progress.since_us;
+        let silent: Vec<String> = job.active_hosts().map(|(splayd, _)| splayd.clone()).collect();
+        for splayd in silent {
+            let at = self.last_message(&splayd).map_or(stopped, |heard| heard.min(stopped));
+            self.lose_instances(at, id, &splayd, "its splayd did not report the end");
+        }
         self.set_job_state(now, id, state, why, None);
     }
 
@@ -269,37 +275,46 @@ impl State {
         let Some(host) = job.hosts.get_mut(splayd).filter(|host| host.phase.holds()) else { return };
         let freed = host.seats.len() as u32;
         host.phase = HostPhase::Lost;
-        // The instances of a silent splayd are known to have run only until its last message.
-        let silent = self.splayds.get(splayd).filter(|known| known.state == SplaydState::Lost);
-        let heard = silent.and_then(|known| known.status.as_ref().map(|(at, _)| known.reported_us.max(*at)));
+        self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
+        self.free_seats(now, splayd, freed);
+        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
+        let is_silent = self.splayds.get(splayd).is_some_and(|known| known.state == SplaydState::Lost);
+        self.lose_instances(self.last_message(splayd).filter(|_| is_silent).unwrap_or(now), id, splayd, why);
+        self.vacate_positions(id, splayd);
+        self.membership_changed(now, id, false);
+        self.review_job(now, id);
+    }
+
+    /// The instances of a silent splayd are known to have run only until this time.
+    fn last_message(&self, splayd: &str) -> Option<Micros> {
+        let known = self.splayds.get(splayd)?;
+        known.status.as_ref().map(|(at, _)| known.reported_us.max(*at))
+    }
+
+    /// Ends the instances of a splayd as lost since `at`.
+    fn lose_instances(&mut self, at: Micros, id: &str, splayd: &str, why: &str) {
+        let Some(job) = self.jobs.get_mut(id) else { return };
+        let Some(host) = job.hosts.get_mut(splayd) else { return };
+        // Before the start nothing was running. With churn, the instance may have been down.
+        let have_all_run = job.churn.is_none() && job.progress.state >= JobState::Starting;
         let mut lost = Vec::new();
         for seat in host.seats.values_mut().filter(|seat| seat.position > 0) {
-            // Before the start nothing was running. With churn, the instance may have been down.
-            let ran =
-                seat.state == InstanceState::Running || (job.churn.is_none() && state >= JobState::Starting);
-            if seat.state != InstanceState::Ended && ran {
+            if seat.state == InstanceState::Running || have_all_run && seat.state != InstanceState::Ended {
                 seat.state = InstanceState::Ended;
                 seat.ending = Some(Ending::Lost);
-                let at = heard.zip(seat.started_us).map_or(now, |(heard, started)| heard.max(started));
+                let at = at.max(seat.started_us.or(job.progress.start_at_us).unwrap_or(at));
                 seat.ended_us = Some(at);
                 seat.detail = why.to_owned();
                 lost.push((seat.position, at, seat.current_usage));
             }
         }
-        self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
-        self.free_seats(now, splayd, freed);
-        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
         for (position, at, usage) in lost {
-            let ending = Ending::Lost;
-            let detail = why.to_owned();
+            let (ending, detail) = (Ending::Lost, why.to_owned());
             self.add_event(
                 at,
                 id,
                 JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage },
             );
         }
-        self.vacate_positions(id, splayd);
-        self.membership_changed(now, id, false);
-        self.review_job(now, id);
     }
 }

@@ -41,6 +41,7 @@ pub struct ScenarioArgs {
     /// Inject the faults of this script.
     ///
     /// Give a file, or the rules themselves: 'at 5s crash 1'. docs/reference/faults.md describes the language.
+    /// `splay run --on` takes no faults.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,
 }

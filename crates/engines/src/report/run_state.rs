@@ -53,6 +53,8 @@ pub struct RunState {
     lines: u64,
     thread_errors: u64,
     cause: Option<StopCause>,
+    /// When all instances were told to stop. The loss of a machine before that can be reported after it.
+    stopped_at: Duration,
     broken: bool,
     measures: Measures,
     population: Population,
@@ -72,6 +74,7 @@ impl RunState {
             lines: 0,
             thread_errors: 0,
             cause: None,
+            stopped_at: Duration::MAX,
             broken: false,
             measures: Measures::default(),
             population: Population::default(),
@@ -115,7 +118,12 @@ impl RunState {
                 entry.first_thread_error.get_or_insert_with(|| reason.as_str().into());
             }
             EventKind::Ended { instance, ending, usage } => {
-                if self.cause.is_none() && matches!(ending, Ending::Stopped | Ending::Lost) {
+                let is_early = match ending {
+                    Ending::Stopped => self.cause.is_none(),
+                    Ending::Lost => event.at < self.stopped_at,
+                    _ => false,
+                };
+                if is_early {
                     self.population.stop(*instance, event.at.as_secs_f64());
                 }
                 let entry = self.entry(*instance);
@@ -137,6 +145,7 @@ impl RunState {
             }
             EventKind::Stopping { cause } => {
                 self.cause.get_or_insert(*cause);
+                self.stopped_at = self.stopped_at.min(event.at);
             }
             EventKind::Churn { instance, action, late, applied, .. } => {
                 self.delays.push(late.as_secs_f64());

@@ -55,7 +55,7 @@ impl Translator {
             JobEventKind::Moved { position, from, .. } => {
                 vec![self.warning(position, format!("the instances of {from} start again elsewhere"))]
             }
-            JobEventKind::Note { text } => vec![self.warning(1, text)],
+            JobEventKind::Note { text } => vec![self.warning(0, text)],
             JobEventKind::State { .. } => Vec::new(),
         };
         kinds.into_iter().flatten().map(|what| Event { at, what }).collect()
@@ -94,9 +94,9 @@ impl Translator {
         Some(Event { at, what })
     }
 
-    /// Each machine sends the same warnings. Warnings of the whole job count for the first instance.
-    fn warning(&mut self, position: u32, text: String) -> Option<EventKind> {
-        self.warnings.insert(text.clone()).then_some(EventKind::Warning { instance: position.max(1), text })
+    /// Each machine sends the same warnings. Warnings of the whole job have the instance 0.
+    fn warning(&mut self, instance: u32, text: String) -> Option<EventKind> {
+        self.warnings.insert(text.clone()).then_some(EventKind::Warning { instance, text })
     }
 }
 
