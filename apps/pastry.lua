@@ -48,14 +48,14 @@ function M.new(given)
   local N = rpc.serve -- the functions of the paper's interface, and those that other nodes call
   local me = M.identify(job.me)
   local leaf_set = require "pastry.leaf_set"(me, settings)
-  local sides = leaf_set.sides
-  local rows = {} -- rows[p + 1][d]: a node that shares p digits with this one, then has digit d
-  local leafs, is_leaf = {}, {} -- the same nodes as an array, and by identifier
-  local neighbours = {} -- the neighbourhood set: the nodes at the least distance, nearest first
-  local distances = {} -- by identifier; infinite until the node has answered
+  local tables = require "pastry.tables"(me, settings) -- routing table and neighbourhood set
+  local neighbours, contacts, slot_of = tables.neighbours, tables.contacts, tables.slot_of
+  local leafs, is_leaf = leaf_set.nodes()
+  local exchange, forget, suspect
   local silent = {} -- by identifier of a silent node: until when gossip about it is ignored
   local joined, welcomed = false, {} -- and the event of that
-  N.me = me
+  N.me, N.row, N.entry = me, tables.row, tables.entry
+  local lookups = require "pastry.lookups"(self, rpc)
 
   -- For the application to replace.
   function N.deliver() end
@@ -65,42 +65,14 @@ function M.new(given)
 
   -- State: the known nodes ---
 
-  -- All nodes of the leaf set: in a small ring some are on both sides.
   function N.leafs() return leafs end
-
   function N.neighbours() return neighbours end
 
   local function leafs_changed()
-    leafs, is_leaf = {}, {}
-    for _, side in ipairs(sides) do
-      for _, leaf in ipairs(side) do
-        if not is_leaf[leaf.id] then leafs[#leafs + 1], is_leaf[leaf.id] = leaf, true end
-      end
-    end
+    leafs, is_leaf = leaf_set.nodes()
     N.new_leafs(leafs)
     settings.keys_changed()
   end
-
-  -- The entries of a row of the routing table.
-  function N.row(number)
-    local entries = {}
-    for d = 0, 15 do
-      local entry = rows[number] and rows[number][d]
-      if entry then entries[#entries + 1] = entry end
-    end
-    return entries
-  end
-
-  -- The entry in a slot of the routing table.
-  function N.entry(number, d) return rows[number] and rows[number][d] end
-
-  -- The slot of a node in the routing table: row and digit.
-  local function slot_of(node)
-    local p = dht.common_digits(me.id, node.id)
-    return p + 1, dht.digit(node.id, p + 1)
-  end
-
-  local exchange, forget, suspect
 
   -- Announces this node to a possible leaf, and adds that if it answers. Dead nodes would otherwise
   -- circulate among the leaf sets.
@@ -120,9 +92,7 @@ function M.new(given)
       local id = node.id
       if not is_leaf[id] and id ~= me.id and (silent[id] or 0) <= now then
         silent[id] = nil
-        local number, d = slot_of(node)
-        rows[number] = rows[number] or {}
-        rows[number][d] = rows[number][d] or node
+        tables.add_if_free(node)
         if present or not joined then
           changed = leaf_set.add(node) or changed
         elseif leaf_set.fits(node) then
@@ -133,37 +103,20 @@ function M.new(given)
     if changed then leafs_changed() end
   end
 
-  local function learn(node, present) learn_all({ node }, present) end
-
   -- A call proves that its sender is alive, even a suspected one.
   function N.greet(node)
     silent[node.id] = nil
-    learn(node, true)
+    learn_all({ node }, true)
   end
 
   -- Locality: of the nodes that fit a slot, the table has the nearest ---
 
-  local function distance(node) return distances[node.id] or math.huge end
-
-  local function position_in(list, node)
-    for i = 1, #list do
-      if list[i].id == node.id then return i end
-    end
-  end
-
   local function keep_if_near(node)
     local far = N.distance(node)
     if not far then return end
-    distances[node.id], silent[node.id] = far, nil
-    learn(node)
-    local number, d = slot_of(node)
-    local entry = N.entry(number, d)
-    if not entry or far < distance(entry) then rows[number][d] = node end
-    local i = #neighbours
-    while i > 0 and far < distance(neighbours[i]) do i = i - 1 end
-    if i >= settings.neighbours or position_in(neighbours, node) then return end
-    table.insert(neighbours, i + 1, node)
-    neighbours[settings.neighbours + 1] = nil
+    silent[node.id] = nil
+    learn_all { node }
+    tables.add_if_nearer(node, far)
   end
 
   -- Compares the new nodes of a list with the known ones.
@@ -171,10 +124,8 @@ function M.new(given)
     if not settings.proximity then return learn_all(nodes) end
     local now, new = misc.time(), {}
     for _, node in ipairs(nodes) do
-      local id = node.id
-      if not distances[id] and id ~= me.id and (silent[id] or 0) <= now then
-        new[#new + 1], distances[id] = node, math.huge
-      end
+      local is_candidate = node.id ~= me.id and (silent[node.id] or 0) <= now
+      if is_candidate and tables.begin_measuring(node) then new[#new + 1] = node end
     end
     parallel.each(new, keep_if_near)
   end
@@ -185,7 +136,7 @@ function M.new(given)
   end
 
   local function request_state(node)
-    local call = { "state_for", me, position_in(neighbours, node) ~= nil }
+    local call = { "state_for", me, tables.is_neighbour(node) }
     local ok, result = rpc.acall(node, call)
     if ok then consider(result[1]) else forget(node) end
   end
@@ -198,17 +149,6 @@ function M.new(given)
   function N.take_state(nodes)
     N.greet(nodes[1])
     events.thread(function() consider(nodes) end)
-  end
-
-  -- The nodes of the routing table and of the neighbourhood set, each once.
-  local function contacts()
-    local nodes = { unpack(neighbours) }
-    for number in pairs(rows) do
-      for _, node in ipairs(N.row(number)) do
-        if not position_in(neighbours, node) then nodes[#nodes + 1] = node end
-      end
-    end
-    return nodes
   end
 
   -- Repair: other nodes name replacements for a failed one ---
@@ -227,29 +167,13 @@ function M.new(given)
     if not settings.repair or self.is_stopped then return end
     suspect(node)
     silent[node.id] = misc.time() + 20 * settings.timeout
-    local position = position_in(neighbours, node)
-    if position then table.remove(neighbours, position) end
-    local number, d = slot_of(node)
-    local entry = N.entry(number, d)
-    if entry and entry.id == node.id then rows[number][d] = nil end
+    local number, d = tables.remove(node)
     if is_leaf[node.id] then
-      for _, side in ipairs(sides) do
-        for i = #side, 1, -1 do
-          if side[i].id == node.id then
-            table.remove(side, i)
-            local last = side[#side]
-            if last then events.thread(function() exchange(last) end) end
-          end
-        end
-      end
-      for _, leaf in ipairs(leafs) do
-        if leaf.id ~= node.id then leaf_set.add(leaf) end -- perhaps on the other side, too
+      for _, last in ipairs(leaf_set.remove(node)) do
+        events.thread(function() exchange(last) end)
       end
       leafs_changed()
     end
-    local kept = {} -- all other nodes can compete for the vacancy
-    for _, other in ipairs(contacts()) do kept[other.id] = distances[other.id] end
-    distances = kept
     if not N.entry(number, d) then events.thread(function() repair_entry(number, d) end) end
   end
 
@@ -290,26 +214,16 @@ function M.new(given)
     return dht.closest(alike, key, 1, dht.ring_distance)[1], closing
   end
 
-  local function deliver(key, message, hops)
-    if type(message) ~= "table" or not message.asker then
-      N.deliver(key, message, hops)
-    elseif message.asker.id == me.id then
-      N.found(message.event, me, hops)
-    else
-      rpc.acall(message.asker, { "found", message.event, me, hops })
-    end
-  end
-
   -- Sends a message towards the node closest to a key; returns when it has left this node. Each
   -- hop answers at once: a silent one is dropped, and the message takes another route.
   function N.route(key, message, hops, closing)
     hops = hops or 0
-    local asked = type(message) == "table" and message.asker
+    local application = lookups.owns(message) and lookups or N
     local failed = {}
     while hops < max_hops do
       local hop, is_closing = next_hop(key, failed, closing)
-      if hop == me then return deliver(key, message, hops) end
-      if not asked and N.forward(key, message, hop, hops) == false then return end
+      if hop == me then return application.deliver(key, message, hops) end
+      if application.forward(key, message, hop, hops) == false then return end
       local call = { "receive", key, message, hops + 1, me, is_closing or false }
       if rpc.acall(hop, call) then return end
       forget(hop)
@@ -322,22 +236,6 @@ function M.new(given)
     N.greet(from)
     events.thread(function() N.route(key, message, hops, closing) end)
   end
-
-  local lookups = 0
-
-  -- The node closest to a key, and the number of hops to it; nil, "timeout" if the ring is broken.
-  function N.lookup(key)
-    for _ = 1, settings.retries and 4 or 1 do
-      lookups = lookups + 1
-      local event = self.name .. ".found " .. lookups
-      events.thread(function() N.route(key, { asker = me, event = event }) end)
-      local ok, node, hops = events.wait(event, 2 * settings.timeout)
-      if ok then return node, hops end
-    end
-    return nil, "timeout"
-  end
-
-  function N.found(event, node, hops) events.fire(event, node, hops) end
 
   -- Arrival: each node on the way to the newcomer sends it rows, the last its leafs ---
 
@@ -395,7 +293,7 @@ function M.new(given)
   -- The nearest node on each side has to answer in each round; with all leafs, in turn, this one
   -- compares what both know.
   local function keep_alive()
-    for _, side in ipairs(sides) do
+    for _, side in ipairs(leaf_set.sides) do
       local nearest = side[1]
       events.thread(function()
         if nearest and not rpc.ping(nearest) then forget(nearest) end
@@ -437,7 +335,7 @@ function M.new(given)
     self:set_ready()
   end
 
-  return require "pastry.interface"(self, rpc, sides, rows)
+  return require "pastry.interface"(self, rpc, leaf_set.sides, tables.rows)
 end
 
 if not layer.is_required(...) then return require "pastry.demo"(M) end

@@ -31,6 +31,32 @@ return function(me, settings)
     return added
   end
 
+  -- The leafs as a new array, and as a set of identifiers. In a small ring some are on both sides.
+  function set.nodes()
+    local leafs, is_leaf = {}, {}
+    for _, side in ipairs(sides) do
+      for _, leaf in ipairs(side) do
+        if not is_leaf[leaf.id] then leafs[#leafs + 1], is_leaf[leaf.id] = leaf, true end
+      end
+    end
+    return leafs, is_leaf
+  end
+
+  -- Returns the farthest leaf of each side that has lost the node.
+  function set.remove(node)
+    local farthest = {}
+    for _, side in ipairs(sides) do
+      for i = #side, 1, -1 do
+        if side[i].id == node.id then
+          table.remove(side, i)
+          farthest[#farthest + 1] = side[#side]
+        end
+      end
+    end
+    for _, leaf in ipairs((set.nodes())) do set.add(leaf) end -- perhaps on the other side, too
+    return farthest
+  end
+
   function set.fits(node) return position_on(1, node) or position_on(2, node) end
 
   local function closer(key, a, b)

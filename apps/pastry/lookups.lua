@@ -1,0 +1,32 @@
+-- Lookups, as an application of pastry.lua: the node at which a question arrives answers its asker.
+local events = require "splay.events"
+
+return function(self, rpc)
+  local N, settings = rpc.serve, self.p
+  local lookups, count = {}, 0
+
+  function lookups.owns(message) return type(message) == "table" and message.asker end
+
+  function lookups.forward() end
+
+  function lookups.deliver(_, message, hops)
+    if message.asker.id == N.me.id then return N.found(message.event, N.me, hops) end
+    rpc.acall(message.asker, { "found", message.event, N.me, hops })
+  end
+
+  -- The node closest to a key, and the number of hops to it; nil, "timeout" if the ring is broken.
+  function N.lookup(key)
+    for _ = 1, settings.retries and 4 or 1 do
+      count = count + 1
+      local event = self.name .. ".found " .. count
+      events.thread(function() N.route(key, { asker = N.me, event = event }) end)
+      local ok, node, hops = events.wait(event, 2 * settings.timeout)
+      if ok then return node, hops end
+    end
+    return nil, "timeout"
+  end
+
+  function N.found(event, node, hops) events.fire(event, node, hops) end
+
+  return lookups
+end
