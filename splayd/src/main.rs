@@ -17,6 +17,7 @@ mod names;
 mod pipe;
 mod ports;
 mod session;
+mod shipped;
 mod spool;
 mod status;
 
@@ -119,6 +120,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    splay_runtime::registry::ship_modules(shipped::module);
     match Arguments::parse().command {
         Command::Check { instances, json, options } => exit_code(check(instances, json, &options)),
         Command::Join { token, options } => exit_code(join(&token, &options)),
