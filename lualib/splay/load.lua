@@ -15,7 +15,6 @@
 --- | `failed` | seconds of each request that returned `false`, or `nil` and a reason |
 --- | `throughput` | successful requests of this instance in each second |
 --- | `pending` | requests of this instance without an answer, after each second |
---- | `warming_up` | as `latency`, during the warm-up of an instance that has started late |
 ---
 --- A workload with `name = "reads"` has the measures `reads.latency`, `reads.failed` and so on.
 --- Workloads with the same name, or with none, count together.
@@ -26,10 +25,16 @@
 --- has succeeded: return both results of `rpc.call`.
 ---
 --- In experiments and in the summary of a run, `throughput` is that of the whole service: the
---- successful requests of all instances in each second, for as long as any of them measures.
+--- successful requests of all instances in each second, from the end of the first warm-up until the
+--- last instance calls `stop` or exits. A crash or a pause does not end that time. For this sum,
+--- `samples.csv` also has `load_active`, which is 1 at the beginning and 0 at the end, and the
+--- latencies of the warm-up as `warming_up`.
 ---
 --- Since: 0.3
-local events, measure, misc = require "splay.events", require "splay.measure", require "splay.misc"
+local events, measure = require "splay.events", require "splay.measure"
+local mark = require("splay.measure_core").mark
+-- Faults do not change the monotonic clock.
+local clock = require("splay.misc_core").now
 
 local M = {}
 
@@ -67,10 +72,6 @@ local function check(settings, is_required)
   end
 end
 
--- After a restart the other instances measure already, and the throughput must count all requests.
-local LATE_SECONDS = 0.5
-local is_late = job and job.started and misc.time() > job.started + LATE_SECONDS
-
 -- By the prefix of their measures: the counts of the workloads that run.
 local meters = {}
 
@@ -79,8 +80,10 @@ local function start_meter(prefix, from)
   -- `successes` is by second. A paused instance gives the samples of its seconds afterwards.
   local meter = { from = from, workloads = 0, pending = 0, successes = {} }
   events.thread(function()
+    if from > clock() then events.sleep(from - clock()) end
+    if meter.workloads > 0 then mark(prefix .. "load_active", true) end
     for second = 1, math.huge do
-      events.sleep(math.max(0, from + second - misc.time()))
+      events.sleep(math.max(0, from + second - clock()))
       if meter.workloads == 0 then return end
       measure(prefix .. "throughput", meter.successes[second] or 0)
       measure(prefix .. "pending", meter.pending)
@@ -93,7 +96,7 @@ end
 
 -- Returns the handle, a function that tells whether the load goes on, and one that makes a request.
 local function begin(settings)
-  local measured_from = misc.time() + (settings.warm_up or 0)
+  local measured_from = clock() + (settings.warm_up or 0)
   local prefix, is_running = settings.name and settings.name .. "." or "", true
   local meter = meters[prefix] or start_meter(prefix, measured_from)
   meter.workloads = meter.workloads + 1
@@ -102,10 +105,11 @@ local function begin(settings)
     local result, reason = settings.request(...)
     meter.pending = meter.pending - 1
     local has_failed = result == false or (result == nil and reason ~= nil)
-    local now = misc.time()
+    local now = clock()
     if not is_running then return end
     if now < measured_from then
-      if is_late and not has_failed then measure(prefix .. "warming_up", now - start) end
+      -- Other instances may measure already, and the throughput must count all requests.
+      if not has_failed then measure(prefix .. "warming_up", now - start) end
       return
     end
     local second = math.floor(now - meter.from) + 1
@@ -115,7 +119,9 @@ local function begin(settings)
   local function stop()
     if not is_running then return end
     is_running, meter.workloads = false, meter.workloads - 1
-    if meter.workloads == 0 then meters[prefix] = nil end
+    if meter.workloads > 0 then return end
+    meters[prefix] = nil
+    mark(prefix .. "load_active", false)
   end
   return { stop = stop }, function() return is_running end, request
 end
@@ -124,7 +130,7 @@ end
 ---@field clients integer number of clients on this instance
 ---@field request fun(client: integer, number: integer): any returns when it has the answer
 ---@field think? number|fun():number seconds before the next request, or draws them; default 0
----@field warm_up? number seconds without samples; default 0
+---@field warm_up? number seconds before this instance measures; default 0
 ---@field name? string begins the names of its measures
 
 --- Starts clients that each send their next request when the last one has ended. A slow service
@@ -150,7 +156,7 @@ function M.closed(settings)
       local number = 0
       while is_running() do
         number = number + 1
-        request(misc.time(), client, number)
+        request(clock(), client, number)
         events.sleep(think())
       end
     end)
@@ -161,7 +167,7 @@ end
 ---@class splay.load.open
 ---@field rate number mean number of requests in a second, from this instance
 ---@field request fun(number: integer): any returns when it has the answer
----@field warm_up? number seconds without samples; default 0
+---@field warm_up? number seconds before this instance measures; default 0
 ---@field name? string begins the names of its measures
 
 --- Starts requests at the times of a Poisson process, each in a thread of its own. A latency counts
@@ -175,15 +181,14 @@ end
 function M.open(settings)
   check(settings, { rate = true, request = true, warm_up = false, name = false })
   local handle, is_running, request = begin(settings)
-  -- Times since 1970 are too coarse to add small gaps to them.
-  local began, elapsed = misc.time(), 0
+  local due = clock()
   events.thread(function()
     for number = 1, math.huge do
-      elapsed = elapsed - math.log(1 - math.random()) / settings.rate
-      local due = began + elapsed
-      if due > misc.time() then events.sleep(due - misc.time()) end
+      due = due - math.log(1 - math.random()) / settings.rate
+      if due > clock() then events.sleep(due - clock()) end
       if not is_running() then return end
-      events.thread(function() request(due, number) end)
+      local start = due
+      events.thread(function() request(start, number) end)
     end
   end)
   return handle

@@ -2,7 +2,8 @@
 --- its receivers. The first message on a connection names the sender.
 
 local core = require "splay.messages_core"
-local events, misc, socket = require "splay.events", require "splay.misc", require "splay.socket"
+local events, socket = require "splay.events", require "splay.socket"
+local now = require("splay.misc_core").now
 
 -- Bytes that may wait for one peer. Beyond that the link breaks, instead of filling the memory.
 local MAX_QUEUED_BYTES = 2 * core.max_frame_bytes
@@ -31,8 +32,8 @@ local function abort(link, reason)
 end
 
 local function await_links(seconds)
-  local deadline = misc.time() + seconds
-  while next(unsent) and events.wait(unsent, math.max(deadline - misc.time(), 0)) do end
+  local deadline = now() + seconds
+  while next(unsent) and events.wait(unsent, math.max(deadline - now(), 0)) do end
 end
 
 -- Runs after the program has ended in order. Each link writes its messages, or breaks.
@@ -116,15 +117,16 @@ local function write(link, connection)
     if frame then
       link.queue[link.first], link.first = nil, link.first + 1
       link.bytes = link.bytes - #frame
+      core.count_frame(link.node, frame, true)
       local ok, reason = connection:send(frame)
       if not ok then return link.reason or reason end
       if link.first > link.last then settle(link) end
     elseif link.closing then
       connection:shutdown "send"
       link.is_written = true
-      local deadline = misc.time() + CLOSE_SECONDS
-      while not link.reason and misc.time() < deadline do
-        events.wait(link, deadline - misc.time() + 0.001)
+      local deadline = now() + CLOSE_SECONDS
+      while not link.reason and now() < deadline do
+        events.wait(link, deadline - now() + 0.001)
       end
       return link.reason or "timeout"
     else
@@ -209,7 +211,7 @@ return function()
     core.linger(events.thread(function()
       local why = run(link)
       settle(link)
-      for index = link.first, link.last do core.count_frame(link.node, link.queue[index], true) end
+      for index = link.first, link.last do core.count_frame(link.node, link.queue[index], false) end
       if outgoing[link.node] == link then outgoing[link.node] = nil end
       if link.successor then start(link.successor) end
       if link.is_written and why == "closed" then return end

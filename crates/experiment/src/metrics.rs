@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::report::counters::COLUMNS;
-use splay_engines::report::measures::{service_throughput, workload_seconds};
+use splay_engines::report::measures::{is_auxiliary, service_throughput, workload_seconds};
 
 use crate::parts;
 use crate::statistic::Statistic;
@@ -75,14 +75,14 @@ pub fn measures(folder: &Path, of_run: &Metrics, warm_up: Duration) -> BTreeMap<
         }
         own.entry(name).or_default().push(sample);
     }
-    let names: Vec<String> = own.keys().cloned().collect();
+    let names: BTreeSet<String> = own.keys().cloned().collect();
     measures.append(&mut own);
     let run_end = nanoseconds(seconds_after(of_run, Duration::ZERO)) / CLOCK_TICK;
     let timed = |sample: &Sample| (nanoseconds(sample.seconds) / CLOCK_TICK, sample.value);
     let samples_of = |name: &str| measures.get(name).into_iter().flatten().map(timed).collect();
     let mut throughputs = BTreeMap::new();
-    for name in names {
-        let Some(seconds) = workload_seconds(&name, run_end, samples_of) else { continue };
+    for name in &names {
+        let Some(seconds) = workload_seconds(name, run_end, samples_of) else { continue };
         // All groups have the same seconds, so that they add up.
         for name in prefixes.iter().map(|prefix| format!("{prefix}{name}")) {
             let counts = service_throughput(&name, seconds.clone(), samples_of).into_iter();
@@ -91,6 +91,11 @@ pub fn measures(folder: &Path, of_run: &Metrics, warm_up: Duration) -> BTreeMap<
         }
     }
     measures.append(&mut throughputs);
+    for name in names.iter().filter(|name| is_auxiliary(name, |other| names.contains(other))) {
+        for prefix in &prefixes {
+            measures.remove(&format!("{prefix}{name}"));
+        }
+    }
     measures.values_mut().for_each(|samples| samples.retain(|sample| sample.is_after(warm_up)));
     measures
 }

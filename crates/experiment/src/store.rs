@@ -47,7 +47,7 @@ pub struct RunRecord {
 }
 
 /// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
-pub const DEFINITIONS: u32 = 3;
+pub const DEFINITIONS: u32 = 4;
 
 impl RunRecord {
     pub fn succeeded(&self) -> bool {

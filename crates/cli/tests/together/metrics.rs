@@ -124,6 +124,63 @@ fn the_throughput_is_that_of_the_service_while_it_has_load() {
     );
 }
 
+/// Each of two clients ends eight requests a second, of 0.125 s each. Both warm up for a second, in a run of 11 s.
+#[test]
+fn a_workload_ends_only_by_its_program() {
+    for (before, after, faults, throughput, seconds) in [
+        ("", "", "at 3s clock of all ahead 2s", 16.0, 10.0),
+        ("", "", "at 3s clock of all behind 2s", 16.0, 10.0),
+        ("", "", "at 5.95s pause all", 8.0, 10.0),
+        ("", "", "from 5.95s to 10.95s crash all", 8.0, 10.0),
+        ("", "events.sleep(6) clients.stop() events.sleep(9)", "at 1s loss 1%", 16.0, 5.0),
+        ("", "events.sleep(6) events.exit()", "at 1s loss 1%", 16.0, 5.0),
+        ("events.sleep((job.position - 1) * 5.875)", "", "at 1s loss 1%", 12.0, 10.0),
+    ] {
+        let workspace = Workspace::with(&format!(
+            r#"
+            require "splay.base"
+            local load = require "splay.load"
+            events.run(function()
+              if job.position == 3 then return events.sleep(99) end
+              {before}
+              local clients = load.closed {{ clients = 1, warm_up = 1, request = function() events.sleep(0.125) end }}
+              {after}
+            end)"#
+        ));
+        workspace.write("faults", faults);
+        workspace.write("e.toml", "app = 'app.lua'\ninstances = 3\nfor = '11s'\nfaults = 'faults'");
+        splay(&workspace, "experiment run e.toml", &[]).ended(0);
+        let table = workspace.read("runs/experiments/e/runs.csv");
+        let values = ["throughput", "throughput.count", "latency"].map(|name| number(&rows(&table)[0], name));
+        assert_eq!(values[..2], [throughput, seconds], "{before}{after} {faults}");
+        assert!((values[2] - 0.125).abs() < 1e-5, "{faults}: {values:?}");
+        assert!(!table.contains("load_active") && !table.contains("warming_up"), "{table}");
+    }
+}
+
+/// The link carries 1 of 10 MB before the crash. The sockets count what the kernel has taken.
+#[test]
+fn messages_in_the_queue_of_a_crashed_sender_are_no_traffic() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local links = require("splay.messages").reliable()
+        function links.on.part() end
+        events.run(function()
+          for _ = 1, job.position == 1 and 1000 or 0 do links.send(job.nodes[2], "part", ("x"):rep(10000)) end
+        end)"#,
+    );
+    workspace.write("faults", "at 1s crash {1}");
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\ninstances = 2\nfor = '2s'\nfaults = 'faults'\nbandwidth = '8Mbps'",
+    );
+    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
+    let [of_kind, of_sockets] = ["bytes:part", "bytes"].map(|name| number(run, name));
+    assert!((of_kind - of_sockets).abs() < 10_000.0, "{of_kind} of {of_sockets}");
+}
+
 /// Each client has eight requests a second. One restarts and warms up again, and the other is down for the last four of eight seconds.
 #[test]
 fn throughputs_add_up_under_crashes() {
@@ -160,4 +217,21 @@ fn a_message_that_never_leaves_is_no_traffic() {
     );
     let points = rows(&workspace.read("runs/experiments/e/plot-1.csv"));
     assert_eq!(points.iter().map(|point| number(point, "bytes:snap")).collect::<Vec<_>>(), [0.0; 3]);
+}
+
+#[test]
+fn a_queue_needs_a_bandwidth() {
+    let workspace = Workspace::with("");
+    workspace.write("e.toml", "app = 'app.lua'\nqueueing = 'fifo'");
+    for (command, warns) in [
+        ("sim app.lua --queueing fifo", true),
+        ("experiment run e.toml", true),
+        ("sim app.lua --queueing fifo --bandwidth 1Mbps", false),
+    ] {
+        assert_eq!(
+            splay(&workspace, command, &[]).ended(0).err.contains("add --bandwidth"),
+            warns,
+            "{command}"
+        );
+    }
 }

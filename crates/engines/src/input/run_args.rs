@@ -41,7 +41,7 @@ pub struct InstanceArgs {
     /// The program reads them with `splay.groups`. Without -n, there are as many instances as the groups have. With
     /// --topology, clients=600@eu-west+us-east pins a group to these sites or regions.
     #[arg(long, value_name = "NAME=SIZE", value_delimiter = ',')]
-    #[arg(help_heading = "Instances", hide_short_help = true)]
+    #[arg(help_heading = "Instances")]
     pub groups: Vec<Group>,
     /// Confine the instances as a testbed does.
     ///

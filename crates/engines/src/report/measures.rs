@@ -14,8 +14,17 @@ const MICROSECONDS: i64 = 1_000_000;
 /// On real sockets, starts and timers miss their times by up to this many microseconds.
 const TIMER_SLACK: i64 = 20_000;
 
+/// The measure that is 1 when an instance begins to measure a workload, and 0 when its program ends that.
+const ACTIVE: &str = "load_active";
+
 /// The time of a sample in microseconds, and its value.
 pub type Timed = (i64, f64);
+
+/// Whether `splay.load` records this measure only for the throughput of the service. Tables leave it out.
+pub fn is_auxiliary(name: &str, has_measure: impl Fn(&str) -> bool) -> bool {
+    let workload = name.strip_suffix(ACTIVE).or(name.strip_suffix("warming_up"));
+    workload.is_some_and(|workload| has_measure(&format!("{workload}{ACTIVE}")))
+}
 
 /// The whole seconds of the run that a workload covers. `None`: the measure `name` is not the throughput that `splay.load`
 /// gives for each instance.
@@ -25,27 +34,22 @@ pub fn workload_seconds(
     samples_of: impl Fn(&str) -> Vec<Timed>,
 ) -> Option<Range<i64>> {
     let workload = name.strip_suffix("throughput")?;
-    let [own, pending, successes, failures] =
-        ["throughput", "pending", "latency", "failed"].map(|name| samples_of(&format!("{workload}{name}")));
+    let [own, pending, successes, failures, marks] = ["throughput", "pending", "latency", "failed", ACTIVE]
+        .map(|name| samples_of(&format!("{workload}{name}")));
     let counts_successes = own.iter().all(|(_, value)| value.fract() == 0.0)
         && own.iter().map(|(_, value)| value).sum::<f64>() <= successes.len() as f64;
     if pending.is_empty() || !counts_successes {
         return None;
     }
-    let start =
-        own.iter().map(|(at, _)| at - MICROSECONDS).chain(successes.iter().map(|(at, _)| *at)).min()?;
-    let last = own.iter().map(|(at, _)| *at).max()?;
-    // The signs of load: its start, the ends of requests, and requests that wait after all of these.
-    let mut times: Vec<i64> = successes.iter().chain(&failures).map(|(at, _)| *at).chain([start]).collect();
-    times.sort_unstable();
-    let waiting = pending.iter().filter(|(_, count)| *count > 0.0).map(|(at, _)| *at).max();
-    times.extend(waiting.filter(|at| Some(at) > times.last()));
-    // A run that ends with a second stops the instances before they count it.
-    let has_load_at_end = run_end <= last + MICROSECONDS + TIMER_SLACK
-        && times
-            .last()
-            .is_some_and(|&latest| times.windows(2).any(|pair| pair[1] - pair[0] + 1 >= run_end - latest));
-    let end = if has_load_at_end { run_end } else { last };
+    let time = |sample: &Timed| sample.0;
+    let (start, end) = match marks.iter().map(time).min() {
+        Some(start) => {
+            let last = [&own, &successes, &failures, &marks].into_iter().flatten().map(time).max()?;
+            (start, if marks.contains(&(last, 0.0)) { last } else { run_end })
+        }
+        // Releases up to 0.3.0 record no marks.
+        None => (own.iter().map(time).min()? - MICROSECONDS, own.iter().map(time).max()?),
+    };
     Some((start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS)
 }
 
@@ -89,7 +93,8 @@ impl Measures {
 
     /// A heading, and a line for each measure; none without samples.
     pub fn table(&self, duration: Duration) -> Vec<String> {
-        let width = self.0.keys().map(|name| name.chars().count().max("measure".len())).max();
+        let shown = self.0.iter().filter(|(name, _)| !is_auxiliary(name, |other| self.0.contains_key(other)));
+        let width = shown.clone().map(|(name, _)| name.chars().count().max("measure".len())).max();
         let Some(width) = width else { return Vec::new() };
         let line = |name: &str, cells: [String; 5]| {
             cells.iter().fold(format!("{:<width$}", one_line(name)), |mut line, cell| {
@@ -98,7 +103,7 @@ impl Measures {
             })
         };
         let mut lines = vec![line("measure", ["samples", "mean", "median", "p95", "max"].map(str::to_owned))];
-        for (name, samples) in &self.0 {
+        for (name, samples) in shown {
             let samples_of = |name: &str| self.0.get(name).cloned().unwrap_or_default();
             let seconds = workload_seconds(name, duration.as_micros() as i64, samples_of);
             let of_service = seconds.map(|seconds| service_throughput(name, seconds, samples_of));
@@ -125,6 +130,7 @@ mod tests {
         let samples_of = |name: &str| match name {
             "latency" => every(50_000, 100_000, 0.1),
             "warming_up" | "failed" => Vec::new(),
+            ACTIVE => [(start, 1.0), (stop, 0.0)].into_iter().filter(|mark| mark.0 < run_end).collect(),
             _ => every(MICROSECONDS, 1_000_000, 10.0),
         };
         service_throughput(
@@ -140,6 +146,7 @@ mod tests {
         for requests_hang in [false, true] {
             let samples_of = |name: &str| match name {
                 "latency" => every(50_000..5_000_000, 100_000, 0.1),
+                ACTIVE => vec![(0, 1.0)],
                 "failed" if requests_hang => Vec::new(),
                 "failed" => every(5_050_000..10_000_000, 100_000, 0.1),
                 _ => every(MICROSECONDS..10_000_000, 1_000_000, 1.0),

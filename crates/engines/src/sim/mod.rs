@@ -28,7 +28,9 @@ use args::SimArgs;
 /// Checks the options and the files that they name. Runs nothing.
 pub fn check(args: &SimArgs) -> Result<(), Failure> {
     args.world.network.check_units()?;
-    options::network(&Options::simulated(args)?).map(drop)
+    let options = Options::simulated(args)?;
+    options::warn_of_unused_queues(&options::network(&options)?, &options::scenario(&options)?);
+    Ok(())
 }
 
 /// Runs one simulation, one for each seed, or two to compare.

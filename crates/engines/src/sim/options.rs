@@ -2,20 +2,23 @@
 
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
+use splay_model::faults::Fault;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioConfig;
+use splay_model::topology::{Link, Topology};
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
+use splay_simulator::model::DelaySource;
 use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
 use super::args::SimArgs;
 use super::folders::InstanceFolders;
-use crate::failure::Failure;
+use crate::failure::{Failure, print_status};
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
@@ -228,6 +231,27 @@ pub fn configuration(
         scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },
         ..SimulationConfig::new(program)
     })
+}
+
+/// Warns of options for queues in a network that has none.
+pub fn warn_of_unused_queues(network: &NetworkConfig, scenario: &Scenario) {
+    let Some(model) = network.model.as_ref().filter(|model| model.is_fifo || model.queue_packets.is_some())
+    else {
+        return;
+    };
+    let has_rate = |link: &Link| link.bandwidth_bps.is_some();
+    let in_topology = matches!(&model.base, DelaySource::Topology(topology)
+        if matches!(&**topology, Topology::Graph(graph) if graph.links().iter().any(has_rate)));
+    let mut rules = scenario.faults().into_iter().flat_map(|script| &script.faults);
+    if model.bandwidth_bps.is_none()
+        && !in_topology
+        && !rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..)))
+    {
+        static ONCE: Once = Once::new();
+        ONCE.call_once(|| {
+            print_status("warning: no link has a bandwidth, so no packet waits in a queue; add --bandwidth")
+        });
+    }
 }
 
 #[cfg(test)]

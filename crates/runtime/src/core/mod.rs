@@ -18,7 +18,7 @@ pub(crate) mod job;
 mod json;
 mod layer;
 mod lists;
-mod measure;
+pub(crate) mod measure;
 pub(crate) mod messages;
 mod mime;
 mod misc;

@@ -280,6 +280,10 @@ impl Instance {
     pub fn close(self, reason: EndReason, is_last: bool) {
         let cx = &*self.context;
         cx.abandon_charges(true);
+        if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
+            crate::core::measure::close_marks(cx);
+        }
+        cx.drop_queued();
         let view = self.view();
         cx.end_evaluations();
         let usage = cx.usage();

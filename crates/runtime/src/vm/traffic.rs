@@ -1,5 +1,8 @@
 //! Counts what the instances of a worker send, by group and kind, until the worker reports it.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use splay_model::Job;
 use splay_model::groups::Groups;
 use splay_model::message_kind::ALL_TRAFFIC;
@@ -50,6 +53,10 @@ impl TrafficTable {
     }
 }
 
+/// The messages that wait for the reliable links of an instance: their number by kind and size.
+#[derive(Default)]
+struct Queued(RefCell<BTreeMap<(Kind, usize), u32>>);
+
 impl Ctx {
     /// Counts a sent message of a kind.
     #[inline]
@@ -58,10 +65,34 @@ impl Ctx {
         self.add_traffic(Some(kind), 1, bytes);
     }
 
-    /// Counts a message as dropped that has been counted as sent.
-    pub(crate) fn count_unsent(&self, kind: Kind, bytes: usize) {
-        self.kinds.count_unsent(kind, bytes);
-        self.add_traffic(Some(kind), -1, bytes);
+    /// Counts a message that waits for a link. For the program it is sent, but it is no traffic yet.
+    pub(crate) fn count_queued(&self, kind: Kind, bytes: usize) {
+        self.kinds.count_sent(kind, bytes);
+        *self.extension::<Queued>().0.borrow_mut().entry((kind, bytes)).or_default() += 1;
+    }
+
+    /// Counts such a message as traffic, or as dropped instead of sent.
+    pub(crate) fn count_dequeued(&self, kind: Kind, bytes: usize, is_written: bool) {
+        let queued = self.extension::<Queued>();
+        let mut queued = queued.0.borrow_mut();
+        match queued.get_mut(&(kind, bytes)) {
+            None => return,
+            Some(1) => drop(queued.remove(&(kind, bytes))),
+            Some(count) => *count -= 1,
+        }
+        if is_written {
+            self.add_traffic(Some(kind), 1, bytes);
+        } else {
+            self.kinds.count_unsent(kind, bytes);
+        }
+    }
+
+    /// Counts the messages as dropped that still wait when the instance ends.
+    pub(super) fn drop_queued(&self) {
+        let queued = self.existing_extension::<Queued>().map(|queued| queued.0.take());
+        for ((kind, bytes), count) in queued.into_iter().flatten() {
+            (0..count).for_each(|_| self.kinds.count_unsent(kind, bytes));
+        }
     }
 
     #[inline]

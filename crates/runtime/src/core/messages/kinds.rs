@@ -20,7 +20,7 @@ const MAX_FOREIGN_KINDS: usize = 64;
 const MAX_COMPARED_KINDS: usize = 8;
 
 /// A kind of messages, by its number in the worker's [`KindTable`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Kind(u32);
 
 /// The kinds that all workers know, by number. Programs cannot send them, because they are no names.

@@ -398,17 +398,17 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `count_frame(node, frame[, dropped])`: counts it as sent, or later as dropped instead.
+    /// `count_frame(node, frame[, is_written])`: counts it as it enters the queue of a link, or as it leaves that.
     fn count_frame(cx, stack) {
         let (to, message) = (check_address(stack, 1)?, llenc::unframed(stack.check_bytes(2)?));
         let (name, _) = Reader::new(message).header().map_err(|error| error.to_string())?;
         let kind = cx.totals.kinds.borrow_mut().of_program(name)?;
         if stack.is_nil(3) {
-            cx.count_kind(kind, message.len());
+            cx.count_queued(kind, message.len());
             cx.totals.kinds.borrow_mut().count_on_link(kind);
             spans::message_sent(cx, to, message);
         } else {
-            cx.count_unsent(kind, message.len());
+            cx.count_dequeued(kind, message.len(), stack.truth(3));
         }
         Ok(Return::Values(0))
     }
