@@ -142,6 +142,13 @@ class Ssh(common.Machines):
         self.assertEqual((summary["status"], summary["failed"]), (1, 1))
         self.assertLess(summary["mean_live"], 1.95)
 
+    def test_an_unreachable_machine_keeps_to_the_time_limit(self):
+        self.cluster.start("splay run stay.lua -n 2 --for 5s --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
+        self.drop("node2", "iifname eth0")
+        self.cluster.as_root("sleep 9; nft flush ruleset", "node2")
+        self.assertRegex(self.cluster.wait_for_status(0), r"2 instances in [5-7]\.\d+ s")
+
     def test_failures_end_a_run(self):
         for fault, message in [
             ('require("splay.check").unreachable("far") events.sleep(1000)', "violated in"),

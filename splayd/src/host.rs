@@ -252,8 +252,7 @@ impl JobHost {
                         instances: part.to_vec(),
                     }));
                 }
-                if job.has_timed_out(now) {
-                    let reason = format!("ran for max_seconds {}", job.order.max_seconds);
+                if let Some(reason) = job.timeout(now, |at_us| host.shared.clock().to_local(at_us)) {
                     job.stop(Duration::from_millis(job.order.grace_ms), &reason);
                 }
                 job.enforce_stop(now);

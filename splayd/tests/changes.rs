@@ -84,7 +84,7 @@ async fn a_new_node_list_before_the_start_reloads_all_instances() {
     session.send(ToSplayd::Nodes(nodes(&[one, two], &[(1, 1), (2, 2)]))).await;
     load(&mut controller, &mut session).await;
     assert_ne!(splayd.jobd_pids(), first);
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![] };
+    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     let all = format!("begins with {one} {two}");
     wait_for_line(&mut controller, &mut session, 1, &all).await;
@@ -107,7 +107,8 @@ async fn running_instances_get_live_nodes_and_one_moves_here() {
     let (one, spare) = (seats[0].port, seats[1].port);
     session.send(ToSplayd::Nodes(nodes(&[one, 7000, 7001], &[(1, 1)]))).await;
     load(&mut controller, &mut session).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2, 3] };
+    let start =
+        StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2, 3], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     controller.event(&mut session, started_position).await;
     let live = |number, up: &[u32]| ToSplayd::Live(LiveNodes::new("j1".into(), number, up.iter().copied()));
@@ -153,7 +154,7 @@ async fn a_forgotten_job_can_be_deployed_again() {
     let port = controller.event(&mut session, deployed).await;
     session.send(ToSplayd::Nodes(nodes(&[port], &[(1, 1)]))).await;
     load(&mut controller, &mut session).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![] };
+    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     controller.event(&mut session, started_position).await;
     assert_ne!(splayd.jobd_pids(), before);
@@ -175,7 +176,8 @@ async fn a_leave_is_reported_with_its_start_time_despite_a_restart() {
     let ports: Vec<u16> = seats.iter().map(|seat| seat.port).collect();
     session.send(ToSplayd::Nodes(nodes(&ports, &[(1, 1), (2, 2)]))).await;
     load(&mut controller, &mut session).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2] };
+    let start =
+        StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     controller.event(&mut session, started_position).await;
     controller.event(&mut session, started_position).await;
@@ -225,7 +227,7 @@ async fn an_instance_that_has_ended_by_itself_starts_again_after_its_stop() {
     let mut session = controller.welcome().await;
     let order = JobOrder { churn: 1, ..job("j1", 1, BRIEF) };
     controller.load(&mut session, &order, BRIEF).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1] };
+    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     let ending = |event: &Event| if let Event::Ended(ended) = event { Some(ended.ending) } else { None };
     assert_eq!(controller.event(&mut session, ending).await, Ending::Finished);
@@ -255,7 +257,9 @@ async fn a_job_outlives_many_steps_while_its_jobd_does_not_read() {
     let order = JobOrder { churn: 1, ..job("j1", 1, PORT_PRINTER) };
     controller.load(&mut session, &order, PORT_PRINTER).await;
     let at_us = fake::now_us();
-    session.send(ToSplayd::Start(StartOrder { job: "j1".into(), at_us, positions: vec![1] })).await;
+    session
+        .send(ToSplayd::Start(StartOrder { job: "j1".into(), at_us, positions: vec![1], ends_at_us: None }))
+        .await;
     controller.event(&mut session, started_position).await;
     let jobd = splayd.jobd_pids()[0];
 
@@ -314,7 +318,8 @@ async fn a_moved_instance_keeps_its_place_in_the_topology() {
     let ports: Vec<u16> = seats.iter().map(|seat| seat.port).collect();
     session.send(ToSplayd::Nodes(nodes(&ports[..2], &[(1, 1), (2, 2)]))).await;
     load(&mut controller, &mut session).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2] };
+    let start =
+        StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     wait_for_line(&mut controller, &mut session, 1, &format!("port {} far true", ports[1])).await;
     // The instance moves to the third seat, as if its splayd had been lost.

@@ -325,7 +325,8 @@ async fn churn_starts_and_ends_single_instances() {
     controller.settle_clock(&mut session).await;
     let order = JobOrder { churn: 1, ..job("j1", 3, CHURNED) };
     controller.load(&mut session, &order, CHURNED).await;
-    let start = StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2] };
+    let start =
+        StartOrder { job: "j1".into(), at_us: fake::now_us(), positions: vec![1, 2], ends_at_us: None };
     session.send(ToSplayd::Start(start)).await;
     controller.event(&mut session, started).await;
     controller.event(&mut session, started).await;

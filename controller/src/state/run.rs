@@ -45,7 +45,9 @@ impl State {
                 positions.push(0);
             }
         }
-        self.send(splayd, ToSplayd::Start(StartOrder { job: id.to_owned(), at_us, positions }));
+        let ends_at_us =
+            Some(at_us.saturating_add(micros(job.spec.submission.max_time)).min(i64::MAX as u64));
+        self.send(splayd, ToSplayd::Start(StartOrder { job: id.to_owned(), at_us, positions, ends_at_us }));
     }
 
     pub(super) fn review_running(&mut self, now: Micros, id: &str) {
@@ -257,6 +259,8 @@ impl State {
         let stopped = job.progress.since_us;
         let silent: Vec<String> = job.active_hosts().map(|(splayd, _)| splayd.clone()).collect();
         for splayd in silent {
+            let text = format!("{}: it did not report the end of the job", self.splayd_name(&splayd));
+            self.add_event(now, id, JobEventKind::Note { text });
             let at = self.last_message(&splayd).map_or(stopped, |heard| heard.min(stopped));
             self.lose_instances(at, id, &splayd, "its splayd did not report the end");
         }

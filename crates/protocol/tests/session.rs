@@ -12,7 +12,12 @@ fn text<T: serde::Serialize>(message: &T) -> String {
 
 #[test]
 fn orders_are_golden() {
-    let start = ToSplayd::Start(StartOrder { job: "j1".into(), at_us: 1_000_001, positions: vec![] });
+    let start = ToSplayd::Start(StartOrder {
+        job: "j1".into(),
+        at_us: 1_000_001,
+        positions: vec![],
+        ends_at_us: None,
+    });
     assert_eq!(text(&start), "d5:startd5:at_usi1000001e3:job2:j1ee");
     let nodes = ToSplayd::Nodes(JobNodes {
         job: "j1".into(),

@@ -20,6 +20,9 @@ use crate::pipe::{self, FromJobd, StartInstance, StopInstance, ToJobd};
 /// A jobd gets at least this time between SIGTERM and SIGKILL.
 const MIN_GRACE: Duration = Duration::from_secs(1);
 
+/// The controller's own order to stop a job at its time limit normally arrives within this time.
+const STOP_ORDER_US: u64 = 20_000;
+
 /// Limit reports that an instance may cause. An instance has fewer limits, but each slice that is
 /// cut causes a report.
 const MAX_LIMIT_REPORTS: u64 = 1000;
@@ -68,6 +71,8 @@ pub struct LocalJob {
     start: Option<pipe::StartInstances>,
     churn: bool,
     deadline: Option<Instant>,
+    /// See [`StartOrder`].
+    ends_at_us: Option<u64>,
     stopping: Option<StopProgress>,
     /// True if splayd closed jobd's standard input.
     input_closed: bool,
@@ -107,6 +112,7 @@ impl LocalJob {
             start: None,
             churn,
             deadline: None,
+            ends_at_us: None,
             stopping: None,
             input_closed: false,
             over: false,
@@ -211,6 +217,7 @@ impl LocalJob {
         let starts = Instant::now().checked_add(Duration::from_micros(at_us.saturating_sub(now_us)));
         self.counters.start(starts, Duration::from_micros(now_us.saturating_sub(at_us)));
         self.deadline = starts.and_then(|at| at.checked_add(Duration::from_secs(self.order.max_seconds)));
+        self.ends_at_us = start.ends_at_us;
         let start = pipe::StartInstances { at_us, positions: start.positions };
         if loaded {
             self.send(ToJobd::Start(start));
@@ -301,11 +308,17 @@ impl LocalJob {
         }
     }
 
-    /// True if the job has reached `max_seconds`.
-    pub fn has_timed_out(&self, now: Instant) -> bool {
-        self.jobd.is_some()
-            && self.stopping.is_none()
-            && self.deadline.is_some_and(|deadline| now >= deadline)
+    /// The reason to stop a job that has used up its time. `to_local` converts a time of the controller.
+    pub fn timeout(&self, now: Instant, to_local: impl Fn(u64) -> u64) -> Option<String> {
+        if self.jobd.is_none() || self.stopping.is_some() {
+            return None;
+        }
+        if self.ends_at_us.is_some_and(|end| local_us() >= to_local(end).saturating_add(STOP_ORDER_US)) {
+            return Some(splay_protocol::api::TIME_LIMIT.to_owned());
+        }
+        self.deadline
+            .filter(|deadline| now >= *deadline)
+            .map(|_| format!("ran for max_seconds {}", self.order.max_seconds))
     }
 
     /// True if a jobd that was not taken over can send this message.

@@ -18,7 +18,6 @@ const START_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A large job reports the usage of its instances less often, so that this takes at most 30 kB/s of the network.
 const USAGES_PER_SECOND: u32 = 200;
-const MIN_USAGE_SECONDS: u32 = 2;
 
 /// Work of all workers since the job's start.
 pub struct WorkCounter {
@@ -60,7 +59,7 @@ pub fn start(
     let body = move || {
         let start_us = wait_for_start(&context);
         counting.cpu_before_us.store(process_cpu_us(), Ordering::Relaxed);
-        let usage_interval = (context.lists().total() / USAGES_PER_SECOND).max(MIN_USAGE_SECONDS);
+        let usage_interval = context.lists().total().div_ceil(USAGES_PER_SECOND).max(1);
         for second in 0.. {
             let since = local_us().saturating_sub(start_us) % 1_000_000;
             std::thread::sleep(Duration::from_micros(1_000_000 - since));

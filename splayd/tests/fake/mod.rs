@@ -254,7 +254,14 @@ impl FakeController {
     ) -> u64 {
         self.load(session, job, source).await;
         let at_us = self.time_us() + ahead.as_micros() as u64;
-        session.send(ToSplayd::Start(StartOrder { job: job.job.clone(), at_us, positions: vec![] })).await;
+        session
+            .send(ToSplayd::Start(StartOrder {
+                job: job.job.clone(),
+                at_us,
+                positions: vec![],
+                ends_at_us: None,
+            }))
+            .await;
         at_us
     }
 

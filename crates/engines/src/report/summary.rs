@@ -190,8 +190,14 @@ fn table(run_state: &RunState, options: &Options, started: Timestamp) -> String 
         field("churn", line);
     }
     let is_lost = |entry: &InstanceState| matches!(entry.failure.as_deref(), Some(Ending::Lost));
-    if let lost @ 1.. = run_state.instances().filter(|(_, entry)| is_lost(entry)).count() {
-        field("lost", format!("{}; the kinds of messages lack what they did before", instances(lost as u32)));
+    let lost: Vec<String> = run_state
+        .instances()
+        .filter(|(_, entry)| is_lost(entry))
+        .map(|(number, _)| number.to_string())
+        .collect();
+    if !lost.is_empty() {
+        let (count, numbers) = (instances(lost.len() as u32), lost.join(", "));
+        field("lost", format!("{count} ({numbers}); the table of message kinds omits their messages"));
     }
     text += &run_state.kinds().table();
     if !run_state.measures().is_empty() {

@@ -341,6 +341,9 @@ pub struct StartOrder {
     /// Positions to start; empty: all. Under churn these are the initial ones; 0 stands for none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub positions: Vec<u32>,
+    /// The end of `max_time`, at which the splayd stops the instances even without a connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_at_us: Option<u64>,
 }
 
 /// Churn steps of a job.

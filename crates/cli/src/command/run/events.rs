@@ -70,7 +70,9 @@ impl Translator {
             .iter()
             .filter(|(_, action)| (*action == NodeAction::Start) == is_start);
         let &(due, action) = events.min_by_key(|(due, _)| at.abs_diff(*due + late))?;
-        Some(EventKind::Churn { instance, action, due, late, applied: true })
+        // The instance of a lost machine starts again at a time that no schedule has.
+        let is_scheduled = !is_start || at.abs_diff(due + late) < Duration::from_secs(1);
+        is_scheduled.then_some(EventKind::Churn { instance, action, due, late, applied: true })
     }
 
     pub fn line(&mut self, line: LogLine) -> Option<Event> {
