@@ -21,14 +21,19 @@
 ---
 --- A `pending` that grows shows an overloaded service, whose slowest requests have no `latency`.
 --- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
---- `request` ends its thread, and so its client. A request that returns nothing, or only `nil`,
---- has succeeded: return both results of `rpc.call`.
+--- `request` ends its thread, and so its client.
+---
+--- A request that returns nothing, or only `nil`, counts as a success. So pass on both results of a
+--- call, as in `return rpc.call(server, "get")`, because only the reason shows that it failed.
 ---
 --- In experiments and in the summary of a run, `throughput` is that of the whole service: the
 --- successful requests of all instances in each second, from the end of the first warm-up until the
 --- last instance calls `stop` or exits. A crash or a pause does not end that time. For this sum,
---- `samples.csv` also has `load_active`, which is 1 at the beginning and 0 at the end, and the
---- latencies of the warm-up as `warming_up`.
+--- `samples.csv` has two further measures. `load_active` is 1 when an instance begins to measure,
+--- and 0 when it stops. `warming_up` has the latencies of the warm-up.
+---
+--- An instance that restarts warms up again. Its requests then count in the throughput of the
+--- service, but not in `latency` and `failed`. So under churn, use the `warm_up` of the experiment.
 ---
 --- Since: 0.3
 local events, measure = require "splay.events", require "splay.measure"
@@ -129,7 +134,7 @@ end
 ---@class splay.load.closed
 ---@field clients integer number of clients on this instance
 ---@field request fun(client: integer, number: integer): any returns when it has the answer
----@field think? number|fun():number seconds before the next request, or draws them; default 0
+---@field think? number|fun():number seconds between requests, or a function that returns them
 ---@field warm_up? number seconds before this instance measures; default 0
 ---@field name? string begins the names of its measures
 

@@ -388,6 +388,8 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     loaded.warn_of_default_limit(&report.records);
     loaded.warn_of_lost_kinds(&report.records);
     loaded.warn_of_other_machines(&report.records);
+    warnings::warn_of_late_warm_ups(&report.records);
+    loaded.warn_of_divided_seconds(&report.records);
     warnings::warn_of_equal_samples(&report.records);
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();

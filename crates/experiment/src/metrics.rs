@@ -90,8 +90,9 @@ pub fn measures(folder: &Path, of_run: &Metrics, warm_up: Duration) -> BTreeMap<
             throughputs.insert(name, counts.map(sample).collect());
         }
     }
+    let auxiliary: Vec<&String> = names.iter().filter(|name| is_auxiliary(name, samples_of)).collect();
     measures.append(&mut throughputs);
-    for name in names.iter().filter(|name| is_auxiliary(name, |other| names.contains(other))) {
+    for name in auxiliary {
         for prefix in &prefixes {
             measures.remove(&format!("{prefix}{name}"));
         }

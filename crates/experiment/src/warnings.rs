@@ -15,7 +15,8 @@ use splay_model::seed::Seeding;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
-use crate::metrics;
+use crate::metrics::{self, Series};
+use crate::plot::{Plot, PlotKind};
 use crate::store::RunRecord;
 
 /// Most changed files that a warning names.
@@ -103,6 +104,28 @@ impl Loaded {
         }
     }
 
+    /// Warns of plots over time whose intervals would divide the seconds by which their values are counted.
+    pub fn warn_of_divided_seconds(&self, records: &[RunRecord]) {
+        let names = records.iter().flat_map(|record| record.figures.keys()).map(String::as_str).collect();
+        let measures = metrics::measures_in(&names);
+        for plot in self.experiment.plots.iter().flat_map(Plot::parts) {
+            let PlotKind::Time { y, every } = &plot.kind else { continue };
+            let is_by_second = Series::named(y, &measures).is_some_and(|series| match series {
+                Series::Samples(name, _) => name
+                    .strip_suffix("throughput")
+                    .is_some_and(|workload| measures.contains(format!("{workload}pending").as_str())),
+                Series::Counter(_) | Series::Traffic(_) => true,
+            });
+            if is_by_second && every.subsec_nanos() > 0 {
+                let (path, line) = (self.experiment.path.display(), plot.line);
+                print_status(&format!(
+                    "warning: {path}:{line}: `{y}` is counted by whole seconds, so a point has the seconds that begin in its interval; \
+                     the `.rate` of a measure is exact for any `every`"
+                ));
+            }
+        }
+    }
+
     /// Warns of kinds that never reach a handler, in the runs of the first seed. The user sees no output of a run.
     pub fn warn_of_lost_kinds(&self, records: &[RunRecord]) {
         let mut known = BTreeSet::new();
@@ -146,5 +169,20 @@ pub fn warn_of_equal_samples(records: &[RunRecord]) {
         print_status(&format!(
             "note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"
         ));
+    }
+}
+
+/// Warns of instances that warm up while others measure.
+pub fn warn_of_late_warm_ups(records: &[RunRecord]) {
+    let count = format!("{}.count", splay_engines::report::measures::WARMING_UP);
+    if records
+        .iter()
+        .flat_map(|record| &record.figures)
+        .any(|(name, value)| name.ends_with(&count) && *value > 0.0)
+    {
+        print_status(
+            "warning: an instance that starts late or again has its own `warm_up` of splay.load, whose requests count in `throughput` \
+             but not in `latency` and `failed`; to count all, set `warm_up` in the experiment's file instead",
+        );
     }
 }

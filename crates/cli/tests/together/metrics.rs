@@ -149,12 +149,18 @@ fn a_workload_ends_only_by_its_program() {
         ));
         workspace.write("faults", faults);
         workspace.write("e.toml", "app = 'app.lua'\ninstances = 3\nfor = '11s'\nfaults = 'faults'");
-        splay(&workspace, "experiment run e.toml", &[]).ended(0);
+        let warns =
+            splay(&workspace, "experiment run e.toml", &[]).ended(0).err.contains("its own `warm_up`");
         let table = workspace.read("runs/experiments/e/runs.csv");
         let values = ["throughput", "throughput.count", "latency"].map(|name| number(&rows(&table)[0], name));
         assert_eq!(values[..2], [throughput, seconds], "{before}{after} {faults}");
         assert!((values[2] - 0.125).abs() < 1e-5, "{faults}: {values:?}");
-        assert!(!table.contains("load_active") && !table.contains("warming_up"), "{table}");
+        assert!(!table.contains("load_active"), "{table}");
+        assert_eq!(
+            [warns, table.contains("warming_up")],
+            [!before.is_empty(); 2],
+            "{before}{after} {faults}"
+        );
     }
 }
 
@@ -233,5 +239,56 @@ fn a_queue_needs_a_bandwidth() {
             warns,
             "{command}"
         );
+    }
+}
+
+/// One request of 0.125 s at a time, and a message with each.
+#[test]
+fn values_of_whole_seconds_fill_whole_intervals() {
+    let workspace = Workspace::with(
+        r#"
+        require "splay.base"
+        local messages = require "splay.messages"
+        function messages.on.put() end
+        local function request()
+          messages.send(job.me, "put")
+          events.sleep(0.125)
+        end
+        events.run(function() require("splay.load").closed { clients = 1, request = request } end)"#,
+    );
+    let run = |plot: &str, status| {
+        let table = "[[table]]\ncolumns = ['latency.p95', 'latency.p99']";
+        workspace.write(
+            "e.toml",
+            &format!(
+                "app = 'app.lua'\ninstances = 1\nfor = '10s'\nwarm_up = '3s'\n{table}\n[[plot]]\n{plot}"
+            ),
+        );
+        splay(&workspace, "experiment run e.toml", &[]).ended(status)
+    };
+    run("x = 'time'\ny = 'messages:putt'", 4);
+    let points =
+        std::fs::read_to_string(workspace.path().join("runs/experiments/e/plot-1.csv")).unwrap_or_default();
+    assert!(points.lines().count() <= 1, "{points}");
+    for name in ["throughput", "messages:put", "messages"] {
+        assert!(
+            run(&format!("x = 'time'\ny = '{name}'\nevery = '2500ms'"), 0)
+                .err
+                .contains("counted by whole seconds"),
+            "{name}"
+        );
+        assert!(
+            !run(&format!("x = 'time'\ny = '{name}'\nevery = '2s'"), 0)
+                .err
+                .contains("counted by whole seconds"),
+            "{name}"
+        );
+    }
+    for plot in [
+        "x = 'time'\ny = 'latency.p95'\ny_unit = 'ms'",
+        "x = 'instances'\ny = 'latency.p95'\ny_label = 'time (ms)'",
+    ] {
+        let table = run(&format!("{plot}\ny_times = 1000"), 0).out;
+        assert!(table.contains("latency.p99 (ms)") && !table.contains("0.125"), "{table}");
     }
 }

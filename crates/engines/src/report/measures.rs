@@ -20,10 +20,15 @@ const ACTIVE: &str = "load_active";
 /// The time of a sample in microseconds, and its value.
 pub type Timed = (i64, f64);
 
-/// Whether `splay.load` records this measure only for the throughput of the service. Tables leave it out.
-pub fn is_auxiliary(name: &str, has_measure: impl Fn(&str) -> bool) -> bool {
-    let workload = name.strip_suffix(ACTIVE).or(name.strip_suffix("warming_up"));
-    workload.is_some_and(|workload| has_measure(&format!("{workload}{ACTIVE}")))
+/// The measure with the successful requests of a warm-up.
+pub const WARMING_UP: &str = "warming_up";
+
+/// Whether `splay.load` records this measure only for the throughput of the service, so that tables leave it out. They show a warm-up
+/// that goes on while other instances measure.
+pub fn is_auxiliary(name: &str, samples_of: impl Fn(&str) -> Vec<Timed>) -> bool {
+    let Some(workload) = name.strip_suffix(WARMING_UP) else { return name.ends_with(ACTIVE) };
+    let start = samples_of(&format!("{workload}{ACTIVE}")).iter().map(|mark| mark.0).min();
+    start.is_some_and(|start| samples_of(name).iter().all(|(at, _)| *at < start + MICROSECONDS / 2))
 }
 
 /// The whole seconds of the run that a workload covers. `None`: the measure `name` is not the throughput that `splay.load`
@@ -62,8 +67,7 @@ pub fn service_throughput(
 ) -> Vec<Timed> {
     let mut counts: Vec<Timed> = seconds.clone().map(|second| (second * MICROSECONDS, 0.0)).collect();
     let workload = name.strip_suffix("throughput").unwrap_or(name);
-    for (at, _) in ["latency", "warming_up"].iter().flat_map(|name| samples_of(&format!("{workload}{name}")))
-    {
+    for (at, _) in ["latency", WARMING_UP].iter().flat_map(|name| samples_of(&format!("{workload}{name}"))) {
         // Times are truncated.
         let second = (at + 1) / MICROSECONDS;
         if seconds.contains(&second) {
@@ -93,7 +97,8 @@ impl Measures {
 
     /// A heading, and a line for each measure; none without samples.
     pub fn table(&self, duration: Duration) -> Vec<String> {
-        let shown = self.0.iter().filter(|(name, _)| !is_auxiliary(name, |other| self.0.contains_key(other)));
+        let samples_of = |name: &str| self.0.get(name).cloned().unwrap_or_default();
+        let shown = self.0.iter().filter(|(name, _)| !is_auxiliary(name, samples_of));
         let width = shown.clone().map(|(name, _)| name.chars().count().max("measure".len())).max();
         let Some(width) = width else { return Vec::new() };
         let line = |name: &str, cells: [String; 5]| {
@@ -104,7 +109,6 @@ impl Measures {
         };
         let mut lines = vec![line("measure", ["samples", "mean", "median", "p95", "max"].map(str::to_owned))];
         for (name, samples) in shown {
-            let samples_of = |name: &str| self.0.get(name).cloned().unwrap_or_default();
             let seconds = workload_seconds(name, duration.as_micros() as i64, samples_of);
             let of_service = seconds.map(|seconds| service_throughput(name, seconds, samples_of));
             let mut values: Vec<f64> =

@@ -31,6 +31,9 @@ impl Heading {
         }
         let same = axes.iter().find(|(metric, _)| *metric == name).map(|(_, axis)| label_of(axis));
         // The mean, median and percentile of a measure have the same unit.
+        let over_time = experiment.plots.iter().filter(|plot| matches!(plot.kind, PlotKind::Time { .. }));
+        // Over time, a name without a statistic can be a counter per second.
+        axes.extend(over_time.flat_map(y_axes).filter(|(metric, _)| Statistic::split(metric).is_some()));
         let is_related = |(metric, axis): &&(&str, Axis)| {
             axis.unit.is_some() && measure_of(name).is_some() && measure_of(metric) == measure_of(name)
         };
@@ -83,17 +86,30 @@ impl Heading {
 
 /// The axes of a plot that show metrics or measures. A plot over time may show another quantity, such as a rate.
 fn measured_axes(plot: &Plot) -> Vec<(&str, Axis)> {
-    let [x, y] = plot.columns();
-    // A label for several metrics tells no column from another.
-    let y_axis = Axis { label: plot.y.label.clone().filter(|_| plot.further_y.is_empty()), ..plot.y.clone() };
-    let on_y =
-        std::iter::once(y).chain(plot.further_y.iter().map(String::as_str)).map(|y| (y, y_axis.clone()));
+    let ([x, _], on_y) = (plot.columns(), y_axes(plot));
     match plot.kind {
         PlotKind::Versus { .. } => std::iter::once((x, plot.x.clone())).chain(on_y).collect(),
         PlotKind::Distribution { .. } | PlotKind::Histogram { .. } => vec![(x, plot.x.clone())],
         PlotKind::Metric { .. } | PlotKind::Key { .. } => on_y.collect(),
         PlotKind::Time { .. } => Vec::new(),
     }
+}
+
+/// The vertical axis of a plot, for each of its metrics.
+fn y_axes(plot: &Plot) -> impl Iterator<Item = (&str, Axis)> {
+    let Axis { label, unit, times, .. } = &plot.y;
+    // The label of a scaled axis can have the unit, as in `latency (ms)`.
+    let in_label = label
+        .as_deref()
+        .filter(|_| *times != 1.0)
+        .and_then(|label| label.strip_suffix(')')?.rsplit_once(" ("));
+    let unit = unit.clone().or(in_label.map(|(_, unit)| unit.to_owned()));
+    // A label for several metrics tells no column from another.
+    let label = in_label.map(|(text, _)| text.to_owned()).filter(|_| plot.y.unit.is_none()).or(label.clone());
+    let axis = Axis { label: label.filter(|_| plot.further_y.is_empty()), unit, ..plot.y.clone() };
+    std::iter::once(plot.columns()[1])
+        .chain(plot.further_y.iter().map(String::as_str))
+        .map(move |y| (y, axis.clone()))
 }
 
 fn label_of(axis: &Axis) -> Label {

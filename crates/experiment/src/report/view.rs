@@ -176,6 +176,10 @@ impl<'a> View<'a> {
 
     fn over_time(&self, records: &[&RunRecord], intervals: Intervals) -> Result<Vec<Point>, Failure> {
         let Some(series) = self.series else { return Ok(Vec::new()) };
+        // A kind that only some runs send is 0 in the others. One that none sends may be misspelt.
+        if matches!(series, Series::Traffic(name) if !self.report.metric_names().contains(name)) {
+            return Ok(Vec::new());
+        }
         let counts_samples = matches!(series, Series::Samples(_, Statistic::Count | Statistic::Rate));
         if counts_samples && intervals.whole(self.longest_duration()).end > MAX_INTERVALS {
             let message = format!("`every` divides a run into more than {MAX_INTERVALS} intervals");
