@@ -30,7 +30,9 @@ return function(alive, views, limits)
     end
   end
   local reached, degrees = count_reached(1, links), stats.running(indegrees)
-  if reached < #alive then return nil, ("%d of %d nodes reached"):format(reached, #alive) end
+  if reached < #alive then
+    return nil, ("the overlay is split: %d of %d nodes reached"):format(reached, #alive)
+  end
   if degrees.max > limits.indegree then return nil, "a node is in " .. degrees.max .. " views" end
   return degrees, indegrees
 end

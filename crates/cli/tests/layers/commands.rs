@@ -93,3 +93,14 @@ fn a_protocol_over_the_released_service_of_pbft_runs() {
     let workspace = Workspace::with(include_str!("../released/0.3.0/hotstuff.lua"));
     says(&workspace, "sim app.lua -n 5 -- replicas=4 crash=1", 0, "log correct: 4 nodes, 4 replicas");
 }
+
+#[test]
+fn an_experiment_varies_the_settings_of_a_users_layer() {
+    let workspace = Workspace::with(
+        "require('splay.cli').parameters {} require('splay.measure')('size', require('mine').p.size)",
+    );
+    workspace.write("mine.lua", "return require('splay.layer').new('mine', {}, { size = 1 })");
+    workspace.write("e.toml", "app = 'app.lua'\narguments = { 'mine.size' = [3, 4711] }");
+    splay(&workspace, "experiment run e.toml").ended(0);
+    assert!(workspace.read("runs/experiments/e/runs.csv").matches("4711").count() > 1);
+}

@@ -1,11 +1,14 @@
 //! `splay.layer_core`: the parts of `splay.layer` that send, and that read the command line.
 
+use std::path::PathBuf;
+
 use mlua::ffi;
 use splay_model::message_kind;
 
 use super::rpc::urpc;
 use super::{function_table, messages};
-use crate::vm::{LuaType, NativeError, NativeModule, Return, Stack};
+use crate::host::InstanceMode;
+use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, push_package};
 use crate::{mirror, native, registry};
 
 pub const MODULE: NativeModule = NativeModule {
@@ -45,6 +48,18 @@ fn add_prefix(stack: Stack) -> Result<(), NativeError> {
     }
     stack.replace(2);
     Ok(())
+}
+
+/// The files that a module can have by `package.path`. The sandbox has no such search.
+fn files_along_path(cx: &Ctx, stack: Stack, name: &str) -> Vec<PathBuf> {
+    if matches!(cx.mode(), InstanceMode::Sandboxed(_)) {
+        return Vec::new();
+    }
+    push_package(cx, stack);
+    stack.field(-1, c"path");
+    let path = stack.text(-1).unwrap_or_default();
+    stack.pop(2);
+    path.split(';').map(|template| template.replace('?', name).into()).collect()
 }
 
 native! {
@@ -99,9 +114,11 @@ native! {
         let name = stack.text(1).filter(|name| message_kind::is_layer(name.as_bytes()));
         stack.push_bool(name.is_some_and(|name| {
             let file = cx.setup().program.directory.as_ref().map(|folder| folder.join(format!("{name}.lua")));
-            let own = file.and_then(|file| std::fs::read(mirror::locate(&file)).ok());
-            let source = own.as_deref().or_else(|| registry::shipped_module(&name));
-            source.is_some_and(|source| crate::requires::defines_layer(source, &name))
+            let defines = |source: &[u8]| crate::requires::defines_layer(source, &name);
+            let in_file = |file: PathBuf| std::fs::read(mirror::locate(&file)).ok().map(|source| defines(&source));
+            // The search path comes last, because simulated instances have none until they use it.
+            let known = file.and_then(in_file).or_else(|| registry::shipped_module(&name).map(defines));
+            known.or_else(|| files_along_path(cx, stack, &name).into_iter().find_map(in_file)) == Some(true)
         }));
         Ok(Return::Values(1))
     }
