@@ -105,6 +105,8 @@ function View:copy(capacity) end
 function View:merge(other, replaceable) end
 
 --- Takes the age and the data of each node that has a younger entry in another view.
+--- An entry can pass from node to node just before each one ages its view, and so stay young. If
+--- ages are to remove dead nodes, let the received view grow older first.
 ---
 --- ```lua
 --- view:grow_older()

@@ -9,7 +9,7 @@ use super::lists::{self, RandomSource};
 use super::{function_table, messages};
 use crate::native;
 use crate::vm::node_value::{self, NodeBits, Origin};
-use crate::vm::partial_view::{Entry, MAX_AGE, MAX_ENTRIES, MODULE_NAME, PartialView, age_of};
+use crate::vm::partial_view::{Entry, MAX_AGE, MAX_ENTRIES, MODULE_NAME, NodeFilter, PartialView, age_of};
 use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
@@ -262,7 +262,9 @@ native! {
         let (view, other) = (check_view(&stack, 1)?, check_view(&stack, 2)?);
         let replaceable = if stack.is_nil(3) { &[] } else { check_view(&stack, 3)?.entries() };
         let mut places = replaceable.iter().rev().filter_map(|entry| view.find(entry.get().node()));
-        let new: Entries = other.entries().iter().map(Cell::get).filter(|entry| view.find(entry.node()).is_none()).collect();
+        let (mut known, mut new) = (NodeFilter::default(), snapshot(other));
+        view.entries().iter().for_each(|entry| _ = known.add(entry.get().node()));
+        new.retain(|entry| !known.add(entry.node()) || view.find(entry.node()).is_none());
         for entry in &new {
             if !view.append(*entry) {
                 let Some(place) = places.next() else { break };

@@ -46,6 +46,20 @@ impl Entry {
     }
 }
 
+/// A Bloom filter of nodes with one hash. Most nodes that arrive are new, and it tells so without a search.
+#[derive(Default)]
+pub struct NodeFilter([u64; 4]);
+
+impl NodeFilter {
+    /// Adds a node. Returns false if it was surely absent.
+    #[inline]
+    pub fn add(&mut self, node: NodeBits) -> bool {
+        let hash = node.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56;
+        let (word, bit) = (&mut self.0[hash as usize / 64], 1 << (hash % 64));
+        std::mem::replace(word, *word | bit) & bit != 0
+    }
+}
+
 /// `None`: the number is no age.
 #[inline]
 pub fn age_of(number: f64) -> Option<u32> {
@@ -186,7 +200,8 @@ impl<'a> PartialView<'a> {
         const MAX_COMPARED_ENTRIES: usize = 32;
         let nodes = self.entries().iter().map(|entry| entry.get().node());
         if nodes.len() <= MAX_COMPARED_ENTRIES {
-            return nodes.enumerate().any(|(place, node)| self.find(node) != Some(place));
+            let mut seen = NodeFilter::default();
+            return nodes.enumerate().any(|(place, node)| seen.add(node) && self.find(node) != Some(place));
         }
         let mut sorted: Vec<u64> = nodes.map(|node| node.0).collect();
         sorted.sort_unstable();
