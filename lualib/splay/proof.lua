@@ -120,7 +120,7 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- description or the reason why not. An optional third result is an array of the nodes to end,
 --- if they differ from the node list of the job. If the property does not hold, the third result
 --- may be "unfinished": it is too early to judge
----@field limit number seconds until the property must hold; if absent, 60 and 0.1 for each instance
+---@field limit number? seconds until the property must hold; default 60, and 0.1 for each instance
 ---@field every number? shortest time between two attempts in seconds, default 1
 ---@field stay boolean? true: all instances keep running, and the verdict sets no exit status
 

@@ -145,3 +145,11 @@ fn unknown_names_get_near_ones() {
     let nothing = doc(&["qqqqqqqqqqqq"]).ended(1).err;
     assert_eq!(nothing, "splay: nothing is called `qqqqqqqqqqqq`; `splay doc` lists the modules\n");
 }
+
+#[test]
+fn a_table_of_settings_has_its_fields() {
+    for name in ["proof.judge", "splay.proof.settings"] {
+        let text = Outcome::of(Workspace::new().splay(&["doc", name])).ended(0).out;
+        assert!(text.contains("  every: number?") && text.contains("  limit: number?"), "{text}");
+    }
+}

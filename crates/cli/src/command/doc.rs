@@ -167,6 +167,11 @@ fn format_matches(catalogue: &[Named], name: &str) -> Option<String> {
         }
         texts = entries(&globals);
         texts.extend(others);
+        let named = catalogue
+            .iter()
+            .flat_map(|(_, module)| classes(module))
+            .filter(|class| class.name == name && !class.fields.is_empty());
+        texts.extend(named.map(|class| class_text(class).trim_start().to_owned()));
     }
     (!texts.is_empty()).then(|| texts.join("\n"))
 }
@@ -209,11 +214,16 @@ fn module_text(name: &str, module: &Module) -> String {
     }
     // A type without descriptions of its fields is internal.
     let described = |class: &&Class| class.fields.iter().any(|field| !field.text.is_empty());
-    for class in module.types.iter().flat_map(|kind| &kind.classes).filter(described) {
-        let fields = columns(class.fields.iter().map(row).collect());
-        write!(text, "\nFields of {}\n{fields}", class.name).expect("to a string");
-    }
+    text.extend(classes(module).filter(described).map(class_text));
     text
+}
+
+fn classes(module: &Module) -> impl Iterator<Item = &Class> {
+    module.types.iter().flat_map(|kind| &kind.classes)
+}
+
+fn class_text(class: &Class) -> String {
+    format!("\nFields of {}\n{}", class.name, columns(class.fields.iter().map(row).collect()))
 }
 
 fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
@@ -246,6 +256,11 @@ fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
             write!(text, "\n{title}\n{}", columns(values.iter().map(row).collect())).expect("to a string");
         }
     }
+    let is_parameter = |class: &&Class| {
+        !class.fields.is_empty()
+            && entry.params.iter().any(|parameter| parameter.kind.trim_end_matches('?') == class.name)
+    };
+    text.extend(classes(module).filter(is_parameter).map(class_text));
     append_details(&mut text, &entry.about, entry.about.since.as_deref().or(module.about.since.as_deref()));
     text
 }
