@@ -46,6 +46,34 @@ fn a_small_program_is_covered_completely() {
     assert!(report["runs"].as_u64().unwrap() > 1, "{report}");
 }
 
+/// The first node keeps the senders of notes in memory and in a journal.
+const NOTES: &str = r#"
+require "splay.base"
+local messages, check, journal = require "splay.messages", require "splay.check", require "splay.journal"
+local disk, order = journal.open("notes"), ""
+function messages.on.note(from)
+  order = order .. from.position
+  disk:append(from.position)
+  local again, records = journal.open("notes")
+  again:close()
+  if table.concat(records) ~= order then check.unreachable("the journal is its own", order) end
+end
+check.always("order", function() return order ~= (arg or {})[1], order end)
+events.run(function()
+  events.sleep(0.01)
+  if job.position > 1 then messages.send(job.nodes[1], "note") end
+end)"#;
+
+#[test]
+fn each_order_has_its_own_files() {
+    let workspace = Workspace::with(NOTES);
+    for option in ["--jobs=1", "--jobs=3", "--sandbox"] {
+        let outcome = explore(&workspace, &["-n", "4", "--for", "1s", option]).ended(0);
+        assert!(outcome.err.contains("is covered, in 6 runs"), "three notes have six orders: {outcome:?}");
+    }
+    assert!(explore(&workspace, &["-n", "4", "--", "423"]).ended(1).err.contains("violated: order: 423"));
+}
+
 #[test]
 fn what_would_be_ignored_is_refused() {
     let workspace = Workspace::with(FENCE);
@@ -58,8 +86,8 @@ fn what_would_be_ignored_is_refused() {
     workspace.write("order", "# first\nwait\ndeliver 1 to 2\n");
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--schedule", "order"])).ended(4);
     assert!(outcome.err.contains("order:3: `deliver 1 to 2` is neither"), "{outcome:?}");
-    workspace.write("app.lua", "require 'splay.base' io.open('x', 'w'):close()");
-    let outcome = explore(&workspace, &["-n", "2"]).ended(2);
+    workspace.write("app.lua", &format!("pipe = io.popen('true') {NOTES}"));
+    let outcome = explore(&workspace, &["-n", "3"]).ended(2);
     assert!(outcome.err.contains("writes files"), "{outcome:?}");
     workspace.write("app.lua", "require 'splay.base'");
     explore(&workspace, &["-n", "2"]).ended(5);

@@ -2,12 +2,14 @@
 //! that fork at each decision, `shared.rs` has the memory that these share.
 
 pub mod args;
+mod files;
 mod search;
 mod shared;
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
@@ -34,6 +36,7 @@ use crate::explain::{self, Explained, explain};
 use crate::hunt::STATUS_UNCHECKED;
 use crate::monitor::FoundViolation;
 use args::ExploreArgs;
+use files::BranchFiles;
 use search::{Exploration, fork};
 use shared::Shared;
 
@@ -60,6 +63,7 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     let exploration = Exploration {
         shared,
         config,
+        files: Rc::new(BranchFiles::new(files)),
         limit: args.time_limit,
         judgement: args.judgement(),
         processes: args.jobs.unwrap_or(cores() as u16),
@@ -70,9 +74,9 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     };
     let results = Results::begin(&args.world.results.runs, &options.name)?;
     let end = watch(args, shared, searcher)?;
-    if writes_files(&files.path()) {
+    if shared.has_mixed_files.load(SeqCst) {
         return Err(Failure::Usage(format!(
-            "{}: the program writes files, which the branches of an exploration would share; use `splay hunt`",
+            "{}: the program writes files, and keeps one open that an exploration cannot copy, such as an object store; use `splay hunt`",
             options.app.display()
         )));
     }
@@ -147,12 +151,6 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
         bar.finish_and_clear();
     }
     Ok(end)
-}
-
-/// Whether there is a file in the folders of the instances.
-fn writes_files(folder: &Path) -> bool {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).any(|path| path.is_file() || writes_files(&path))
 }
 
 /// A violation, from the run that shows it once more.

@@ -16,6 +16,7 @@ use splay_simulator::SimulationConfig;
 use splay_simulator::recording::hash;
 use splay_simulator::simulation::choices::{Moment, Move};
 
+use super::files::BranchFiles;
 use super::shared::Shared;
 use crate::monitor::{Judgement, observe};
 
@@ -26,6 +27,7 @@ const STEP: u32 = 2;
 pub struct Exploration {
     pub shared: &'static Shared,
     pub config: SimulationConfig,
+    pub files: Rc<BranchFiles>,
     /// Virtual time of a run.
     pub limit: Duration,
     /// What counts as a violation.
@@ -60,7 +62,7 @@ impl Exploration {
         let mut depth = STEP.min(deepest);
         loop {
             self.shared.begin(depth, self.processes.into());
-            match fork().map_err(Failure::system("fork the exploration"))? {
+            match self.files.branch(fork).map_err(Failure::system("fork the exploration"))? {
                 None => leave(self.try_all(depth)),
                 Some(copy) if !wait(copy) => {
                     return Err(Failure::System {
@@ -89,6 +91,7 @@ impl Exploration {
     fn try_all(&self, depth: u32) -> i32 {
         let explorer = Explorer {
             shared: self.shared,
+            files: self.files.clone(),
             depth: depth as usize,
             path: Vec::new(),
             asleep: Vec::new(),
@@ -124,6 +127,7 @@ impl Exploration {
 /// One run, which becomes several.
 struct Explorer {
     shared: &'static Shared,
+    files: Rc<BranchFiles>,
     depth: usize,
     /// The decisions so far.
     path: Vec<Move>,
@@ -162,7 +166,7 @@ impl Explorer {
         let mut tried = Vec::new();
         for index in awake {
             let is_extra = self.shared.may_enter();
-            match fork() {
+            match self.files.branch(fork) {
                 Ok(None) => {
                     (self.is_extra, self.copies) = (is_extra, Vec::new());
                     self.go(moment.moves[index], &tried);
@@ -207,6 +211,11 @@ impl Explorer {
         for copy in self.copies.drain(..) {
             self.has_failed |= !wait(copy);
         }
+        if self.files.are_mixed() {
+            self.shared.has_mixed_files.store(true, SeqCst);
+            self.shared.stop.store(true, SeqCst);
+        }
+        self.files.remove();
         i32::from(self.has_failed)
     }
 

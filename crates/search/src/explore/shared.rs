@@ -32,6 +32,8 @@ pub struct Shared {
     pub is_whole: AtomicBool,
     /// A program checked something.
     pub has_checks: AtomicBool,
+    /// Several processes have written to the same files.
+    pub has_mixed_files: AtomicBool,
     /// Every process ends soon.
     pub stop: AtomicBool,
     /// Number of further processes that may simulate at the same time.
