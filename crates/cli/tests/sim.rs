@@ -403,6 +403,10 @@ fn interrupt_ends_a_simulation_while_it_computes() {
         running.signal(Signal::INT);
         let outcome = running.wait().ended(130);
         assert!(outcome.err.contains("3 stopped"), "{name}: {outcome:?}");
+        assert!(
+            name != "computes" || outcome.err.contains("was computing: app.lua:1: interrupted"),
+            "{outcome:?}"
+        );
         let summary = workspace.summary();
         assert_eq!(
             (&summary["stopped_by"], &summary["failed"]),

@@ -1,34 +1,55 @@
 //! The prompt of `splay replay --until`. The simulation is paused, on an OS thread of its own.
 
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
 use splay_model::quantity::{duration_text, positive_duration};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
+use splay_runtime::vm::Interrupter;
 use splay_simulator::Simulation;
 
 use super::evaluate::evaluate;
 use super::inspect;
-use super::rerun::{Setup, run_to};
+use super::rerun::Setup;
+use super::stepper::{EventFilter, NodeEvent, Stepper};
 use crate::failure::{Failure, STATUS_BROKEN};
 use crate::prompt::{self, EVENT_QUEUE_LENGTH, Session, SessionEvent};
 use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::recording::Header;
 
-const HELP: [&str; 10] = [
-    ":instance N   look at instance N from now on",
-    ":globals      the globals of its application",
-    ":threads      its threads, what each waits for, where, and with which local variables",
-    ":exposed      the state that global checks see (check.expose)",
-    ":timers       its timers",
-    ":sockets      its sockets",
-    ":flight       packets in flight to or from it; `:flight all`: all packets",
-    ":go TIME      advance virtual time by TIME, such as :go 1s",
-    ":time         the virtual time",
+const HELP: [&str; 14] = [
+    ":instance N       look at instance N from now on",
+    ":globals          the globals of its application",
+    ":threads          its threads, what each waits for, where, and with which local variables",
+    ":exposed          the state that global checks see (check.expose)",
+    ":timers           its timers",
+    ":sockets          its sockets",
+    ":flight           packets in flight to or from it; `:flight all`: all packets",
+    ":go TIME          advance virtual time by TIME, such as :go 1s",
+    ":next [N] [KIND]  go to the next message or timer, of instance N or of a kind: :next 3 vote",
+    ":back [N] [KIND]  go to the previous one; `:back 2s` goes back by a time",
+    ":until EXPR       go on until a Lua expression is true in the instance: :until term > 3",
+    ":watch EXPR       go on until its value changes",
+    ":time             the virtual time",
     "Anything else is Lua, evaluated in the instance.",
 ];
+
+/// After Ctrl-C, Lua code is cut if it does not yield within this time.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+/// Lets Ctrl-C reach the thread of the simulation.
+#[derive(Clone, Default)]
+struct Cancellation {
+    is_requested: Arc<AtomicBool>,
+    /// That of the instance of the prompt.
+    interrupter: Arc<Mutex<Option<Interrupter>>>,
+}
+
+/// The lines that a command prints, or its error.
+type Answer = Result<Vec<String>, String>;
 
 enum ConsoleRequest {
     Line(String),
@@ -38,6 +59,7 @@ enum ConsoleRequest {
 /// The session of the prompt.
 struct Console {
     requests: Sender<ConsoleRequest>,
+    cancellation: Cancellation,
 }
 
 impl Session for Console {
@@ -47,7 +69,10 @@ impl Session for Console {
     }
 
     fn cancel(&self) {
-        // Only `:go` takes long, and it must finish.
+        self.cancellation.is_requested.store(true, Ordering::Relaxed);
+        let interrupter =
+            self.cancellation.interrupter.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        interrupter.iter().for_each(|interrupter| interrupter.interrupt(PATIENCE));
     }
 
     fn complete(&self, line: &str) -> Completion {
@@ -68,14 +93,16 @@ pub fn open(
     let (requests, received) = crossbeam_channel::unbounded();
     let (events, received_events) = crossbeam_channel::bounded(EVENT_QUEUE_LENGTH);
     let (ready, became_ready) = crossbeam_channel::bounded(1);
+    let console = Console { requests, cancellation: Cancellation::default() };
+    let cancellation = console.cancellation.clone();
     let body = move || {
-        let (mut simulation, _scratch) = match setup.begin() {
-            Ok(begun) => begun,
+        let mut run = match Stepper::new(setup, cancellation.is_requested.clone()) {
+            Ok(run) => run,
             Err(failure) => return drop(ready.send(Err(failure))),
         };
-        let ran = run_to(&mut simulation, until);
-        let _ = ready.send(ran.map(|()| (simulation.now(), difference(&simulation))));
-        let paused = PausedSimulation { simulation, instance, events, evaluations: 0, limit: until };
+        let ran = run.go_to(until);
+        let _ = ready.send(ran.map(|()| (run.simulation().now(), difference(run.simulation()))));
+        let paused = PausedSimulation { run, instance, events, evaluations: 0, cancellation };
         paused.serve(&received);
     };
     std::thread::Builder::new().name("simulation".to_owned()).spawn(body).map_err(Failure::Worker)?;
@@ -86,7 +113,7 @@ pub fn open(
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     if !code.is_empty() {
-        return prompt::evaluate_all(&Console { requests }, received_events, code);
+        return prompt::evaluate_all(&console, received_events, code);
     }
     let banner = format!(
         "instance {instance} of {} of {} at {} of virtual time; :help lists commands, Ctrl-D leaves",
@@ -94,7 +121,7 @@ pub fn open(
         header.name,
         duration_text(now)
     );
-    prompt::run_prompt(Arc::new(Console { requests }), received_events, &banner)
+    prompt::run_prompt(Arc::new(console), received_events, &banner)
 }
 
 /// Describes the difference between run and recording.
@@ -106,20 +133,22 @@ fn difference(simulation: &Simulation) -> Option<String> {
 
 /// A paused simulation.
 struct PausedSimulation {
-    simulation: Simulation,
+    run: Stepper,
     instance: u32,
     events: Sender<SessionEvent>,
     evaluations: u64,
-    /// Virtual time at which it is paused.
-    limit: Duration,
+    cancellation: Cancellation,
 }
 
 impl PausedSimulation {
     fn serve(mut self, received: &Receiver<ConsoleRequest>) {
         for ask in received {
+            self.cancellation.is_requested.store(false, Ordering::Relaxed);
+            *self.cancellation.interrupter.lock().unwrap_or_else(PoisonError::into_inner) =
+                self.run.simulation().worker().interrupter(self.instance);
             let served = match ask {
                 ConsoleRequest::Complete { line, answer } => {
-                    drop(answer.send(self.simulation.worker().complete(self.instance, &line)));
+                    drop(answer.send(self.run.simulation().worker().complete(self.instance, &line)));
                     Ok(())
                 }
                 ConsoleRequest::Line(line) => match line.trim().strip_prefix(':') {
@@ -154,34 +183,48 @@ impl PausedSimulation {
         let rest = rest.trim();
         let instance = self.instance;
         let gone = || Err(format!("instance {instance} has ended"));
-        let lines: Result<Vec<String>, String> = match name {
+        let lines: Answer = match name {
             "help" => Ok(HELP.map(str::to_owned).to_vec()),
-            "time" => Ok(vec![duration_text(self.simulation.now())]),
+            "time" => {
+                Ok(vec![duration_text(Duration::from_micros(self.run.simulation().now().as_micros() as u64))])
+            }
             "instance" => match rest.parse::<u32>() {
-                Ok(number) if (1..=self.simulation.instances()).contains(&number) => {
+                Ok(number) if (1..=self.run.simulation().instances()).contains(&number) => {
                     self.instance = number;
                     Ok(Vec::new())
                 }
-                _ => Err(format!("there are instances 1 to {}", self.simulation.instances())),
+                _ => Err(format!("there are instances 1 to {}", self.run.simulation().instances())),
             },
             "globals" => {
                 self.evaluate(inspect::GLOBALS);
                 return Ok(());
             }
-            "threads" => inspect::threads(&mut self.simulation, instance).map_or_else(gone, Ok),
-            "exposed" => Ok(inspect::exposed(&mut self.simulation, instance)),
-            "timers" => inspect::timers(&mut self.simulation, instance).map_or_else(gone, Ok),
-            "sockets" => Ok(inspect::sockets(&mut self.simulation, instance)),
-            "flight" if rest == "all" => Ok(inspect::flight(&mut self.simulation, None)),
-            "flight" => Ok(inspect::flight(&mut self.simulation, Some(instance))),
+            "threads" => inspect::threads(self.run.simulation(), instance).map_or_else(gone, Ok),
+            "exposed" => Ok(inspect::exposed(self.run.simulation(), instance)),
+            "timers" => inspect::timers(self.run.simulation(), instance).map_or_else(gone, Ok),
+            "sockets" => Ok(inspect::sockets(self.run.simulation(), instance)),
+            "flight" if rest == "all" => Ok(inspect::flight(self.run.simulation(), None)),
+            "flight" => Ok(inspect::flight(self.run.simulation(), Some(instance))),
             "go" => match positive_duration(rest) {
                 Err(error) => Err(format!(":go TIME: {error}")),
-                Ok(time) => {
-                    self.limit = self.simulation.now() + time;
-                    run_to(&mut self.simulation, self.limit)?;
-                    difference(&self.simulation).map_or(Ok(()), Err).map(|()| Vec::new())
-                }
+                Ok(time) => self.go(|now| now + time)?,
             },
+            "next" | "back" => {
+                match (EventFilter::parse(rest, self.run.simulation().instances()), positive_duration(rest)) {
+                    (Ok(filter), _) if name == "next" => self.next(&filter)?,
+                    (Ok(filter), _) => {
+                        let events = self.run.back(&filter)?;
+                        self.arrive(&events)
+                    }
+                    (Err(_), Ok(time)) if name == "back" && rest.ends_with(char::is_alphabetic) => {
+                        self.go(|now| now.saturating_sub(time))?
+                    }
+                    (Err(error), _) => Err(error),
+                }
+            }
+            "until" | "watch" if rest.is_empty() => Err(format!(":{name} needs a Lua expression")),
+            "until" => self.follow(rest, |_, value| !matches!(value, "" | "nil" | "false"))?,
+            "watch" => self.follow(rest, |first, value| first != Some(value))?,
             _ => Err(format!("no command :{name}; :help lists them")),
         };
         match lines {
@@ -194,10 +237,71 @@ impl PausedSimulation {
         Ok(())
     }
 
+    fn go(&mut self, from_now: impl FnOnce(Duration) -> Duration) -> Result<Answer, Failure> {
+        let time = from_now(self.run.simulation().now());
+        self.run.go_to(time)?;
+        Ok(difference(self.run.simulation()).map_or(Ok(Vec::new()), Err))
+    }
+
+    fn next(&mut self, filter: &EventFilter) -> Result<Answer, Failure> {
+        let start = self.run.simulation().now();
+        while let Some(mut events) = self.run.next_instant()? {
+            events.retain(|event| filter.selects(event));
+            if !events.is_empty() {
+                return Ok(self.arrive(&events));
+            }
+        }
+        self.give_up(start, "no such event")
+    }
+
+    /// Shows the events at which a step has ended, and turns to the instance of the last.
+    fn arrive(&mut self, events: &[NodeEvent]) -> Answer {
+        self.instance = events.last().ok_or("no such event so far")?.node;
+        Ok(events.iter().map(NodeEvent::to_string).collect())
+    }
+
+    /// Goes on until an expression has a value that `is_reached` accepts. That also gets the first value, if the instance was up.
+    fn follow(
+        &mut self,
+        code: &str,
+        is_reached: impl Fn(Option<&str>, &str) -> bool,
+    ) -> Result<Answer, Failure> {
+        let (start, instance) = (self.run.simulation().now(), self.instance);
+        let first = self.run.simulation().worker().peek(instance, code);
+        let (mut value, mut events) = (first.clone(), Vec::new());
+        loop {
+            match value.take() {
+                Some(Err(error)) => return Ok(Err(error)),
+                Some(Ok(value)) if is_reached(first.iter().flatten().map(String::as_str).next(), &value) => {
+                    return Ok(Ok(events.iter().map(NodeEvent::to_string).chain([value]).collect()));
+                }
+                _ => {}
+            }
+            let Some(all) = self.run.next_instant()? else { return self.give_up(start, "no such value") };
+            // An instant without events can have a restart, or the end of a wait for the disk.
+            let may_have_changed = all.is_empty() || all.iter().any(|event| event.node == instance);
+            events = all.into_iter().filter(|event| event.node == instance).collect();
+            value = may_have_changed.then(|| self.run.simulation().worker().peek(instance, code)).flatten();
+        }
+    }
+
+    /// Says why a search has ended. If that is the end of the run, it returns to its start, so that a typing error loses nothing.
+    fn give_up(&mut self, start: Duration, missing: &str) -> Result<Answer, Failure> {
+        let at = duration_text(self.run.simulation().now());
+        if self.run.is_cancelled() {
+            return Ok(Err(format!("interrupted at {at}")));
+        }
+        if let Some(text) = difference(self.run.simulation()).filter(|_| !self.run.is_past_recording()) {
+            return Ok(Err(text));
+        }
+        self.run.go_to(start)?;
+        Ok(Err(format!("{missing} until the end of the run at {at}")))
+    }
+
     fn evaluate(&mut self, code: &str) {
         self.evaluations += 1;
         let print = |stream, line| drop(self.events.send(SessionEvent::Line { stream, line }));
-        let outcome = evaluate(&mut self.simulation, self.instance, self.evaluations, code, print);
+        let outcome = evaluate(self.run.simulation(), self.instance, self.evaluations, code, print);
         self.end_evaluation(outcome);
     }
 }

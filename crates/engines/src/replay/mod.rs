@@ -8,6 +8,7 @@ mod notes;
 mod repeat;
 mod rerun;
 mod server;
+mod stepper;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -16,7 +17,6 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_model::quantity::{duration, duration_text, positive_duration};
-use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Recorder};
 
 use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
@@ -25,7 +25,7 @@ use crate::interrupt::Interrupt;
 use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::{listing, recording};
 use crate::viewer::{PageHead, write_page};
-use rerun::{Setup, run_to};
+use rerun::{Setup, run_to, stopped_early};
 
 pub use repeat::repeat_run;
 
@@ -45,16 +45,20 @@ Examples:
       watch it in a browser, query its nodes, and try other faults
 
 At the prompt, virtual time stands still. Type Lua code for an instance, or one of these commands:
-  :instance N   look at instance N from now on
-  :globals      the globals of its application
-  :threads      its threads, what each waits for, where, and with which local variables
-  :exposed      the state that global checks see (check.expose)
-  :timers       its timers
-  :sockets      its sockets
-  :flight       packets in flight to or from it; `:flight all`: all packets
-  :go TIME      advance virtual time by TIME, such as :go 1s
-  :time         the virtual time
-  :help         these commands
+  :instance N       look at instance N from now on
+  :globals          the globals of its application
+  :threads          its threads, what each waits for, where, and with which local variables
+  :exposed          the state that global checks see (check.expose)
+  :timers           its timers
+  :sockets          its sockets
+  :flight           packets in flight to or from it; `:flight all`: all packets
+  :go TIME          advance virtual time by TIME, such as :go 1s
+  :next [N] [KIND]  go to the next message or timer, of instance N or of a kind: :next 3 vote
+  :back [N] [KIND]  go to the previous one; `:back 2s` goes back by a time
+  :until EXPR       go on until a Lua expression is true in the instance: :until term > 3
+  :watch EXPR       go on until its value changes
+  :time             the virtual time
+  :help             these commands
 
 Exit status:
   0    the run equals its recording (with -e: and all code ran well)
@@ -165,10 +169,10 @@ fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure> {
     // The run's own folder becomes the current one.
     let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
-    let (setup, header) = Setup::open(recording)?;
+    let (mut setup, header) = Setup::open(recording)?;
     let (options, program) = setup.run();
     let head = PageHead { served: file.is_none(), ..PageHead::new(&options)? };
-    let run = repeat_run(&head, &program, Recorder::checking(setup.into_reader()))?;
+    let run = repeat_run(&head, &program, Recorder::checking(setup.reader()?))?;
     if let Some(difference) = run.difference {
         print_status(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
@@ -184,7 +188,7 @@ fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure>
 /// Repeats a run and compares it with the recording.
 fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let instance = args.instance.as_ref().map_or(1, |set| set.last());
-    let (setup, header) = Setup::open(&args.file)?;
+    let (mut setup, header) = Setup::open(&args.file)?;
     if instance > header.instances {
         let text = format!("--instance names instance {instance}, and there are {}", header.instances);
         return Err(Failure::Usage(text));
@@ -236,12 +240,4 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
             ExitCode::from(STATUS_DIFFERS)
         }
     })
-}
-
-/// Whether the difference is only that the user stopped the recorded run.
-fn stopped_early(difference: &Difference) -> bool {
-    let stopped = |entry: &splay_simulator::recording::Entry| {
-        entry.kind == EntryKind::Ended as u8 && entry.bytes == b"stopped"
-    };
-    difference.earlier.as_ref().is_some_and(stopped)
 }

@@ -21,7 +21,7 @@ pub(super) fn with_notes(file: &Path) -> Result<Reader, Failure> {
     let unreadable = |source| Failure::Recording { path: file.to_owned(), source };
     let last_time = |last: u64, entry: io::Result<Entry>| entry.map(|entry| last.max(entry.at));
     let end = Duration::from_nanos(recording::open(file)?.0.try_fold(0, last_time).map_err(unreadable)?);
-    let (setup, _) = Setup::open(file)?;
+    let (mut setup, _) = Setup::open(file)?;
     let ((options, program), folder) = (setup.run(), TemporaryFolder::create("notes")?);
     let path = folder.path().join("notes.rec");
     let mut run = StartedRun::new(&options, &program, recording::create(&path, &options, &program, true)?)?;
@@ -31,7 +31,7 @@ pub(super) fn with_notes(file: &Path) -> Result<Reader, Failure> {
     run.simulation.stop();
     run.simulation.finish().map_err(|source| Failure::Write { path: path.clone(), source })?;
     let is_event = |entry: &io::Result<Entry>| !entry.as_ref().is_ok_and(Entry::is_result);
-    let (recorded, repeated) = (setup.into_reader(), recording::open(&path)?.0);
+    let (recorded, repeated) = (setup.reader()?, recording::open(&path)?.0);
     match between(recorded.filter(is_event), repeated.filter(is_event)).map_err(unreadable)?.1 {
         Some(difference) if !stopped_early(&difference) => {
             Err(Failure::Usage(describe_difference(&difference, ["recorded", "now"])))

@@ -1,13 +1,14 @@
 //! Repeats a recorded run and compares it with the recording.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
-use splay_simulator::recording::{Reader, Recorder};
+use splay_simulator::recording::difference::Difference;
+use splay_simulator::recording::{EntryKind, Reader, Recorder};
 use splay_simulator::simulation::Progress;
 
 use crate::failure::{Failure, print_status};
@@ -22,11 +23,12 @@ const STEPS_PER_COMPARISON: u32 = 64;
 
 /// Everything that is needed to repeat a recorded run, on any OS thread.
 pub(super) struct Setup {
-    reader: Reader,
+    /// An absolute path.
+    recording: PathBuf,
+    /// A pipe can be opened only once.
+    first_reader: Option<Reader>,
     options: Options,
     program: Arc<Program>,
-    /// Folder for the files of the instances. It is empty, as at the start of the recorded run.
-    files: InstanceFolders,
     /// Virtual time at which the recorded run was stopped.
     limit: Duration,
 }
@@ -34,7 +36,8 @@ pub(super) struct Setup {
 impl Setup {
     #[allow(clippy::disallowed_methods)] // nothing else is done in this process, and no thread runs yet
     pub(super) fn open(file: &Path) -> Result<(Setup, Header), Failure> {
-        let (reader, header) = recording::open(file)?;
+        let (first_reader, header) = recording::open(file)?;
+        let recording = std::path::absolute(file).map_err(Failure::Input)?;
         let broken = |text: &str| Failure::Recording {
             path: file.to_owned(),
             source: io::Error::new(io::ErrorKind::InvalidData, text.to_owned()),
@@ -71,8 +74,7 @@ impl Setup {
             print_status("it was recorded by another build of splay");
         }
         let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);
-        let files = InstanceFolders::temporary("replay", false)?;
-        Ok((Setup { reader, options, program, files, limit }, header))
+        Ok((Setup { recording, first_reader: Some(first_reader), options, program, limit }, header))
     }
 
     /// The options and the program of the recorded run.
@@ -81,8 +83,8 @@ impl Setup {
     }
 
     /// The entries of the recording, to compare another run with.
-    pub(super) fn into_reader(self) -> Reader {
-        self.reader
+    pub(super) fn reader(&mut self) -> Result<Reader, Failure> {
+        self.first_reader.take().map_or_else(|| Ok(recording::open(&self.recording)?.0), Ok)
     }
 
     pub(super) fn limit(&self) -> Duration {
@@ -90,12 +92,13 @@ impl Setup {
     }
 
     /// Creates the simulation at its start.
-    pub(super) fn begin(self) -> Result<(Simulation, InstanceFolders), Failure> {
+    pub(super) fn begin(&mut self) -> Result<(Simulation, InstanceFolders), Failure> {
+        let files = InstanceFolders::temporary("replay", false)?;
         let network = options::network(&self.options)?;
         let scenario = options::scenario(&self.options)?;
-        let config = options::configuration(&self.options, &scenario, self.program, network, &self.files)?;
-        let simulation = Simulation::new(config, Recorder::checking(self.reader), |_| {})?;
-        Ok((simulation, self.files))
+        let config = options::configuration(&self.options, &scenario, self.program.clone(), network, &files)?;
+        let simulation = Simulation::new(config, Recorder::checking(self.reader()?), |_| {})?;
+        Ok((simulation, files))
     }
 }
 
@@ -111,4 +114,12 @@ pub(super) fn run_to(simulation: &mut Simulation, until: Duration) -> Result<(),
         progress = simulation.steps(until, STEPS_PER_COMPARISON).map_err(Failure::Worker)?;
     }
     Ok(())
+}
+
+/// Whether the difference is only that the user stopped the recorded run.
+pub(super) fn stopped_early(difference: &Difference) -> bool {
+    let stopped = |entry: &splay_simulator::recording::Entry| {
+        entry.kind == EntryKind::Ended as u8 && entry.bytes == b"stopped"
+    };
+    difference.earlier.as_ref().is_some_and(stopped)
 }

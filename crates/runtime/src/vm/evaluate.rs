@@ -150,13 +150,18 @@ impl Ctx {
 impl Instance {
     /// Evaluates an expression that does not wait. Returns its first value as text, or its error.
     pub fn value_of(&self, code: &str) -> String {
+        self.try_value_of(code).unwrap_or_else(|error| error)
+    }
+
+    pub(crate) fn try_value_of(&self, code: &str) -> Result<String, String> {
         let cx = self.context();
         let _entered = cx.enter();
         let stack = cx.main_stack();
         let before = stack.top();
-        let text = push_frame(stack, code).err().unwrap_or_else(|| {
-            cx.limited_call(stack, 0, 1);
-            stack.text(-1).unwrap_or_default()
+        let text = push_frame(stack, code).and_then(|()| {
+            let (has_returned, _) = cx.limited_call(stack, 0, 1);
+            let text = stack.text(-1).unwrap_or_default();
+            if has_returned { Ok(text) } else { Err(text) }
         });
         stack.set_top(before);
         text

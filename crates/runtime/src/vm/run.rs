@@ -200,6 +200,10 @@ impl Ctx {
 
     fn failed(&self, id: ThreadId, coroutine: Coroutine, cut: bool) {
         if cut && self.is_halted() {
+            self.warn("interrupted code", || {
+                let place = self.traceback(coroutine.state, &self.describe_error(coroutine.stack()));
+                format!("instance {} was computing: {place}", self.number)
+            });
             self.forget(id, false);
             return self.end(EndReason::Stopped);
         }

@@ -176,7 +176,8 @@ unsafe extern "C-unwind" fn stop_slice(state: State, _: *mut ffi::lua_Debug) {
         if watch.asked.load(Ordering::Relaxed) && asked_of != ANY_EVALUATION && !context.evaluates(asked_of) {
             return watch.decline(state);
         }
-        raise_overrun(state, (!watch.asked.load(Ordering::Relaxed)).then_some(watch.limit));
+        let is_asked = watch.asked.load(Ordering::Relaxed) || watch.is_halted();
+        raise_overrun(state, (!is_asked).then_some(watch.limit));
     }
 }
 

@@ -79,6 +79,26 @@ impl Worker {
         }
     }
 
+    /// Evaluates an expression that does not wait, in a copy of the process, so that the run stays the same. Returns its value
+    /// as text, or its error; `None`: the instance is down.
+    pub fn peek(&self, number: InstanceNumber, code: &str) -> Option<Result<String, String>> {
+        const MAX_SECONDS: u32 = 5;
+        let (_, instance) = self.slot_of(number)?;
+        let look = || {
+            instance.prepare_look();
+            match instance.try_value_of(code) {
+                Ok(value) => format!("={value}").into_bytes(),
+                Err(error) => format!("!{error}").into_bytes(),
+            }
+        };
+        // SAFETY: an instance and its world belong to this thread.
+        let answer = unsafe { crate::fork::compute_in_copy(MAX_SECONDS, look) };
+        Some(answer.map_err(|error| error.to_string()).and_then(|bytes| {
+            let text = String::from_utf8_lossy(&bytes[1..]).into_owned();
+            if bytes[0] == b'=' { Ok(text) } else { Err(text) }
+        }))
+    }
+
     /// Handle that cuts the running thread of an instance from another OS thread; `None` without slices
     /// ([`crate::host::WorkerConfig::slice`]).
     pub fn interrupter(&self, number: InstanceNumber) -> Option<Interrupter> {

@@ -1,0 +1,183 @@
+//! Moves a repeated run from one event to another. An event is a message or a timer that a node handles. The run pauses only
+//! between two instants, when all nodes wait. It goes back by starting again.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use splay_dissect::calls::Calls;
+use splay_model::message_kind;
+use splay_runtime::driver::Step;
+use splay_simulator::Simulation;
+use splay_simulator::observer::{Observation, Packet};
+use splay_simulator::simulation::Progress;
+use splay_simulator::steps::NodeStep;
+
+use super::rerun::{Setup, run_to, stopped_early};
+use crate::failure::Failure;
+use crate::sim::folders::InstanceFolders;
+
+/// The run pauses this long after an instant.
+const TICK: Duration = Duration::from_nanos(1);
+
+/// The kind of the events of timers.
+const TIMER: &str = "timer";
+
+pub struct NodeEvent {
+    at: Duration,
+    pub node: u32,
+    kind: String,
+    text: String,
+}
+
+impl fmt::Display for NodeEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.6} s  {}", self.at.as_secs_f64(), self.text)
+    }
+}
+
+impl NodeEvent {
+    fn of(step: &NodeStep<'_>, calls: &mut Calls) -> Option<NodeEvent> {
+        let &NodeStep { at, node, connection, .. } = step;
+        let (kind, text) = match step.step {
+            Step::Timer => (TIMER.to_owned(), format!("timer of {node}")),
+            Step::Receive(from, bytes) => {
+                let packet =
+                    Packet { left: 0, from, to: node, arrives: None, faulted: false, connection, bytes };
+                let content = Some(calls.content(&packet)).filter(|content| !content.is_upkeep())?;
+                (content.function.replace(':', "."), format!("{from} > {node}  {content}"))
+            }
+            _ => return None,
+        };
+        Some(NodeEvent { at, node, kind, text })
+    }
+}
+
+/// The events at which a step ends.
+#[derive(Default)]
+pub struct EventFilter {
+    node: Option<u32>,
+    kind: Option<String>,
+}
+
+impl EventFilter {
+    /// Reads a node, a kind, both or nothing.
+    pub fn parse(text: &str, nodes: u32) -> Result<EventFilter, String> {
+        let mut filter = EventFilter::default();
+        for word in text.split_whitespace() {
+            let is_second = match word.parse() {
+                Ok(node) if (1..=nodes).contains(&node) => filter.node.replace(node).is_some(),
+                _ if word.starts_with(|first: char| first.is_ascii_digit()) => {
+                    return Err(format!("`{word}` is none of the instances 1 to {nodes}"));
+                }
+                _ => filter.kind.replace(word.replace(':', ".")).is_some(),
+            };
+            if is_second {
+                return Err("give at most one instance and one kind, such as `3 vote`".to_owned());
+            }
+        }
+        Ok(filter)
+    }
+
+    pub fn selects(&self, event: &NodeEvent) -> bool {
+        self.node.is_none_or(|node| node == event.node)
+            && self.kind.as_ref().is_none_or(|kind| message_kind::selects(kind, &event.kind))
+    }
+}
+
+pub struct Stepper {
+    setup: Setup,
+    /// `None` only while it starts again: the new run must find the memory as the first one did.
+    run: Option<(Simulation, InstanceFolders)>,
+    /// The events of the present instant; `None`: nobody asks for them.
+    events: Rc<RefCell<Option<Vec<NodeEvent>>>>,
+    /// Set by Ctrl-C.
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Stepper {
+    pub fn new(setup: Setup, is_cancelled: Arc<AtomicBool>) -> Result<Stepper, Failure> {
+        let mut stepper = Stepper { setup, run: None, events: Rc::default(), is_cancelled };
+        stepper.restart()?;
+        Ok(stepper)
+    }
+
+    fn restart(&mut self) -> Result<(), Failure> {
+        self.run = None;
+        self.run = Some(self.setup.begin()?);
+        let (events, mut calls) = (self.events.clone(), Calls::default());
+        self.simulation().follow_steps();
+        self.simulation().recorder().borrow_mut().set_observer(Box::new(move |observation| {
+            let Observation::Step(step) = observation else { return };
+            match (&mut *events.borrow_mut(), step.step) {
+                (Some(events), _) => events.extend(NodeEvent::of(step, &mut calls)),
+                // A later answer has the name of its call.
+                (None, Step::Receive(from, bytes)) => _ = calls.read(from, step.node, step.connection, bytes),
+                (None, _) => {}
+            }
+        }));
+        Ok(())
+    }
+
+    pub fn simulation(&mut self) -> &mut Simulation {
+        &mut self.run.as_mut().expect("a failed start ends the prompt").0
+    }
+
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
+
+    /// Whether a violation or the user has stopped the recorded run before this time.
+    pub fn is_past_recording(&mut self) -> bool {
+        self.simulation().recorder().borrow().difference().is_some_and(stopped_early)
+    }
+
+    /// Goes to a later or an earlier time.
+    pub fn go_to(&mut self, time: Duration) -> Result<(), Failure> {
+        if time < self.simulation().now() {
+            self.restart()?;
+        }
+        run_to(self.simulation(), time)
+    }
+
+    /// Runs the next instant, and returns its events. `None`: the recorded run is over, or cannot go on.
+    pub fn next_instant(&mut self) -> Result<Option<Vec<NodeEvent>>, Failure> {
+        self.instant_before(self.setup.limit())
+    }
+
+    fn instant_before(&mut self, end: Duration) -> Result<Option<Vec<NodeEvent>>, Failure> {
+        let (events, is_cancelled) = (self.events.clone(), self.is_cancelled());
+        let simulation = self.simulation();
+        if simulation.now() >= end || simulation.differs() || is_cancelled {
+            return Ok(None);
+        }
+        events.replace(Some(Vec::new()));
+        // A step runs the nodes that are ready, and then advances the clock. After `go_to`, some may be.
+        let now = simulation.now();
+        let is_due = simulation.unstarted() > 0 || simulation.worker().next_run().is_some_and(|at| at <= now);
+        let progress =
+            if is_due { Progress::Going } else { simulation.step(end).map_err(Failure::Worker)? };
+        run_to(simulation, end.min(simulation.now() + TICK))?;
+        Ok(events.take().filter(|events| progress == Progress::Going || !events.is_empty()))
+    }
+
+    /// Goes back to the last earlier instant with a selected event, and returns these events. Without one, it stays.
+    pub fn back(&mut self, filter: &EventFilter) -> Result<Vec<NodeEvent>, Failure> {
+        let start = self.simulation().now();
+        let mut last = (start, Vec::new());
+        self.restart()?;
+        while let Some(mut events) = self.instant_before(start)? {
+            events.retain(|event| filter.selects(event));
+            let now = self.simulation().now();
+            if now < start && !events.is_empty() {
+                last = (now, events);
+            }
+        }
+        let (time, events) = if self.is_cancelled() { (start, Vec::new()) } else { last };
+        self.go_to(time)?;
+        Ok(events)
+    }
+}
