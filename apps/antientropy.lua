@@ -122,8 +122,14 @@ local function exchange()
   messages.broadcast(messages.nodes(1), "checksum", sum)
 end
 
+-- Over a slow link, exchanges would otherwise begin faster than they end, and arrive ever later.
+local PATIENCE_SECONDS = 10
+local unanswered = {} -- by node: when it got the stamps
+
 function on.checksum(from, theirs)
-  if theirs ~= sum then transfer(from, "stamps", stamps) end
+  if theirs == sum or misc.time() < (unanswered[from] or 0) + PATIENCE_SECONDS then return end
+  unanswered[from] = misc.time()
+  transfer(from, "stamps", stamps)
 end
 
 function on.stamps(from, theirs)
@@ -133,6 +139,7 @@ function on.stamps(from, theirs)
 end
 
 function on.entries(from, news, wanted)
+  unanswered[from] = nil
   for key, entry in pairs(news) do accept(key, entry) end
   if #wanted > 0 then transfer(from, "entries", entries_of(wanted), {}) end
 end
