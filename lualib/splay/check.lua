@@ -195,8 +195,27 @@ function M.expose(fn)
   expose = fn
 end
 
+local converging = {} -- by the conditions of `converges`: their seconds
+local judged = {} -- their names, after the first deadline
+
+-- A hunt can excuse a disagreement, so each is reported.
+local function judge_agreement(name, condition, nodes)
+  if not core.must_agree(name) then return end
+  if not judged[name] then
+    judged[name] = true
+    core.decided(name)
+  end
+  local compared = {}
+  for _, node in ipairs(nodes) do
+    if node.state ~= nil and core.is_in_core(node.position) then compared[#compared + 1] = node end
+  end
+  local held, reason = holds(condition, compared)
+  if not held then violate(name, reason, converging[condition], true) end
+end
+
 -- `is_past`: another instance has judged these states, and the condition only gets to know them.
 local function judge(name, condition, nodes, is_past)
+  if converging[condition] then return is_past or judge_agreement(name, condition, nodes) end
   if over[name] then return end
   local held, reason = holds(condition, nodes)
   if not held and not is_past then violate(name, reason, nil, true) end
@@ -233,6 +252,39 @@ function M.global(name, condition)
   if not core.simulated() then return false end
   install()
   core.look(judge, name, condition)
+  return true
+end
+
+--- Requires that all live instances expose equal states after a time, and from then on. This is the
+--- promise of gossip protocols and of CRDTs. Tables are equal if their contents are. Instances that
+--- expose nothing, such as clients, are left out.
+---
+--- The time counts from the last call with this name in any instance. So call it at the start, and
+--- again with each update. In a hunt, it also counts from the end of the last fault. As with
+--- `check.global`, only a simulation checks it, and at least once a second.
+---
+--- ```lua
+--- local items, rounds = {}, 0
+--- check.expose(function() return { items = items, rounds = rounds } end)
+--- check.converges("all have the same items", 10, "items")
+--- ```
+---
+--- Errors: raises an error if an argument has the wrong type.
+--- Since: 0.4
+---@param name string name of the property, reported with two nodes and a value in which they differ
+---@param within number seconds from now
+---@param field string? the field of the exposed state that is compared; by default the whole state
+---@return boolean asked true in a simulation, else false
+function M.converges(name, within, field)
+  if type(name) ~= "string" or type(within) ~= "number" or type(field or "") ~= "string" then
+    error("bad argument to 'converges' (a name, seconds and perhaps a field's name expected)", 2)
+  end
+  if not core.simulated() then return false end
+  core.agree_within(name, within)
+  local condition = require "splay.check_agreement"(name, field)
+  if not converging[condition] then M.global(name, condition) end
+  if converging[condition] ~= within then core.awaits(within, name) end
+  converging[condition] = math.max(within, converging[condition] or 0)
   return true
 end
 

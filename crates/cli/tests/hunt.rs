@@ -7,7 +7,10 @@ mod applications;
 mod byzantine;
 mod explanations;
 mod guide;
+mod liveness;
 mod planted;
+mod published;
+mod stepping;
 mod subject;
 mod twins;
 mod verdicts;
@@ -38,6 +41,28 @@ fn the_first_node_of_chord_finds_back_into_its_ring() {
     workspace.write("faults", "from 5s to 20s partition {1}");
     let words = ["sim", "chord", "-n", "5", "--faults", "faults", "--", "timeout=2", "after=20"];
     assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines().last(), Some(&"ring correct: 5 nodes"));
+}
+
+#[test]
+fn the_exchanges_of_antientropy_do_not_pile_up_on_slow_links() {
+    let faults = "--faults=from 0s to 30s reorder 50% by 4s";
+    let words = [
+        "sim",
+        "antientropy",
+        "-n3",
+        faults,
+        "--latency=150ms",
+        "--for=30s",
+        "--judge-after=36s",
+        "--",
+        "stay",
+    ];
+    let workspace = Workspace::new();
+    Outcome::of(workspace.splay(&words)).ended(0);
+    let summary: Value =
+        serde_json::from_str(&workspace.read("runs/antientropy/latest/summary.json")).unwrap();
+    // Each of six links gets at most one more in 10 s. Those that still wait count as dropped.
+    assert!(summary["messages"]["stamps"]["dropped"].as_u64().unwrap() <= 6 * 3, "{summary:#}");
 }
 
 #[test]
@@ -94,6 +119,33 @@ fn following_the_data_does_not_change_the_run() {
         (report["violation"]["message"].as_str().unwrap(), workspace.result("found.svg"));
     assert!(picture.contains(message), "{message}: {picture}");
     assert!(picture.contains("keys.key"), "the data were followed: {picture}");
+}
+
+/// Bans a peer after three silences of twelve beats each.
+const BANS: &str = r#"
+require "splay.base"
+local messages = require "splay.messages"
+local silence, suspicions = 0, 0
+function messages.on.beat() silence = 0 end
+messages.every(0.1, function()
+  messages.send(job.nodes[3 - job.position] or job.me, "beat")
+  silence = silence + 1
+  if silence == 12 then suspicions = suspicions + 1 end
+  if suspicions == 3 then require("splay.check").unreachable("no ban") end
+end)
+events.run()"#;
+
+#[test]
+fn shrinking_adds_no_rule() {
+    let three = "at 1s partition {2} for 1.5s\nat 3s partition {2} for 1.5s\nat 5s partition {2} for 1.5s";
+    for faults in [three, "from 1s to 7s every 2s for 1.5s partition {2}"] {
+        let workspace = Workspace::with(BANS);
+        workspace.write("cuts", faults);
+        let found = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n2", "--for=8s", "--faults=cuts"]))
+            .ended(1)
+            .out;
+        assert_eq!(found.lines().count(), faults.lines().count(), "{found}");
+    }
 }
 
 /// Fewer instances need longer.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use splay_runtime::codec::benc::{Items, Reader, Value};
+use splay_runtime::codec::llenc::{self, Parsed};
 use splay_simulator::observer::{ConnectionId, Packet};
 
 use crate::message::OneWayMessage;
@@ -50,6 +51,8 @@ pub struct Content {
     pub call: Option<u32>,
     /// It is a message with a kind, or a part of a remote call.
     pub is_known: bool,
+    /// The other calls or answers of the same write. `splay.rpcq` sends those of one instant together.
+    pub further: Vec<Content>,
 }
 
 impl Content {
@@ -71,7 +74,8 @@ impl std::fmt::Display for Content {
             }
             Content { is_answer: true, function, text, .. } => write!(f, "{function} -> {text}"),
             Content { function, text, .. } => write!(f, "{function}({text})"),
-        }
+        }?;
+        self.further.iter().try_for_each(|other| write!(f, " and {other}"))
     }
 }
 
@@ -140,6 +144,19 @@ impl Calls {
 
     /// Describes any packet.
     pub fn content(&mut self, packet: &Packet<'_>) -> Content {
+        let (mut content, mut rest) = (self.first_content(packet), packet.bytes);
+        while content.call.is_some()
+            && packet.connection.is_some()
+            && let Parsed::Frame { payload } = llenc::parse(rest, rest.len())
+            && payload.end < rest.len()
+        {
+            rest = &rest[payload.end..];
+            content.further.push(self.first_content(&Packet { bytes: rest, ..*packet }));
+        }
+        content
+    }
+
+    fn first_content(&mut self, packet: &Packet<'_>) -> Content {
         let (name, is_answer, text, call) =
             match self.read(packet.from, packet.to, packet.connection, packet.bytes) {
                 Some(Meaning::Message(message)) => (message.kind, false, message.arguments(), None),
@@ -156,11 +173,25 @@ impl Calls {
                 }
                 None => {
                     let (function, text) = (first_word(packet.bytes), whole_payload(packet.bytes));
-                    return Content { function, is_answer: false, text, call: None, is_known: false };
+                    return Content {
+                        function,
+                        is_answer: false,
+                        text,
+                        call: None,
+                        is_known: false,
+                        further: Vec::new(),
+                    };
                 }
             };
         let function = call.as_ref().map_or(name, |call| &call.function).to_owned();
-        Content { function, is_answer, text, call: call.map(|call| call.number), is_known: true }
+        Content {
+            function,
+            is_answer,
+            text,
+            call: call.map(|call| call.number),
+            is_known: true,
+            further: Vec::new(),
+        }
     }
 
     fn find(&self, key: &CallKey) -> Option<Call> {

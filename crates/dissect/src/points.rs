@@ -45,6 +45,8 @@ pub struct StepName {
     /// Hash of the text without digits, and of the truth of an answer.
     hash: u64,
     is_grant: bool,
+    /// The other node whose message this node handles, as long as it has sent to no third one.
+    asker: Option<u32>,
 }
 
 impl std::fmt::Display for StepName {
@@ -62,6 +64,13 @@ pub struct Point {
     pub next: StepName,
 }
 
+impl Point {
+    /// Whether its node has just answered another one.
+    pub fn follows_answer(&self) -> bool {
+        self.previous.asker.is_some_and(|asker| self.previous.peer == Some(("to", asker)))
+    }
+}
+
 /// The injection points of one run.
 #[derive(Default)]
 pub struct Points {
@@ -75,8 +84,14 @@ pub struct Points {
 impl Points {
     /// Counts the point before a step of the protocol. The caller gives it back to [`Points::pass`].
     pub fn before(&mut self, step: &NodeStep<'_>) -> Option<Point> {
-        let (next_kind, next) = self.name(step)?;
+        let (next_kind, mut next) = self.name(step)?;
         let previous = self.previous.remove(&step.node).unwrap_or_default();
+        next.asker = match step.step {
+            Step::Receive(from, _) => Some(from).filter(|from| *from != step.node),
+            Step::Send(to, _) => previous.asker.filter(|asker| *asker == to),
+            Step::File(..) => previous.asker,
+            Step::Timer | Step::Wait => None,
+        };
         let kind = PointKind {
             hash: previous.hash.rotate_left(1) ^ next.hash,
             next: next_kind,
@@ -133,6 +148,7 @@ impl Points {
                 peer,
                 hash: hash(&essence) as u64,
                 is_grant: kind == StepKind::Wake && truth == Some(true),
+                asker: None,
             },
         ))
     }

@@ -262,6 +262,10 @@ pub trait Driver {
         None
     }
 
+    /// Tells that the program goes on with the last read of a connection, apart from its last `unused` bytes. The write that has
+    /// brought the byte before these becomes the cause.
+    fn use_received(&mut self, _socket: SocketId, _unused: usize) {}
+
     /// CPU time of this OS thread, or the best approximation.
     fn processor_time(&self) -> Duration {
         self.now()

@@ -242,6 +242,13 @@ impl Driver for VirtualDriver {
         self.steps.as_mut().map(|steps| &mut steps.cause)
     }
 
+    fn use_received(&mut self, socket: SocketId, unused: usize) {
+        if let Some(direction) = self.incoming(socket) {
+            let steps = self.step_tracker();
+            steps.cause = steps.streams.cause(direction, unused).unwrap_or(steps.cause);
+        }
+    }
+
     fn pause(&mut self, owner: Owner, until: Duration) {
         let index = owner.0 as usize;
         if self.busy.len() <= index {
@@ -288,7 +295,16 @@ impl Driver for VirtualDriver {
         if let Some((_, connected)) = self.awaited.as_ref().filter(|(at, _)| *at == address) {
             connected.set(true);
         }
-        self.network.connect(socket, self.connected_address(socket, address))
+        let peer = self.connected_address(socket, address);
+        let result = self.network.connect(socket, peer);
+        // An earlier connection between these ports may have ended with unread bytes.
+        if let (Some(steps), Ok(local), Ok(())) =
+            (&mut self.steps, self.network.local_address(socket), &result)
+        {
+            steps.streams.forget((local, peer));
+            steps.streams.forget((peer, local));
+        }
+        result
     }
 
     fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
@@ -305,7 +321,11 @@ impl Driver for VirtualDriver {
 
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
         if self.may_send(socket, None, data) {
-            self.network.send(socket, data)
+            let sent = self.network.send(socket, data)?;
+            if let Some((peer, local)) = self.incoming(socket) {
+                self.step_tracker().streams.write((local, peer), sent);
+            }
+            Ok(sent)
         } else {
             Err(io::ErrorKind::WouldBlock.into())
         }
@@ -315,7 +335,12 @@ impl Driver for VirtualDriver {
         let peer = self.steps.as_ref().and_then(|_| Some(self.network.next_datagram(socket)?.0));
         let length = self.network.recv(socket, buffer)?;
         if self.steps.is_some() && length > 0 {
-            self.begin_socket_step(socket, peer, |from| Step::Receive(from, &buffer[..length]));
+            match self.incoming(socket) {
+                Some(direction) => self.begin_read(socket, direction, &buffer[..length]),
+                None => {
+                    _ = self.begin_socket_step(socket, peer, |from| Step::Receive(from, &buffer[..length]))
+                }
+            }
         }
         Ok(length)
     }
@@ -341,6 +366,9 @@ impl Driver for VirtualDriver {
     }
 
     fn close(&mut self, socket: SocketId) {
+        if let Some(direction) = self.incoming(socket) {
+            self.step_tracker().streams.forget(direction);
+        }
         if !self.is_killed(socket) {
             self.network.close(socket);
         }

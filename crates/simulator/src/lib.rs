@@ -14,7 +14,6 @@
 //! [`Wake::External`]: splay_runtime::driver::Wake::External
 
 pub mod causes;
-pub mod coverage;
 mod driver;
 pub mod model;
 pub mod network;

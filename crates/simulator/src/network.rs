@@ -333,9 +333,14 @@ impl Network {
 
     /// `None`: the socket is no stream.
     pub(crate) fn connection_of(&self, socket: SocketId) -> Option<ConnectionId> {
+        self.ends_of_connection(socket).map(|(local, peer)| ConnectionId::of_ports(local.port(), peer.port()))
+    }
+
+    /// The addresses of a stream and of its peer, also after a reset.
+    pub(crate) fn ends_of_connection(&self, socket: SocketId) -> Option<(SocketAddr, SocketAddr)> {
         let socket = self.get(socket).ok()?;
         let SocketState::Stream(stream) = &socket.state else { return None };
-        Some(ConnectionId::of_ports(socket.local?.port(), stream.peer_address.port()))
+        Some((socket.local?, stream.peer_address))
     }
 
     pub(crate) fn is_for_datagrams(&self, socket: SocketId) -> bool {

@@ -38,8 +38,6 @@ pub enum Observation<'a> {
     },
     /// A step of a node, if the simulation [follows them](crate::Simulation::follow_steps).
     Step(&'a NodeStep<'a>),
-    /// Values that live instances expose to global checks, by position.
-    Exposed(&'a [(u32, Option<Vec<u8>>)]),
 }
 
 /// Tells apart the connections between two nodes, by their ports. Both ends have the same value.

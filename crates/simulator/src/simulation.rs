@@ -31,7 +31,6 @@ use splay_runtime::worker::{StepResult, Worker, apply};
 use crate::driver::{EPOCH, VirtualDriver};
 use crate::model::FaultId;
 use crate::network::{Counters, Network, SharedRecorder};
-use crate::observer::Observation;
 use crate::recording::{EntryKind, Recorder};
 use crate::time::nanoseconds;
 use choices::Choices;
@@ -150,7 +149,7 @@ impl Simulation {
         let adding = has_history.clone();
         let unchecked = faulty.clone();
         let excuses = Rc::<Excuses>::default();
-        let excusing = config.excuses_deadlines.then(|| excuses.clone());
+        let excusing = (config.excuses_deadlines && config.core.is_none()).then(|| excuses.clone());
         let reported = Box::new(move |mut report: Report| {
             if report.instance() == Some(ETCD_INSTANCE) || is_own_check(&report, &unchecked) {
                 return;
@@ -174,6 +173,7 @@ impl Simulation {
         worker.leave_out_of_checks(faulty);
         worker.set_resume_cost(config.resume_cost);
         worker.totals().judge_after.set(config.judge_after);
+        worker.totals().core.replace(config.core.take());
         if config.instances > config.share_state_beyond {
             worker.share_lua_state(config.garbage_percent);
         }
@@ -276,8 +276,7 @@ impl Simulation {
             self.samples.push(sample);
             self.worker.report_traffic(EPOCH + self.sample_at);
             self.sample_at += SAMPLE_EVERY;
-            let shown = self.worker.run_global_checks();
-            self.recorder.borrow_mut().observe(Observation::Exposed(&shown));
+            self.worker.run_global_checks();
         }
         let next = self.scenario.next_at().unwrap_or(Duration::MAX);
         let mut until = until.min(self.sample_at).min(next);

@@ -1,6 +1,8 @@
 //! Follows the steps of the nodes: numbers them, knows their causes, and finds the step at which a fault begins. Only runs
 //! that are hunted, watched or recorded, or have such faults, pay for it.
 
+pub(crate) mod streams;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -61,6 +63,7 @@ pub(crate) struct StepTracker {
     pub running: BTreeSet<Owner>,
     pub cause: Cause,
     causes: Cause,
+    pub streams: streams::Streams,
     /// The present microsecond, and the number of steps of each node in it.
     instant: Duration,
     counts: BTreeMap<u32, u32>,
@@ -81,12 +84,17 @@ impl StepTracker {
             self.counts.clear();
         }
         if matches!(step, Step::Timer | Step::Receive(..)) {
-            self.causes += 1;
-            self.cause = self.causes;
+            self.begin_cause();
         }
         let number = self.counts.entry(node).or_default();
         *number += 1;
         NodeStep { at, node, number: *number, step, connection, cause: self.cause, has_unsynced_data }
+    }
+
+    pub fn begin_cause(&mut self) -> Cause {
+        self.causes += 1;
+        self.cause = self.causes;
+        self.cause
     }
 
     /// Takes the faults that begin before a step.

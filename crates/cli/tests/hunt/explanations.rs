@@ -207,3 +207,87 @@ end)"#;
 fn a_reaction_to_a_fault_has_a_line_however_far_it_is() {
     assert_has(&explain(TAKEOVER, "at 1.5s pause {1}", &[]), "2 > 3  suspect()", "");
 }
+
+/// Node 1 sends three counts at one instant over one connection, and the second is negative.
+const STOCK: &str = r#"
+require "splay.base"
+local messages, check, rpcq = require "splay.messages", require "splay.check", require "splay.rpcq"
+local stock, peer, send = {}, job.nodes[2] or job.me, nil
+function set(item, count) stock[item] = count end
+check.always("not negative", function() return (stock.b or 0) >= 0 end)
+events.run(function()
+  if arg[1] == "links" then
+    function messages.on.set(_, ...) set(...) end
+    local links = messages.reliable()
+    function send(...) links.send(peer, "set", ...) end
+  elseif arg[1] == "rpcq" then
+    rpcq.server(job.me)
+    function send(item, count) events.thread(function() rpcq.call(peer, { "set", item, count }) end) end
+  else
+    local server, connection = socket.bind("*", job.me.port), nil
+    events.thread(function()
+      local client = server:accept()
+      while true do
+        local item, count = client:receive():match "(%a) (.*)"
+        set(item, tonumber(count))
+      end
+    end)
+    function send(item, count)
+      connection = connection or socket.connect(peer.ip, peer.port)
+      connection:send(item .. " " .. count .. "\n")
+    end
+  end
+  events.sleep(1)
+  if job.position == 1 then send("a", 3) send("b", -7) send("c", 5) end
+  events.sleep(9)
+end)"#;
+
+#[test]
+fn each_message_of_a_connection_has_its_own_writes() {
+    for transport in ["links", "lines", "rpcq"] {
+        let lines = explain(STOCK, "", &[transport]);
+        let message =
+            lines.iter().find(|line| line.contains("stock.b = -7")).and_then(|line| line.split_once(": "));
+        assert!(message.is_some_and(|(message, _)| message.contains("-7")), "{transport}: {lines:#?}");
+    }
+}
+
+/// Node 1 sends two headers, whose digests the others vote for. Much later, and after a change of the view, they compare them.
+const LATE_CONFLICT: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local on, kept, anchor = messages.on, "", nil
+function on.header(from, number) messages.send(from, "vote", ("%x"):format(number * 7919)) end
+function on.vote(from, digest) messages.send(from, "certificate", digest) end
+function on.certificate(_, digest) kept = digest end
+function on.new_view() end
+function on.round(_, round)
+  kept = kept .. " "
+  if round == 30 then anchor = "8:" .. kept:match "%x*" end
+end
+check.expose(function() return anchor end)
+check.global("one anchor", function(nodes)
+  local a, b = (nodes[2] or {}).state, (nodes[3] or {}).state
+  return not (a and b) or a == b, a and b and "the anchor is " .. a .. " and " .. b
+end)
+events.run(function()
+  events.sleep(0.1)
+  for to = 2, job.position == 1 and #job.nodes or 0 do messages.send(job.nodes[to], "header", 100 + to) end
+  for round = 1, job.position == 1 and 30 or 0 do
+    events.sleep(0.1)
+    messages.broadcast(job.nodes, round == 9 and "new_view" or "round", round)
+  end
+end)"#;
+
+#[test]
+fn the_named_values_and_rare_kinds_have_lines() {
+    let lines = explain(LATE_CONFLICT, "", &[]).join("\n");
+    for number in [102, 103] {
+        let digest = format!("(\"{:x}\")", number * 7919);
+        for message in [format!("header({number})"), format!("vote{digest}"), format!("certificate{digest}")]
+        {
+            assert!(lines.contains(&message), "no {message} in\n{lines}");
+        }
+    }
+    assert!(lines.contains("new_view(9)"), "{lines}");
+}

@@ -19,6 +19,7 @@ subjects! {
     rumor: program("docs/guide/code/gossip/rumor.lua"),
     hello: program("docs/guide/code/hello/hello.lua"),
     fence: program("docs/guide/code/hunting/fence.lua"),
+    spread: program("docs/guide/code/hunting/spread.lua"),
     average_over_a_layer: program("docs/guide/code/layers/average.lua"),
     bank: Subject { words: &["-n", "5", "--failures", "--kinds", "partition,loss,pause"], ..program("docs/guide/code/layers/bank.lua") },
     store: program("docs/guide/code/layers/store.lua"),

@@ -97,6 +97,9 @@ fn a_bug_is_found_whatever_the_number_of_cores() {
     let (outcome, second) =
         subject.hunt(Some(bug), &["--seeding=1", "--seed", "6", "--latency", "20ms", "--jobs", "3"]);
     outcome.ended(1);
+    for same in ["runs", "virtual_seconds", "states"] {
+        assert_eq!(first[same], second[same], "{same}");
+    }
     let [first, second] = [first, second].map(|report| report["violation"].clone());
     assert_eq!(first["name"], "all or nothing");
     assert_eq!(first["confirmed"], true);
@@ -111,7 +114,8 @@ fn nothing_is_found_where_nothing_is_wrong() {
     let (outcome, report) = twophase::SUBJECT.hunt(None, &["--seeds", "20"]);
     outcome.ended(0);
     assert_eq!((&report["runs"], &report["violation"]), (&20.into(), &Value::Null));
-    assert!(report["states"].as_u64().unwrap() > 100, "{report}");
+    let without_faults = twophase::SUBJECT.hunt(None, &["--seeds", "1"]).1;
+    assert!(report["states"].as_u64() > without_faults["states"].as_u64(), "{report}");
 }
 
 /// Each bug is explained by a run with few fault events.

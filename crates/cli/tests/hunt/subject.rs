@@ -64,7 +64,12 @@ impl Bug {
     pub fn is_explained_by(&self, hit: &Value) {
         let (before, after) = (&hit["before"], &hit["after"]);
         let size = |run: &Value| {
-            [run["instances"].as_f64(), Some(events(run) as f64), run["virtual_seconds"].as_f64()]
+            [
+                run["instances"].as_f64(),
+                Some(events(run) as f64),
+                run["virtual_seconds"].as_f64(),
+                run["rules"].as_f64(),
+            ]
         };
         assert!(
             size(after).iter().zip(size(before)).all(|(after, before)| *after <= before),

@@ -42,6 +42,7 @@ pub const GUIDE: &[(&str, u32)] = &[
     ("hello/hello", 65),
     ("hunting/fence", 3),
     ("hunting/lock", 3),
+    ("hunting/spread", 5),
     ("measuring/delays", 5),
     ("objstore/votes", 5),
     ("old-splay/old", 3),

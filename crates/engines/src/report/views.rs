@@ -30,10 +30,10 @@ impl ViewFile {
     pub fn new(options: Options, results: Results) -> ViewFile {
         ViewFile { shown: BTreeMap::new(), stopping: false, options, results }
     }
+}
 
-    fn stores_views(&self) -> bool {
-        !self.options.plot.is_empty() || self.options.instances <= MAX_VIEWS_WITHOUT_PLOT
-    }
+pub fn stores_views(options: &Options) -> bool {
+    !options.plot.is_empty() || options.instances <= MAX_VIEWS_WITHOUT_PLOT
 }
 
 impl Reporter for ViewFile {
@@ -42,7 +42,7 @@ impl Reporter for ViewFile {
             EventKind::Started { instance } => {
                 self.shown.remove(instance);
             }
-            EventKind::Viewed { instance, view } if self.stores_views() => {
+            EventKind::Viewed { instance, view } if stores_views(&self.options) => {
                 let shown =
                     InstanceView { instance: *instance, view: (**view).clone(), ..InstanceView::default() };
                 self.shown.insert(*instance, shown);

@@ -226,6 +226,7 @@ pub fn configuration(
         garbage_percent: simulated.garbage_percent,
         judge_after: simulated.judge_after,
         excuses_deadlines: simulated.excuse_deadlines,
+        core: scenario.faults().filter(|_| simulated.excuse_deadlines).and_then(|script| script.core()),
         schedule,
         network,
         scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },

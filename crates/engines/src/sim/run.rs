@@ -30,6 +30,7 @@ use crate::report::places::places_table;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
+use crate::report::views::stores_views;
 use crate::viewer::{PageHead, ViewerRecorder, watch, write_page};
 
 /// Greatest number of entries of the recording that are printed after a violation.
@@ -106,6 +107,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             (files, Simulation::new(config, recorder, sink(&reports))?)
         }
     };
+    simulation.worker().totals().discards_views.set(page.is_none() && !stores_views(&options));
     interrupt.set_halt(simulation.worker().halt());
     let halt = simulation.worker().halt();
     crate::memory_guard::watch(move || halt.request())?;

@@ -261,7 +261,7 @@ impl Collected {
                     self.connections.send((from, to), payload.len());
                 }
             }
-            Observation::Entry { .. } | Observation::Exposed(_) => {}
+            Observation::Entry { .. } => {}
         }
     }
 

@@ -8,6 +8,9 @@ use std::time::Duration;
 use super::NodeSet;
 use crate::quantity::{rate_text, share_text, short_duration_text};
 
+/// Programs have to keep their deadlines if packets are late by up to this time.
+pub const TOLERATED_DELAY: Duration = Duration::from_secs(2);
+
 /// Packets between two sets of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkSet<S = NodeSet> {
@@ -190,14 +193,21 @@ impl<S> Fault<S> {
 
     /// Whether a program may miss a deadline under it. The other faults change only the order and the number of packets.
     pub fn excuses_deadlines(&self) -> bool {
-        !matches!(
-            self,
-            Fault::Delay(..)
-                | Fault::Jitter(..)
-                | Fault::Reorder(..)
-                | Fault::Duplicate(..)
-                | Fault::Twin(..)
-        )
+        match self {
+            Fault::Delay(..) | Fault::Reorder(..) => self.longest_delay() > TOLERATED_DELAY,
+            Fault::Jitter(..) | Fault::Duplicate(..) | Fault::Twin(..) => false,
+            Fault::OfKind(fault, _) => fault.excuses_deadlines(),
+            _ => true,
+        }
+    }
+
+    /// The time for which it can hold a packet back, also beyond its own end.
+    pub fn longest_delay(&self) -> Duration {
+        match self {
+            Fault::Delay(_, _, time) | Fault::Reorder(_, _, time) => *time,
+            Fault::OfKind(fault, _) => fault.longest_delay(),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Whether the fault happens at an instant instead of lasting.

@@ -6,5 +6,5 @@ mod node_set;
 pub mod packets;
 mod support;
 
-pub use fault::{CrashMode, Fault, FaultError, LinkSet};
+pub use fault::{CrashMode, Fault, FaultError, LinkSet, TOLERATED_DELAY};
 pub use node_set::NodeSet;

@@ -3,6 +3,7 @@
 //! starts and stops, [`crate::scenario::FaultPlan`] turns rules of faults into events.
 
 mod churn_rule;
+mod core;
 mod cursor;
 mod fault_rule;
 mod parse;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use crate::groups::Groups;
 
+pub use self::core::Core;
 pub use churn_rule::{ChurnAction, ChurnRate, ChurnRule, LeaveMode};
 pub use fault_rule::{FaultRule, NodeGroup, Repeat};
 pub use selector::{NodeAmount, NodeSelector};
@@ -101,6 +103,12 @@ pub enum RuleTime {
 }
 
 impl RuleTime {
+    /// The instant, or the end of the period.
+    pub fn last(self) -> Duration {
+        let (RuleTime::At(last) | RuleTime::During(_, last)) = self;
+        last
+    }
+
     /// The instant, or the beginning of the period.
     pub fn start(self) -> Duration {
         match self {

@@ -3,6 +3,7 @@
 mod global;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_history::{Model, Phase, Value};
@@ -36,6 +37,9 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"invoke", invoke),
                 (c"ended", ended),
                 (c"wake", wake),
+                (c"agree_within", agree_within),
+                (c"must_agree", must_agree),
+                (c"is_in_core", is_in_core),
                 (c"simulated", simulated),
             ],
         );
@@ -51,7 +55,7 @@ struct Installed {
     evaluate: Cell<i32>,
     expose: Cell<i32>,
     /// Names and messages of the global checks that were violated.
-    violated: RefCell<Vec<(String, String)>>,
+    violated: RefCell<BTreeMap<String, String>>,
 }
 
 /// Evaluates the program's checks; runs after each pass of the scheduler.
@@ -69,11 +73,9 @@ impl Instance {
         call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).map(<[u8]>::to_vec)).flatten()
     }
 
-    /// The message with which a global check was violated.
-    pub(crate) fn global_violation(&self, name: &str) -> Option<String> {
-        let installed = self.context().existing_extension::<Installed>()?;
-        let violated = installed.violated.borrow();
-        violated.iter().find(|(other, _)| other == name).map(|(_, message)| message.clone())
+    /// Takes the message with which a global check was last violated.
+    pub(crate) fn take_global_violation(&self, name: &str) -> Option<String> {
+        self.context().existing_extension::<Installed>()?.violated.borrow_mut().remove(name)
     }
 }
 
@@ -96,6 +98,8 @@ fn call_installed<T>(
     let answer = if answered {
         Some(take(stack))
     } else if cut && cx.is_halted() {
+        let place = stack.text(-1).unwrap_or_default();
+        cx.warn("interrupted code", || format!("instance {} was evaluating a check: {place}", cx.number()));
         None
     } else {
         let message = stack.text(-1).unwrap_or_default();
@@ -112,6 +116,17 @@ fn call_installed<T>(
 fn report(cx: &Ctx, check: CheckReport) {
     let (instance, at) = (cx.number(), cx.driver().wall());
     cx.report(Report::Check { instance, at, check: Box::new(check) });
+}
+
+/// Whether a node has to keep its deadlines.
+fn must_progress(cx: &Ctx, node: u32) -> bool {
+    cx.totals.core.borrow().as_ref().is_none_or(|core| core.contains(node))
+}
+
+/// The end of a time that a condition has from now on. Under permanent faults, that time begins after their last change.
+fn deadline(cx: &Ctx, seconds: f64) -> Duration {
+    let stable_since = cx.totals.core.borrow().as_ref().map(|core| core.stable_since);
+    cx.now().max(stable_since.unwrap_or_default()) + Duration::from_secs_f64(seconds.clamp(0.0, 1e9))
 }
 
 fn text(stack: Stack, index: i32) -> Result<String, NativeError> {
@@ -160,9 +175,12 @@ native! {
     fn violated(cx, stack) {
         let within = stack.number(3).map(|seconds| Duration::from_secs_f64(seconds.clamp(0.0, 1e9)));
         let (name, message, global) = (text(stack, 1)?, text(stack, 2)?, stack.truth(4));
+        if within.is_some() && !global && !must_progress(cx, cx.number()) {
+            return Ok(Return::Values(0));
+        }
         cx.trace_violation(&name);
         if global {
-            cx.extension::<Installed>().violated.borrow_mut().push((name.clone(), message.clone()));
+            cx.extension::<Installed>().violated.borrow_mut().insert(name.clone(), message.clone());
         }
         report(cx, CheckReport::Violated { name, message, within, global });
         Ok(Return::Values(0))
@@ -267,12 +285,33 @@ native! {
 
     /// `wake(seconds) -> time, latest`: runs a pass after that time, if the program has not ended. Up to `latest` it is on time.
     fn wake(cx, stack) {
-        let seconds = stack.check_number(1)?.clamp(0.0, 1e9);
-        let time = cx.now() + Duration::from_secs_f64(seconds);
+        let time = deadline(cx, stack.check_number(1)?);
         cx.run_at(time, false, Box::new(|_| ()));
         stack.push_number(time.as_secs_f64());
         stack.push_number(if cx.repeats_earlier_release() { f64::INFINITY } else { (time + TIMER_SLACK).as_secs_f64() });
         Ok(Return::Values(2))
+    }
+
+    /// `agree_within(name, seconds)`: the nodes have at least this time to agree.
+    fn agree_within(cx, stack) {
+        let (name, time) = (text(stack, 1)?, deadline(cx, stack.check_number(2)?));
+        let mut all = cx.totals.agreement_due.borrow_mut();
+        all.entry(name).and_modify(|due| *due = time.max(*due)).or_insert(time);
+        Ok(Return::Values(0))
+    }
+
+    /// `must_agree(name) -> boolean`: that time is over.
+    fn must_agree(cx, stack) {
+        let name = text(stack, 1)?;
+        let is_due = cx.totals.agreement_due.borrow().get(&name).is_none_or(|due| *due <= cx.driver().now());
+        stack.push_bool(is_due);
+        Ok(Return::Values(1))
+    }
+
+    /// `is_in_core(position) -> boolean`: true for all nodes, unless the run has permanent faults.
+    fn is_in_core(cx, stack) {
+        stack.push_bool(must_progress(cx, stack.check_number(1)? as u32));
+        Ok(Return::Values(1))
     }
 
     /// `simulated() -> boolean`

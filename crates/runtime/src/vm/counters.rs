@@ -42,10 +42,16 @@ pub struct WorkerTotals {
     pub warned: RefCell<Vec<&'static str>>,
     /// The worker collects the states that instances expose, for global checks or for an exploration.
     pub collects_states: Cell<bool>,
+    /// The host stores no views, so their links need not be read.
+    pub discards_views: Cell<bool>,
     /// Some instance has checks (`splay.check`).
     pub has_checks: Cell<bool>,
     /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
     pub judge_after: Cell<Option<Duration>>,
+    /// `None`: all nodes have to keep their deadlines.
+    pub core: RefCell<Option<splay_model::script::Core>>,
+    /// By name of `check.converges`: the driver's time from which the nodes have to agree.
+    pub agreement_due: RefCell<std::collections::BTreeMap<String, Duration>>,
     /// Some instance has had work for its processor.
     pub spends: Cell<bool>,
     /// Instances announce their steps to the driver.

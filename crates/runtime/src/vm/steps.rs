@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::ctx::Ctx;
 use super::instance::Instance;
-use crate::driver::{Cause, Step};
+use crate::driver::{Cause, SocketId, Step};
 use crate::host::EndReason;
 use crate::scheduler::threads::ThreadId;
 
@@ -27,6 +27,14 @@ impl Ctx {
     pub(crate) fn announce(&self, step: Step<'_>) {
         if self.follows_steps.get() {
             self.driver().announce(self.owner, step);
+        }
+    }
+
+    /// See [`crate::driver::Driver::use_received`].
+    #[inline]
+    pub(crate) fn use_received(&self, socket: SocketId, unused: usize) {
+        if self.follows_steps.get() {
+            self.driver().use_received(socket, unused);
         }
     }
 

@@ -99,6 +99,10 @@ impl Ctx {
                 }
                 continue;
             }
+            // The function has run all the same, so that a picture changes no result.
+            if field == "links" && self.totals.discards_views.get() {
+                continue;
+            }
             let troubles = take(&mut view, field, stack, table + 1);
             view.troubles
                 .extend(troubles.into_iter().map(|message| FieldError { field: field.to_owned(), message }));

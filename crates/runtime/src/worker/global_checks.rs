@@ -120,12 +120,15 @@ impl Worker {
         self.totals.collects_states.set(true);
     }
 
-    /// Runs the global checks: a condition may depend on the time too. Returns the state that each live instance
-    /// exposes, by number; nothing if nobody collects them.
-    pub fn run_global_checks(&mut self) -> Vec<(InstanceNumber, Option<Vec<u8>>)> {
+    /// Runs the global checks: a condition may depend on the time too.
+    pub fn run_global_checks(&mut self) {
         if self.totals.collects_states.get() && !self.rounds.is_within_instant() {
             self.check_states(true);
         }
+    }
+
+    /// The state that each live instance exposed at the last check, by number; nothing if nobody collects them.
+    pub fn exposed_states(&self) -> Vec<(InstanceNumber, Option<Vec<u8>>)> {
         self.exposed
             .states
             .all()
@@ -145,11 +148,16 @@ impl Worker {
         let Some((_, instance)) = self.slot_of(judge) else { return Ok(None) };
         let verdict = || {
             instance.prepare_look();
+            // The copy is just before the deadline, and may have missed an excused one.
+            self.totals.agreement_due.take();
+            instance.take_global_violation(name);
             let states: Vec<_> =
                 states.iter().map(|(number, state)| (*number, state.as_deref().map(Rc::from))).collect();
             (0..instance.global_conditions())
                 .for_each(|index| instance.evaluate_condition(index, &states, false));
-            instance.global_violation(name).map_or(Vec::new(), |message| format!("!{message}").into_bytes())
+            instance
+                .take_global_violation(name)
+                .map_or(Vec::new(), |message| format!("!{message}").into_bytes())
         };
         // SAFETY: an instance and its simulated world belong to this thread.
         let verdict = unsafe { compute_in_copy(TRIAL_SECONDS, verdict) }?;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use splay_runtime::host::VERDICT;
 use splay_runtime::vm::data_flow::{Point, Read, ReadKind, Trigger};
 
+use super::landmarks::Past;
 use super::lines::{Item, is_single_drop, is_telling};
 use super::slice::Objection;
 use super::trace::{EventId, Message, Trace, end_of};
@@ -42,9 +43,8 @@ const TO_OTHER_KEY: u32 = 5;
 const TO_VICTIM: u32 = 2;
 const TO_ORIGIN: u32 = 2;
 
-/// From the violation to a duplicate, and to the nearest message of the rarest kinds that begin only after the first fault.
-const TO_REACTION: u32 = 1;
-const MAX_REACTIONS: usize = 2;
+/// From the violation to a duplicate, and to the messages of `landmarks.rs`.
+const TO_LANDMARK: u32 = 1;
 
 /// The earliest kinds that carry a value are nearer still, because the conflict begins there.
 const FIRST_KINDS: usize = 2;
@@ -208,7 +208,7 @@ pub fn candidates(
         reached.iter().map(|(item, _)| *item).filter(|item| !subject.is_stranger(*item)).collect()
     };
     if verdict.is_none() {
-        walk.landmarks.extend(reactions(trace, &own_items(&reached)).map(|event| (event, TO_REACTION)));
+        walk.add_landmarks(found, objections, &own_items(&reached));
     }
     for &(event, distance) in walk.landmarks.iter().rev() {
         let landmark = Item::Event(event);
@@ -248,25 +248,6 @@ fn origins(trace: &Trace, subject: &Subject, mut items: Vec<Item>) -> BTreeMap<I
     origins
 }
 
-/// The first of these items of each kind that was never sent before a fault, such as a view change, and the first duplicate.
-fn reactions(trace: &Trace, items: &[Item]) -> impl Iterator<Item = EventId> + use<> {
-    let faults = trace.faults.iter().filter(|fault| fault.twins.is_empty());
-    let fault = faults.map(|fault| fault.from).min().unwrap_or(Duration::MAX);
-    // By kind: its number of messages; `None`: it is no reaction.
-    let mut counts = BTreeMap::<_, Option<usize>>::new();
-    for message in trace.messages.iter().filter(|message| message.content.is_known) {
-        let count = counts.entry(message.kind()).or_insert(Some(0));
-        *count = count.filter(|_| message.sent > fault).map(|count| count + 1);
-    }
-    let events =
-        items.iter().filter_map(|item| if let Item::Event(event) = *item { Some(event) } else { None });
-    let first_of_kind = |event| Some((counts.remove(&trace.received(event)?.kind())??, event));
-    let mut firsts: Vec<(usize, EventId)> = events.clone().filter_map(first_of_kind).collect();
-    firsts.sort_by_key(|(count, _)| *count);
-    let duplicate = events.into_iter().find(|&event| trace.is_duplicate(event));
-    firsts.into_iter().take(MAX_REACTIONS).map(|(_, event)| event).chain(duplicate)
-}
-
 impl Walk<'_> {
     fn add(&mut self, distance: u32, item: Item, until: u32) {
         if distance <= MAX_DISTANCE {
@@ -276,6 +257,24 @@ impl Walk<'_> {
 
     fn add_point(&mut self, distance: u32, point: Point) {
         self.add(distance, Item::Event(point.activation as usize), point.instruction);
+    }
+
+    /// `reached`: the items to which the data lead, the nearest first.
+    fn add_landmarks(&mut self, found: &FoundViolation, objections: &[Objection], reached: &[Item]) {
+        let trace = self.trace;
+        let events: Vec<EventId> = reached
+            .iter()
+            .filter_map(|item| if let Item::Event(event) = *item { Some(event) } else { None })
+            .collect();
+        let points = objections.iter().flat_map(|objection| &objection.points);
+        let past = Past::of(trace, points.map(|point| point.activation as usize));
+        // The operations of a history have lines of their own.
+        let carriers = if found.operations.is_empty() { past.carriers(&found.message) } else { Vec::new() };
+        let duplicate = events.iter().copied().find(|&event| trace.is_duplicate(event));
+        let all = past.rare_kinds(&events).into_iter().chain(duplicate).chain(carriers);
+        self.landmarks.extend(
+            all.filter(|event| !self.subject.strangers.contains(event)).map(|event| (event, TO_LANDMARK)),
+        );
     }
 
     fn add_verdict(&mut self, verdict: &Verdict<'_>) {

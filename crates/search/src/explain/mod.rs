@@ -8,6 +8,7 @@ mod difference;
 mod distances;
 mod exposed;
 mod group;
+mod landmarks;
 mod lines;
 mod rounds;
 mod slice;

@@ -78,7 +78,9 @@ fn take_nearest(trace: &Trace, open: &mut Vec<Candidate>, shown: &[ExplanationLi
 }
 
 fn distance(trace: &Trace, candidate: &Candidate, shown: &[ExplanationLine]) -> u32 {
-    let Some(message) = candidate.item.message(trace).filter(|_| candidate.distance > 1) else {
+    let Some(message) =
+        candidate.item.message(trace).filter(|message| candidate.distance > 1 && message.arrives.is_some())
+    else {
         return candidate.distance;
     };
     let kinds = shown.iter().filter_map(|line| Some(trace.message(*line.packets.first()?).kind()));

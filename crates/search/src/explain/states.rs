@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_runtime::vm::data_flow::{Exposure, Point, Trigger, Write};
+use splay_runtime::vm::data_flow::{Exposure, Trigger, Write};
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 
@@ -66,7 +66,7 @@ pub fn objected_changes(
     Ok(objected
         .iter()
         .take(MAX_CHANGES)
-        .map(|(exposure, changes)| objection(trace, exposure, changes))
+        .flat_map(|(exposure, changes)| objections(trace, exposure, changes))
         .collect())
 }
 
@@ -103,18 +103,31 @@ impl<'a> Trials<'a> {
         self.verdict(None)
     }
 
-    /// Of the changes that lead to a state, those without which the check would hold.
+    /// Of the changes that lead to a state, those without which the check would hold, or else would have another message.
     fn needed(&mut self, exposure: &Exposure, changes: Vec<FieldChange>) -> Vec<FieldChange> {
+        let message = &self.found.message;
+        let needed = self.needed_for(exposure, &changes, |_| true);
+        needed
+            .or_else(|| self.needed_for(exposure, &changes, |verdict| verdict == message))
+            .unwrap_or(changes)
+    }
+
+    fn needed_for(
+        &mut self,
+        exposure: &Exposure,
+        changes: &[FieldChange],
+        accepts: impl Fn(&str) -> bool,
+    ) -> Option<Vec<FieldChange>> {
         let (mut state, mut needed) = (tree_of(exposure), Vec::<FieldChange>::new());
         for change in changes.iter().rev() {
             let fewer = state.without(change);
-            if self.verdict(Some((exposure.instance, &fewer))).is_some() {
+            if self.verdict(Some((exposure.instance, &fewer))).is_some_and(|verdict| accepts(&verdict)) {
                 state = fewer;
             } else if !needed.iter().any(|later| change.leads_to(later)) {
                 needed.insert(0, change.clone());
             }
         }
-        if needed.is_empty() { changes } else { needed }
+        (!needed.is_empty()).then_some(needed)
     }
 
     /// Sets a node back as far as the violation stays. Returns the change at which that ends; `None`: the node has no part in it.
@@ -171,7 +184,7 @@ fn tree_of(exposure: &Exposure) -> Tree {
 }
 
 /// Finds the writes behind changes of an exposed state. Several messages can arrive at one instant, and one can write much.
-fn objection(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Objection {
+fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Vec<Objection> {
     let events = trace.last_events(exposure.instance, exposure.at);
     let reads = exposure.point.map_or(&[][..], |end| &trace.event(end.activation as usize).reads);
     let writes = reads.iter().map(|read| &trace.flow.writes[read.write as usize]);
@@ -184,11 +197,11 @@ fn objection(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Obj
         let is_same_value = value_text(&write.value).is_some_and(|value| value == change.value());
         (keys + usize::from(is_same_value), write.point.instruction)
     };
-    let best = changes.iter().filter_map(|change| writes.iter().max_by_key(|write| likeness(write, change)));
-    let mut points: Vec<Point> = best.map(|write| write.point).collect();
-    points.sort_by_key(|point| std::cmp::Reverse(point.instruction));
-    if points.is_empty() {
-        points = events.into_iter().map(end_of).collect();
-    }
-    Objection { points, texts: changes.iter().map(FieldChange::to_string).collect() }
+    let of_change = |change: &FieldChange| {
+        let best = writes.iter().max_by_key(|write| likeness(write, change));
+        let points =
+            best.map_or_else(|| events.iter().copied().map(end_of).collect(), |write| vec![write.point]);
+        Objection { points, texts: vec![change.to_string()] }
+    };
+    changes.iter().map(of_change).collect()
 }

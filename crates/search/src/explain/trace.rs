@@ -277,7 +277,13 @@ impl Trace {
 
     /// The violation as its program has found it.
     pub fn check_of(&self, found: &FoundViolation) -> Option<&Violation> {
-        self.flow.violations.iter().find(|violation| violation.name == found.name)
+        // Faults may have excused earlier ones.
+        let is_due = |violation: &Violation| {
+            let event = self.event(violation.point.activation as usize);
+            event.at >= whole_microseconds(found.at) && Some(event.instance) == found.instance
+        };
+        let mut named = self.flow.violations.iter().filter(|violation| violation.name == found.name);
+        named.clone().find(|violation| is_due(violation)).or_else(|| named.next_back())
     }
 
     pub fn is_timer(&self, id: EventId) -> bool {

@@ -37,10 +37,10 @@ Examples:
       hunt for ten minutes, starting from the runs of earlier hunts; count errors as violations
 
 Each run is a simulation, as in `splay sim`. The application needs checks (splay doc splay.check) or
-a verdict (splay doc proof.judge), which counts after the last fault. The hunt mutates runs that
-reach new states. Faults begin at random times, or at injection points that earlier runs have shown,
-such as between a message and a write. Without --latency, --jitter and --topology, most runs have
-random latencies, so that messages overtake each other.
+a verdict (splay doc proof.judge), which counts after the last fault. Faults begin at random times,
+or at injection points that earlier runs have shown, such as between a message and a write. Later
+runs have dense faults, such as a new partition every second. Without --latency, --jitter and
+--topology, most runs have random latencies, so that messages overtake each other.
 
 The first violation ends the search. The hunt then shrinks that run: it removes instances, faults,
 lost messages and time while the same check is violated. The result is the same on any number of
@@ -96,6 +96,11 @@ pub struct HuntArgs {
     /// [default: see below; with --faults only the order of packets changes]
     #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',', help_heading = "Faults")]
     pub kinds: Vec<FaultKind>,
+    /// Leave crashes and cuts in place, and demand progress of a connected majority.
+    ///
+    /// Half of the runs have such faults. Progress is what check.eventually and check.converges state.
+    #[arg(long, conflicts_with_all = ["churn", "faults", "twins"], help_heading = "Faults")]
+    pub permanent: bool,
     /// Make N instances Byzantine: each has a twin with its address and keys.
     ///
     /// The twins are the instances after the last one. Checks leave out both of a pair, and no verdict is taken.

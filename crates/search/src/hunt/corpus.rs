@@ -10,7 +10,7 @@ use splay_model::seed::Seeding;
 use splay_simulator::recording::hash;
 
 use super::TestCase;
-use super::search::LATENCIES;
+use super::planner::LATENCIES;
 
 const EXTENSION: &str = "faults";
 

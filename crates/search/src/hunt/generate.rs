@@ -1,22 +1,20 @@
-//! Generates faults: random rules, and variations of a script. Pure: every choice comes from the generator
+//! Generates faults: a few random rules, and simpler variants of a script. Pure: every choice comes from the generator
 //! that the caller passes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_model::faults::{CrashMode, Fault, LinkSet};
+use splay_model::faults::{CrashMode, Fault, LinkSet, TOLERATED_DELAY};
 use splay_model::scenario::RESTART_INTERVAL;
 use splay_model::script::{FaultRule, NodeSelector, RuleTime, Script};
 use splay_model::seed::SplitMix64;
 
+use super::draw::some_of;
 use super::kind::FaultKind;
 use super::limits::FaultLimits;
 
 const MAX_RULES: u32 = 8;
-
-/// Longest delay of a packet. Applications have to keep their deadlines under delays.
-pub const MAX_DELAY: Duration = Duration::from_secs(2);
 
 const MIN_SECONDS: f64 = 0.02;
 
@@ -66,34 +64,6 @@ impl FaultGenerator {
         script
     }
 
-    /// Adds, removes or moves one or two rules of a script. The first `own` rules are the user's and are
-    /// never removed.
-    pub fn mutate(&self, script: &Script, own: usize, random: &mut SplitMix64) -> Script {
-        let mut script = script.clone();
-        for _ in 0..1 + random.below(2) {
-            let rules = script.faults.len() as u32;
-            match random.below(4) {
-                // After the others: up to there the run stays the same.
-                0 | 1 => {
-                    let after = script.faults.iter().map(|rule| rule.when.start()).max().unwrap_or_default();
-                    let within = if random.below(2) == 0 { CLUSTER_SECONDS } else { f64::MAX };
-                    self.add_rule(&mut script, after, within, random);
-                }
-                2 if rules as usize > own => {
-                    script.faults.remove(own + random.below(rules - own as u32) as usize);
-                }
-                _ if rules > 0 => {
-                    let rule = &mut script.faults[random.below(rules) as usize];
-                    if !is_twin(&rule.fault) {
-                        (rule.when, rule.before_step) = (self.shift_time(rule.when, random), None);
-                    }
-                }
-                _ => self.add_rule(&mut script, Duration::ZERO, f64::MAX, random),
-            }
-        }
-        script
-    }
-
     /// Removes random rules from a script, and may add one rule in place of the removed ones.
     pub fn simplify(&self, script: &Script, random: &mut SplitMix64) -> Script {
         let mut script = script.clone();
@@ -107,10 +77,7 @@ impl FaultGenerator {
         if let Some(gone) = gone.filter(|_| random.below(8) > 0)
             && let Some(rule) = self.replacement(&gone, random)
         {
-            script.faults.push(rule);
-            if !self.allows(&script.faults) {
-                script.faults.pop();
-            }
+            self.add_if_allowed(&mut script, rule);
         }
         script
     }
@@ -129,35 +96,38 @@ impl FaultGenerator {
         Some(self.rule_at(kind, from, random))
     }
 
-    /// Shifts a fault in time and keeps its length.
-    fn shift_time(&self, when: RuleTime, random: &mut SplitMix64) -> RuleTime {
-        let shift = |at: Duration, by: f64| round_to_millis((at.as_secs_f64() + by).max(0.0));
-        let by = (random.unit() - 0.5) * self.until.as_secs_f64() / 5.0;
-        match when {
-            RuleTime::At(at) => RuleTime::At(shift(at, by).min(self.latest_start())),
-            RuleTime::During(from, to) => {
-                // Only a rule of the user ends after `until`.
-                let length = to - from;
-                let from = shift(from, by).min(self.latest_start()).min(self.until.max(to) - length);
-                RuleTime::During(from, from + length)
-            }
-        }
-    }
-
     /// The last time at which the shortest fault still ends by `until`.
-    fn latest_start(&self) -> Duration {
+    pub fn latest_start(&self) -> Duration {
         round_to_millis(self.until.as_secs_f64() - MIN_SECONDS)
     }
 
     fn add_rule(&self, script: &mut Script, after: Duration, within: f64, random: &mut SplitMix64) {
         for _ in 0..ATTEMPTS {
             let Some(rule) = self.random_rule(after, within, random) else { return };
-            script.faults.push(rule);
-            if self.allows(&script.faults) {
+            if self.add_if_allowed(script, rule) {
                 return;
             }
-            script.faults.pop();
         }
+    }
+
+    /// Returns whether it has added the rule.
+    pub fn add_if_allowed(&self, script: &mut Script, rule: FaultRule) -> bool {
+        script.faults.push(rule);
+        let is_allowed = self.allows(&script.faults);
+        script.faults.pop_if(|_| !is_allowed);
+        is_allowed
+    }
+
+    /// From one to all of the other nodes.
+    pub fn others_than(&self, node: u32, random: &mut SplitMix64) -> NodeSelector {
+        if self.nodes == 1 {
+            return NodeSelector::Rest;
+        }
+        node_set(some_of(
+            (1..=self.nodes).filter(|other| *other != node),
+            1 + random.below(self.nodes - 1),
+            random,
+        ))
     }
 
     fn random_rule(&self, after: Duration, within: f64, random: &mut SplitMix64) -> Option<FaultRule> {
@@ -183,7 +153,12 @@ impl FaultGenerator {
 
     fn fault(&self, kind: FaultKind, random: &mut SplitMix64) -> Fault<NodeSelector> {
         let node = |random: &mut SplitMix64| 1 + random.below(self.nodes);
-        let one = node_set([node(random)]);
+        let first = node(random);
+        let one = node_set([first]);
+        let other = |random: &mut SplitMix64| match node(random) {
+            same if same == first => node_set([first % self.nodes + 1]),
+            other => node_set([other]),
+        };
         let share = |random: &mut SplitMix64| [0.01, 0.05, 0.2, 0.5][random.below(4) as usize];
         let time = |random: &mut SplitMix64, longest: f64| {
             round_to_millis(0.002 * (longest / 0.002).powf(random.unit()))
@@ -191,7 +166,7 @@ impl FaultGenerator {
         let some = match random.below(3) {
             0 => LinkSet { from: NodeSelector::All, to: NodeSelector::All, both_ways: true },
             1 => LinkSet { from: one.clone(), to: NodeSelector::All, both_ways: true },
-            _ => LinkSet { from: one.clone(), to: node_set([node(random)]), both_ways: false },
+            _ => LinkSet { from: one.clone(), to: other(random), both_ways: false },
         };
         let mode = [CrashMode::Killed, CrashMode::Killed, CrashMode::Silently, CrashMode::Gracefully]
             [random.below(4) as usize];
@@ -202,11 +177,11 @@ impl FaultGenerator {
                 let side: BTreeSet<u32> = (0..side).map(|_| node(random)).collect();
                 Fault::Partition(vec![node_set(side), NodeSelector::Rest])
             }
-            FaultKind::Drop => {
-                Fault::Drop(LinkSet { from: one, to: node_set([node(random)]), both_ways: false })
-            }
+            FaultKind::Drop => Fault::Drop(LinkSet { from: one, to: other(random), both_ways: false }),
             FaultKind::Loss => Fault::Loss(some, share(random)),
-            FaultKind::Delay => Fault::Delay(some, Duration::ZERO, time(random, MAX_DELAY.as_secs_f64())),
+            FaultKind::Delay => {
+                Fault::Delay(some, Duration::ZERO, time(random, TOLERATED_DELAY.as_secs_f64()))
+            }
             FaultKind::Duplicate => Fault::Duplicate(some, share(random)),
             FaultKind::Reorder => Fault::Reorder(some, share(random), time(random, 1.0)),
             FaultKind::Pause => Fault::Pause(one),
@@ -232,11 +207,11 @@ impl FaultGenerator {
         }
     }
 
-    fn minority(&self) -> u32 {
+    pub fn minority(&self) -> u32 {
         (self.nodes.saturating_sub(1) / 2).max(1)
     }
 
-    /// Whether the last rule names existing nodes, all rules keep to the limits, and a majority of the nodes is up at any time.
+    /// Whether the last rule names existing nodes, all rules keep to the limits, and a majority of the nodes is up while it acts.
     pub fn allows(&self, rules: &[FaultRule]) -> bool {
         let exist = |set: &&NodeSelector| listed_nodes(set).iter().all(|&node| node <= self.nodes);
         rules.last().is_none_or(|rule| rule.fault.targets().iter().all(exist))
@@ -245,13 +220,15 @@ impl FaultGenerator {
     }
 
     fn keeps_majority(&self, rules: &[FaultRule]) -> bool {
-        let away = |at: Duration| -> BTreeSet<u32> {
-            let there = |rule: &&FaultRule| {
-                active_periods(rule).any(|(from, to)| from <= at && to.is_none_or(|to| at < to))
-            };
-            rules.iter().filter(there).flat_map(|rule| nodes_down(&rule.fault)).collect()
+        let is_active = |rule: &FaultRule, at: Duration| {
+            active_periods(rule).any(|(from, to)| from <= at && to.is_none_or(|to| at < to))
         };
-        rules.iter().all(|rule| away(rule.when.start()).len() as u32 <= self.minority())
+        let away = |at: Duration| -> BTreeSet<u32> {
+            rules.iter().filter(|rule| is_active(rule, at)).flat_map(|rule| nodes_down(&rule.fault)).collect()
+        };
+        let Some(last) = rules.last().filter(|last| !nodes_down(&last.fault).is_empty()) else { return true };
+        let starts = rules.iter().map(|rule| rule.when.start());
+        starts.filter(|at| is_active(last, *at)).all(|at| away(at).len() as u32 <= self.minority())
     }
 }
 
@@ -293,12 +270,6 @@ pub fn is_twin(fault: &Fault<NodeSelector>) -> bool {
     matches!(fault, Fault::Twin(..))
 }
 
-/// Whether a fault changes only the order and number of packets. An application has to keep its deadlines
-/// under such a fault.
-pub fn only_reorders(fault: &Fault<NodeSelector>) -> bool {
-    matches!(fault, Fault::Delay(..) | Fault::Jitter(..) | Fault::Reorder(..) | Fault::Duplicate(..))
-}
-
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
@@ -306,7 +277,6 @@ mod tests {
     use splay_model::seed::Seed;
 
     use super::*;
-    use crate::hunt::kind::REORDERING_KINDS;
 
     #[test]
     fn generated_scripts_are_valid() {
@@ -317,7 +287,7 @@ mod tests {
             let mut random = SplitMix64::new(7);
             for _ in 0..200 {
                 let script = generator.add_rules(&Script::default(), &mut random);
-                let varied = generator.mutate(&script, 0, &mut random);
+                let varied = generator.simplify(&script, &mut random);
                 // A run without faults has no script.
                 for script in [script, varied].into_iter().filter(|script| !script.faults.is_empty()) {
                     let text = script.to_string();
@@ -344,20 +314,5 @@ mod tests {
         // A node that restarts at once is up again: all may restart, one after the other.
         let restarts = Script::parse("at 1s restart {1}\nat 2s restart {2}\nat 3s restart {3}\n").unwrap();
         assert!(generator.keeps_majority(&restarts.faults));
-    }
-
-    #[test]
-    fn the_rules_of_the_user_stay() {
-        let (until, limits) = (Duration::from_secs(30), FaultLimits::default());
-        let generator =
-            FaultGenerator { nodes: 5, twins: Vec::new(), until, kinds: REORDERING_KINDS.to_vec(), limits };
-        let own = Script::parse("at 5s partition 2\nfrom 1s to 9s every 2s for 1s pause 1\n").unwrap();
-        let mut random = SplitMix64::new(1);
-        let mut script = own.clone();
-        for _ in 0..100 {
-            script = generator.mutate(&script, 2, &mut random);
-            let faults: Vec<_> = script.faults.iter().take(2).map(|rule| &rule.fault).collect();
-            assert_eq!(faults, own.faults.iter().map(|rule| &rule.fault).collect::<Vec<_>>());
-        }
     }
 }

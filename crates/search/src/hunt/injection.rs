@@ -1,12 +1,15 @@
 //! Injects the targeted faults of a run at their injection points, and describes these in words.
 
-use splay_dissect::points::{Point, PointKind, Points, StepName};
+use splay_dissect::points::{Point, Points, StepName};
 use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
 use splay_simulator::steps::NodeStep;
 
 use super::generate::FaultGenerator;
 use super::targets::TargetedFault;
+
+/// Recurring faults end after this number of injections.
+const MAX_INJECTED: usize = 40;
 
 /// The injection points of one run.
 pub struct Injector {
@@ -43,7 +46,7 @@ impl Injector {
             return None;
         }
         let point = self.points.before(step)?;
-        let rule = point.number.and_then(|count| self.inject(point.kind, count, step));
+        let rule = point.number.and_then(|count| self.inject(&point, count, step));
         if self.has_rule_at_step || !self.injected.is_empty() {
             self.describe(step, &point);
         }
@@ -62,8 +65,8 @@ impl Injector {
     }
 
     /// Uses up a targeted fault that is due. A fault that is not allowed at present waits for the next point of its kind.
-    fn inject(&mut self, kind: PointKind, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
-        let index = self.targeted.iter().position(|fault| fault.point == kind && fault.skip < count)?;
+    fn inject(&mut self, point: &Point, count: u32, step: &NodeStep<'_>) -> Option<FaultRule> {
+        let index = self.targeted.iter().position(|fault| fault.point == point.kind && fault.skip < count)?;
         let rule = self.targeted[index].rule(step, self.generator.until)?;
         // Delays do not excuse a missed deadline, so they must not add up.
         let delays = |rule: &FaultRule| {
@@ -73,12 +76,26 @@ impl Injector {
         if delays(&rule) && self.rules.iter().any(delays) {
             return None;
         }
+        let fault = self.targeted[index];
+        let is_active = |other: &FaultRule| {
+            other.fault == rule.fault && (other.when.start()..=other.when.last()).contains(&step.at)
+        };
+        // A restart tries whether a node remembers what it has told another.
+        let is_off_target = rule.fault.is_momentary() && !point.follows_answer();
+        if fault.recurs
+            && (is_off_target || self.injected.len() >= MAX_INJECTED || self.rules.iter().any(is_active))
+        {
+            return None;
+        }
         self.rules.push(rule.clone());
         if !self.generator.allows(&self.rules) {
             self.rules.pop();
             return None;
         }
-        self.injected.push((self.targeted.remove(index), rule.to_string()));
+        if !fault.recurs {
+            self.targeted.remove(index);
+        }
+        self.injected.push((fault, rule.to_string()));
         Some(rule)
     }
 }

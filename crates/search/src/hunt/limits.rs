@@ -110,6 +110,9 @@ impl FaultLimits {
     }
 
     pub fn allow(&self, rules: &[FaultRule]) -> bool {
+        if self.spared.is_empty() && self.at_most.is_empty() {
+            return true;
+        }
         let mut struck: BTreeMap<FaultKind, BTreeSet<u32>> = BTreeMap::new();
         for (kind, nodes) in rules.iter().filter_map(|rule| struck_nodes(&rule.fault)) {
             let spares = |spared: &SparedNodes| {

@@ -1,16 +1,20 @@
 //! `splay hunt`: runs many simulations with different seeds and faults until one violates a check, then
-//! shrinks that run. `search.rs` chooses the runs, `targets.rs` their targeted faults, `shrink.rs` shrinks the failing one, and
-//! `runner.rs` executes runs in processes of their own.
+//! shrinks that run. `planner.rs` chooses the runs, with faults from `generate.rs`, `targets.rs`, `dense.rs` and `permanent.rs`.
+//! `runner.rs` executes them in processes of their own, and `shrink/` shrinks the failing one.
 
 pub mod args;
 mod assumptions;
 mod corpus;
 mod coverage_page;
+mod dense;
+mod draw;
 mod generate;
 mod injection;
 mod kind;
 mod limits;
 mod messages;
+mod permanent;
+mod planner;
 mod pool;
 mod report;
 mod runner;
@@ -44,6 +48,8 @@ use generate::FaultGenerator;
 use kind::{DEFAULT_KINDS, REORDERING_KINDS};
 use limits::{FaultLimits, spared_nodes};
 use messages::RunOutcome;
+use permanent::PermanentFaults;
+use planner::{Planner, RunSpace};
 use pool::RunnerPool;
 use report::HuntReport;
 use runners::Runners;
@@ -136,7 +142,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
     let mut pool = RunnerPool::new(Runners::start(args, &options, &interrupt)?, generator);
     let judge_after = if has_twins {
-        start.limit.max(verdict::WITH_TWINS)
+        start.limit.max(verdict::NEVER)
     } else {
         verdict::judge_after(&start, pool.generator.until)
     };
@@ -155,28 +161,34 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         assumptions::apply(&first.assumptions, &options.groups, &mut pool.generator)?;
     }
     let generator = pool.generator.clone();
+    let permanent = args.permanent.then(|| PermanentFaults::new(&generator, &options.groups)).transpose();
+    let permanent = permanent.map_err(|error| Failure::Usage(format!("--permanent: {error}")))?;
+    if args.permanent && first.longest_wait.is_none() {
+        note(
+            "--permanent demands no progress, because the program calls neither check.eventually nor check.converges",
+        );
+    }
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
     let control = SearchControl { interrupt: &interrupt, bar: bar.as_ref() };
     let runs = args.seeds.unwrap_or(if args.budget.is_some() { u64::MAX } else { DEFAULT_RUNS });
-    let search = Search {
+    let space = RunSpace {
         start,
         user_faults,
         generator: &generator,
         early_end,
         twins,
-        runs,
-        budget: args.budget,
-        points: &first.injections.points,
+        permanent,
         varies_latency: args.world.network.has_default_latency(),
         varies_size: !user_faults && !has_fixed_size,
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
     };
+    let search = Search { planner: Planner::new(space, &first), runs, budget: args.budget };
     let failing = search.run(&mut pool, &mut stats, &control);
     results.write(coverage_page::FILE, coverage_page::page(&options.name, &stats).as_bytes())?;
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
-    let mut report = HuntReport::new(args, &results, stats, pool.judge_after);
+    let mut report = HuntReport::new(args, &results, stats);
     if let Some(failing) = failing? {
         let mut shrinker = Shrinker {
             pool: &mut pool,
@@ -187,7 +199,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             longest: Duration::MAX,
             generator: &generator,
             user_faults,
-            may_reduce_instances: !has_fixed_size,
+            may_reduce_instances: !has_fixed_size && failing.case.script.core().is_none(),
+            most_rules: failing.case.script.faults.len(),
             runs: 0,
         };
         let before = shrinker.run_detailed(&failing.case)?;
@@ -201,7 +214,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         if let Some(corpus) = &corpus {
             corpus.keep(&smallest)?;
         }
-        report.add_violation(failing, smallest, [before, after], runs, &interrupt)?;
+        let judge_after = pool.judge_after_in(&smallest);
+        report.add_violation(failing, smallest, judge_after, [before, after], runs, &interrupt)?;
     }
     if let Some(bar) = &bar {
         bar.finish_and_clear();

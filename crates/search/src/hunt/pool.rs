@@ -10,10 +10,10 @@ use splay_engines::pool::ChildEvent;
 use splay_machines::RemoteEvent;
 use splay_model::script::Script;
 
-use super::TestCase;
 use super::generate::FaultGenerator;
 use super::messages::{RunOutcome, RunRequest};
 use super::runners::Runners;
+use super::{TestCase, verdict};
 
 /// Number of a requested run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,18 +63,32 @@ impl RunnerPool {
         }
     }
 
+    /// Whether the hunt has given a run permanent faults.
+    fn has_core(&self, case: &TestCase) -> bool {
+        self.excuse_deadlines && case.script.core().is_some()
+    }
+
+    /// The value of `splay sim --judge-after` for a run.
+    pub fn judge_after_in(&self, case: &TestCase) -> Option<Duration> {
+        if self.has_core(case) { Some(case.limit.max(verdict::NEVER)) } else { self.judge_after }
+    }
+
     pub fn has_idle(&self) -> bool {
         self.runs.values().any(Option::is_none)
     }
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
-    pub fn submit(&mut self, case: TestCase, detailed: bool) -> RunId {
+    pub fn submit(&mut self, mut case: TestCase, detailed: bool) -> RunId {
+        // Groups alone are no script.
+        if case.script.faults.is_empty() {
+            case.script.groups.clear();
+        }
         let request = RunRequest {
             seed: case.seed,
             instances: case.instances,
             limit: case.limit,
-            judge_after: self.judge_after,
-            needs_verdict: self.needs_verdict,
+            judge_after: self.judge_after_in(&case),
+            needs_verdict: self.needs_verdict && !self.has_core(&case),
             excuse_deadlines: self.excuse_deadlines,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),

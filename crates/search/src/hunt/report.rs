@@ -38,8 +38,6 @@ pub struct HuntReport<'a> {
     args: &'a HuntArgs,
     results: &'a Results,
     pub stats: SearchStats,
-    /// See `splay sim --judge-after`.
-    judge_after: Option<Duration>,
     violation: Option<ViolationReport>,
 }
 
@@ -51,6 +49,7 @@ struct RunSize {
     instances: u32,
     virtual_seconds: f64,
     events: FaultEvents,
+    rules: usize,
     /// The injection points at which faults began.
     moments: Vec<String>,
     /// Hash of the recording.
@@ -86,6 +85,7 @@ impl RunSize {
         RunSize {
             seed: case.seed,
             instances: case.instances,
+            rules: case.script.faults.len(),
             virtual_seconds: rounded_seconds(outcome.map_or(case.limit, |outcome| outcome.now)),
             events: outcome.map_or(FaultEvents::default(), |outcome| outcome.events),
             moments: outcome.map_or(Vec::new(), |outcome| outcome.injections.sentences.clone()),
@@ -96,13 +96,8 @@ impl RunSize {
 
 impl<'a> HuntReport<'a> {
     /// A report without a violation.
-    pub fn new(
-        args: &'a HuntArgs,
-        results: &'a Results,
-        stats: SearchStats,
-        judge_after: Option<Duration>,
-    ) -> HuntReport<'a> {
-        HuntReport { args, results, stats, judge_after, violation: None }
+    pub fn new(args: &'a HuntArgs, results: &'a Results, stats: SearchStats) -> HuntReport<'a> {
+        HuntReport { args, results, stats, violation: None }
     }
 
     /// Whether one run violated a check, or no run reached a declared state.
@@ -135,6 +130,7 @@ impl<'a> HuntReport<'a> {
         &mut self,
         failing: FailingRun,
         small: TestCase,
+        judge_after: Option<Duration>,
         outcomes: [Option<RunOutcome>; 2],
         runs: u32,
         interrupt: &Interrupt,
@@ -147,11 +143,11 @@ impl<'a> HuntReport<'a> {
         let mut sim = self.args.simulation();
         sim.world.set_seed(small.seed);
         (sim.world.instances, sim.time_limit) = (small.instances, small.limit);
-        sim.judge_after = self.judge_after;
+        sim.judge_after = judge_after;
         // An interrupted hunt has not measured its last run.
-        sim.excuse_deadlines = after
-            .as_ref()
-            .map_or(self.args.world.scenario.faults.is_none(), |outcome| outcome.excused.is_some());
+        let needs_excuse = after.as_ref().is_none_or(|outcome| outcome.excused.is_some());
+        sim.excuse_deadlines =
+            self.args.world.scenario.faults.is_none() && (needs_excuse || small.script.core().is_some());
         // The run may have waited for its verdict.
         if found.at > small.limit {
             sim.time_limit = Duration::from_secs(found.at.as_secs() + 1);
@@ -159,7 +155,7 @@ impl<'a> HuntReport<'a> {
         if let Some(latency) = small.latency {
             sim.world.network = sim.world.network.with_latency(latency);
         }
-        if !small.script.faults.is_empty() {
+        if !faults.is_empty() {
             sim.world.scenario.faults = Some(self.results.folder().join(SCRIPT));
         }
         let again = Options::simulated(&sim)?;
@@ -167,7 +163,7 @@ impl<'a> HuntReport<'a> {
         let judgement = Judgement {
             failures: self.args.failures,
             check_time: again.check_time,
-            verdict_after: self.judge_after,
+            verdict_after: judge_after,
         };
         let explained = if interrupt.is_requested() { None } else { explain(&again, &program, judgement)? };
         if let Some(explained) = &explained {
@@ -207,6 +203,7 @@ impl<'a> HuntReport<'a> {
             "shared_virtual_seconds": 0.0,
             "states": self.stats.states.len(),
             "verdicts": self.stats.verdicts,
+            "permanent": self.args.permanent,
             "never_reached": unreached,
             "violation": self.violation,
         });
@@ -238,6 +235,9 @@ impl<'a> HuntReport<'a> {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
             print_status(&format!("{done}{none}"));
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
+            if !self.args.permanent {
+                print_status("not tried: crashes and cuts that never end (--permanent)");
+            }
             return print_status(&format!(
                 "coverage: {}",
                 self.results.folder().join(coverage_page::FILE).display()
@@ -249,9 +249,11 @@ impl<'a> HuntReport<'a> {
         after.moments.iter().for_each(|moment| print_status(moment));
         violation.explanation.iter().for_each(explain::print);
         let sizes = format!(
-            "{} to {} instances, {} to {} fault events, {} s to {} s",
+            "{} to {} instances, {} to {} rules, {} to {} fault events, {} s to {} s",
             before.instances,
             after.instances,
+            before.rules,
+            after.rules,
             before.events.all(),
             after.events.all(),
             before.virtual_seconds,

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_dissect::points::{PointKind, StepKind};
-use splay_model::faults::{CrashMode, Fault, LinkSet};
+use splay_model::faults::{CrashMode, Fault, LinkSet, TOLERATED_DELAY};
 use splay_model::script::{FaultRule, NodeSelector, RuleTime};
 use splay_model::seed::SplitMix64;
 use splay_runtime::driver::Step;
 use splay_simulator::steps::NodeStep;
 
 use super::TestCase;
-use super::generate::{FaultGenerator, MAX_DELAY, node_set, round_to_millis};
+use super::draw::{log_uniform, some_of};
+use super::generate::{FaultGenerator, node_set, round_to_millis};
 use super::kind::FaultKind;
 
 /// A targeted fault lasts from this fraction of the time of faults to all of it: long enough for a timeout or a lease to expire.
@@ -24,6 +25,16 @@ const SHORTEST_FRACTION: f64 = 1.0 / 32.0;
 const SHORTEST_DELAY_FRACTION: f64 = 1.0 / 8.0;
 
 const MAX_TARGETED: u32 = 12;
+
+/// Recurring cuts strike at up to this number of kinds of points in a run.
+const MAX_RECURRING_KINDS: u32 = 3;
+
+/// Recurring faults leave out points that each node passes more often than this in a second. A fault at each heartbeat would leave the
+/// protocol no time for anything else.
+const MAX_RECURRING_RATE: f64 = 0.5;
+
+/// They last for a fraction of the time of faults between these two.
+const RECURRING_FRACTIONS: (f64, f64) = (1.0 / 20.0, 1.0 / 3.0);
 
 /// Further kinds of injection points are not targeted.
 const MAX_KINDS: usize = 2000;
@@ -40,6 +51,8 @@ pub struct TargetedFault {
     delay: Duration,
     /// A fault of messages concerns all that the node sends, not only those to one node.
     to_all: bool,
+    /// It is injected again at later points of its kind.
+    pub recurs: bool,
 }
 
 impl TargetedFault {
@@ -121,8 +134,11 @@ impl Target {
             skip: (random.unit().powi(2) * f64::from(self.count)) as u32,
             fault: self.fault,
             lasts: until.mul_f64(SHORTEST_FRACTION.powf(random.unit().powi(skew))),
-            delay: round_to_millis(MAX_DELAY.as_secs_f64() * SHORTEST_DELAY_FRACTION.powf(random.unit())),
+            delay: round_to_millis(
+                TOLERATED_DELAY.as_secs_f64() * SHORTEST_DELAY_FRACTION.powf(random.unit()),
+            ),
             to_all: random.below(2) == 0,
+            recurs: false,
         }
     }
 }
@@ -191,6 +207,36 @@ impl<'a> Targets<'a> {
             targeted.extend(std::iter::repeat_n(fault, times as usize));
         }
         targeted
+    }
+
+    /// Chooses faults that strike whenever a node takes one of a few steps. For example, each leader is cut off as soon as it has
+    /// a new entry, or each node restarts after its vote.
+    pub fn recurring_faults(&self, fault: FaultKind, random: &mut SplitMix64) -> Vec<TargetedFault> {
+        let next = if fault == FaultKind::Restart { StepKind::Wait } else { StepKind::Send };
+        let mut targets: Vec<&Target> =
+            self.usual.iter().filter(|target| (target.fault, target.point.next) == (fault, next)).collect();
+        let most = MAX_RECURRING_RATE * f64::from(self.generator.nodes) * self.generator.until.as_secs_f64();
+        let fewest = targets.iter().map(|target| target.count).min().unwrap_or_default();
+        targets.retain(|target| target.count <= fewest.max(most as u32));
+        let lasts =
+            self.generator.until.mul_f64(log_uniform(RECURRING_FRACTIONS.0, RECURRING_FRACTIONS.1, random));
+        // Only few of the points for restarts follow an answer.
+        let count = if fault == FaultKind::Restart {
+            (targets.len() as u32 * 3).div_ceil(4)
+        } else {
+            1 + random.below(MAX_RECURRING_KINDS)
+        };
+        let chosen = some_of(0..targets.len(), count, random);
+        let at = |index: usize| TargetedFault {
+            point: targets[index].point,
+            skip: 0,
+            fault,
+            lasts,
+            delay: Duration::ZERO,
+            to_all: true,
+            recurs: true,
+        };
+        chosen.into_iter().map(at).collect()
     }
 
     /// Repeats the run that has shown a rare injection point, with a fault there.

@@ -10,8 +10,9 @@ use super::generate::active_periods;
 use super::messages::RunOutcome;
 use super::{TestCase, note};
 
-/// A verdict asks all nodes, and twins may lie. So it is due at a time that even a longer repetition of a run does not reach.
-pub const WITH_TWINS: Duration = Duration::from_hours(24);
+/// A verdict asks all nodes, but twins may lie, and permanent faults keep some from answering. Then it is due at a time that
+/// even a longer repetition of a run does not reach.
+pub const NEVER: Duration = Duration::from_hours(24);
 
 /// The time after which no fault begins or ends. Generated faults end by `until`; the user's script can last longer.
 pub fn judge_after(start: &TestCase, until: Duration) -> Duration {

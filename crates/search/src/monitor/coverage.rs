@@ -1,13 +1,13 @@
-//! Observes a run: the states that it reaches and, on request, its lost packets.
+//! Observes a run: its kinds of messages, its lines and, on request, its lost packets.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_simulator::coverage::{Coverage, called_function};
+use splay_runtime::codec::llenc::unframed;
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::EntryKind;
 
-use super::outcome::{LostPacket, RunDetail};
+use super::outcome::{Activity, LostPacket, RunDetail};
 
 const MAX_LOST_PACKETS: usize = 5000;
 
@@ -16,6 +16,24 @@ const MAX_LABELS: usize = 300;
 
 /// Longer lines are cut.
 const MAX_LABEL_CHARS: usize = 120;
+
+/// A call names its function within this number of bytes.
+const KIND_PREFIX_BYTES: usize = 40;
+
+/// The function that a remote call names, `d4:calll4:echo...`, or the kind of a message of `splay.messages`. A length may
+/// stand before both.
+fn called_function(bytes: &[u8]) -> Option<&[u8]> {
+    if let Some(kind) = splay_model::message_kind::of(unframed(bytes)) {
+        return Some(kind.as_bytes());
+    }
+    const MARK: &[u8] = b"4:calll";
+    let head = &bytes[..bytes.len().min(KIND_PREFIX_BYTES)];
+    let at = head.windows(MARK.len()).position(|window| window == MARK)? + MARK.len();
+    let rest = &bytes[at..];
+    let colon = rest.iter().position(|&byte| byte == b':')?;
+    let length: usize = std::str::from_utf8(&rest[..colon]).ok()?.parse().ok()?;
+    rest.get(colon + 1..colon + 1 + length)
+}
 
 /// The first line of a text, with `#` for each number in it.
 fn without_numbers(text: &[u8]) -> String {
@@ -33,12 +51,10 @@ fn without_numbers(text: &[u8]) -> String {
 
 #[derive(Debug, Default)]
 pub struct RunObserver {
-    coverage: Coverage,
     /// Messages that faults affected.
     pub affected: u32,
-    /// Functions that remote calls named, and those of lost calls.
-    calls: BTreeSet<Vec<u8>>,
-    lost_calls: BTreeSet<Vec<u8>>,
+    /// Each kind with the sender and the receiver of its last packet.
+    activity: BTreeMap<Vec<u8>, (Activity, (u32, u32))>,
     /// Lines and ends.
     labels: BTreeSet<String>,
     detail: Option<RunDetail>,
@@ -50,7 +66,6 @@ impl RunObserver {
     }
 
     pub fn observe(&mut self, observation: &Observation<'_>) {
-        self.coverage.observe(observation);
         self.add_label(observation);
         if let Observation::Packet(packet) = observation {
             self.affected += u32::from(packet.faulted);
@@ -61,13 +76,7 @@ impl RunObserver {
     /// Notes what happens, for people.
     fn add_label(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Packet(packet) => {
-                let Some(name) = called_function(packet.bytes) else { return };
-                let calls = if packet.arrives.is_some() { &mut self.calls } else { &mut self.lost_calls };
-                if !calls.contains(name) {
-                    calls.insert(name.to_vec());
-                }
-            }
+            Observation::Packet(packet) => self.add_activity(packet),
             Observation::Entry { kind, parts, .. } => {
                 let (kind, text) = match kind {
                     EntryKind::Output => ("line", parts[1]),
@@ -85,11 +94,43 @@ impl RunObserver {
 
     /// Events of the run. Each begins with a word for its kind, such as `call`.
     pub fn take_labels(&mut self) -> Vec<String> {
-        let calls = [("call", &self.calls), ("lost", &self.lost_calls)];
-        let calls = calls.iter().flat_map(|(kind, names)| {
-            names.iter().map(move |name| format!("{kind} {}", String::from_utf8_lossy(name)))
-        });
-        calls.chain(std::mem::take(&mut self.labels)).collect()
+        let mut labels = Vec::from_iter(std::mem::take(&mut self.labels));
+        for (name, activity) in self.activity().into_iter().filter(|(name, _)| !name.is_empty()) {
+            labels.extend(activity.has_arrived.then(|| format!("call {name}")));
+            labels.extend(activity.was_lost.then(|| format!("lost {name}")));
+        }
+        labels
+    }
+
+    pub fn activity(&self) -> BTreeMap<String, Activity> {
+        self.activity
+            .iter()
+            .map(|(name, (activity, _))| (String::from_utf8_lossy(name).into_owned(), *activity))
+            .collect()
+    }
+
+    fn add_activity(&mut self, packet: &Packet<'_>) {
+        let (name, at) =
+            (called_function(packet.bytes).unwrap_or_default(), Duration::from_nanos(packet.left));
+        let (activity, (from, to)) = match self.activity.get_mut(name) {
+            Some(known) => known,
+            None => self.activity.entry(name.to_vec()).or_insert((
+                Activity {
+                    first: at,
+                    last: at,
+                    is_selectable: packet.connection.is_none()
+                        && splay_model::message_kind::of(packet.bytes).is_some(),
+                    has_arrived: false,
+                    is_broadcast: false,
+                    was_lost: false,
+                },
+                (0, 0),
+            )),
+        };
+        activity.is_broadcast |= activity.last == at && *from == packet.from && *to != packet.to;
+        (activity.last, *from, *to) = (at, packet.from, packet.to);
+        activity.has_arrived |= packet.arrives.is_some();
+        activity.was_lost |= packet.arrives.is_none();
     }
 
     fn add_detail(&mut self, packet: &Packet<'_>) {
@@ -100,8 +141,8 @@ impl RunObserver {
         }
     }
 
-    /// The states, and the lost packets if they were requested.
-    pub fn finish(&mut self) -> (Vec<u64>, Option<RunDetail>) {
-        (self.coverage.take_states(), self.detail.take())
+    /// The lost packets, if they were requested.
+    pub fn take_detail(&mut self) -> Option<RunDetail> {
+        self.detail.take()
     }
 }

@@ -1,5 +1,5 @@
-//! Makes one simulated run and collects what a search wants to know of it: the first violation, the states that it
-//! reached, faults and, on request, the lost messages.
+//! Makes one simulated run and collects what a search wants to know of it: the first violation, the messages that it
+//! sent, faults and, on request, the lost messages.
 
 mod coverage;
 mod outcome;
@@ -20,7 +20,7 @@ use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
 
 use coverage::RunObserver;
-pub use outcome::{FaultEvents, FaultPeriod, FoundViolation, LostPacket, Outcome};
+pub use outcome::{Activity, FaultEvents, FaultPeriod, FoundViolation, LostPacket, Outcome};
 
 /// Simulation steps between two checks for violations.
 const STEPS_PER_CHECK: u32 = 64;
@@ -136,7 +136,7 @@ impl RunMonitor {
     }
 
     fn into_outcome<I: Default>(self, simulation: &Simulation, coverage: &mut RunObserver) -> Outcome<I> {
-        let (states, mut detail) = coverage.finish();
+        let mut detail = coverage.take_detail();
         if let Some(detail) = &mut detail {
             detail.faults = self.faults;
         }
@@ -149,7 +149,6 @@ impl RunMonitor {
             fault_kinds: self.fault_kinds,
             now: simulation.now(),
             recording: format!("{:032x}", simulation.fingerprint().1),
-            states,
             goals: self.goals.into_iter().collect(),
             checks: simulation.has_checks() || self.checked,
             histories: self.histories.into_iter().collect(),
@@ -158,6 +157,7 @@ impl RunMonitor {
             verdict: self.check_results.verdict(),
             assumptions: self.assumptions.into_iter().collect(),
             seen: coverage.take_labels(),
+            activity: coverage.activity(),
             detail,
             injections: I::default(),
         }

@@ -1,6 +1,6 @@
 //! The result of one simulated run, as searches see it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -55,8 +55,6 @@ pub struct Outcome<Injections = ()> {
     /// Virtual time at the end.
     pub now: Duration,
     pub recording: String,
-    /// Hashes of the states that the run reached.
-    pub states: Vec<u64>,
     /// States that the program declared, and whether an instance reached them.
     pub goals: Vec<(String, bool)>,
     /// Whether the program checked anything.
@@ -72,6 +70,8 @@ pub struct Outcome<Injections = ()> {
     pub assumptions: Vec<(String, String)>,
     /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
     pub seen: Vec<String>,
+    /// By the kind of a message or the function of a call. All other packets have the empty name.
+    pub activity: BTreeMap<String, Activity>,
     /// Whatever the search has done to the run at its steps.
     pub injections: Injections,
     /// Present if the request asked for it.
@@ -90,6 +90,20 @@ pub struct LostPacket {
     pub left: Duration,
     pub from: u32,
     pub to: u32,
+}
+
+/// The packets of one kind in a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Activity {
+    /// The times at which the first and the last were sent.
+    pub first: Duration,
+    pub last: Duration,
+    /// They are datagrams of `splay.messages`, which a fault can select by their kind.
+    pub is_selectable: bool,
+    /// A node has sent them to several others at once.
+    pub is_broadcast: bool,
+    pub has_arrived: bool,
+    pub was_lost: bool,
 }
 
 /// A time during which a fault was active.

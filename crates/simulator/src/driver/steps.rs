@@ -9,7 +9,8 @@ use splay_runtime::vm::Ctx;
 use super::VirtualDriver;
 use crate::observer::{ConnectionId, Observation};
 use crate::simulation::position;
-use crate::steps::{ReachedFault, StepTracker};
+use crate::steps::streams::Direction;
+use crate::steps::{NodeStep, ReachedFault, StepTracker};
 
 impl VirtualDriver {
     /// Follows the steps of the nodes from this time on.
@@ -17,13 +18,18 @@ impl VirtualDriver {
         self.steps.get_or_insert_default()
     }
 
-    /// Handles a step that an instance is about to take.
-    pub(super) fn begin_step(&mut self, owner: Owner, step: Step<'_>, connection: Option<ConnectionId>) {
+    /// Handles a step that an instance is about to take. Returns it, if it counts.
+    pub(super) fn begin_step<'a>(
+        &mut self,
+        owner: Owner,
+        step: Step<'a>,
+        connection: Option<ConnectionId>,
+    ) -> Option<NodeStep<'a>> {
         // The key store has no disk, and is no node.
-        let Some(position) = self.disk_position(owner) else { return };
+        let position = self.disk_position(owner)?;
         let has_unsynced_data =
             self.disks.borrow().get(position).is_some_and(|disk| disk.has_unsynced_data());
-        let Some(steps) = self.steps.as_mut().filter(|steps| !steps.killed.contains(&owner)) else { return };
+        let steps = self.steps.as_mut().filter(|steps| !steps.killed.contains(&owner))?;
         if step != Step::Wait {
             steps.running.insert(owner);
         }
@@ -46,6 +52,7 @@ impl VirtualDriver {
             steps.reached.push(ReachedFault { rule, provisional });
             self.reached_fault.set(true);
         }
+        Some(step)
     }
 
     /// Handles a step on a socket, given the position of its peer. `peer`: its address, unless the socket is connected.
@@ -55,12 +62,39 @@ impl VirtualDriver {
         socket: SocketId,
         peer: Option<SocketAddr>,
         step: impl FnOnce(u32) -> Step<'a>,
-    ) {
+    ) -> Option<NodeStep<'a>> {
         let peer = peer.or_else(|| self.network.peer_address(socket).ok());
-        if let Some(owner) = self.network.owner_of(socket) {
-            let step = step(peer.map_or(0, |peer| position(peer.ip().to_canonical())));
-            self.begin_step(owner, step, self.network.connection_of(socket));
+        let step = step(peer.map_or(0, |peer| position(peer.ip().to_canonical())));
+        self.begin_step(self.network.owner_of(socket)?, step, self.network.connection_of(socket))
+    }
+
+    /// The direction in which a connection reads; `None`: the socket is none, or the driver follows no steps.
+    #[inline]
+    pub(super) fn incoming(&self, socket: SocketId) -> Option<Direction> {
+        self.steps.as_ref()?;
+        let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
+        self.network.ends_of_connection(socket).map(|(local, peer)| (canonical(peer), canonical(local)))
+    }
+
+    /// Handles the step of reading from a connection. Observers see a receipt for each write in it. These share their number,
+    /// because no fault can begin between them.
+    #[cold]
+    pub(super) fn begin_read(&mut self, socket: SocketId, direction: Direction, bytes: &[u8]) {
+        let parts = self.step_tracker().streams.read(direction, bytes.len());
+        let (first, mut rest) = bytes.split_at(parts[0]);
+        let step = self.begin_socket_step(socket, Some(direction.0), |from| Step::Receive(from, first));
+        let Some(step @ NodeStep { step: Step::Receive(from, _), .. }) = step else { return };
+        let mut causes = vec![(rest.len(), step.cause)];
+        for &length in &parts[1..] {
+            let cause = self.step_tracker().begin_cause();
+            let receipt = NodeStep { step: Step::Receive(from, &rest[..length]), cause, ..step };
+            self.recorder
+                .iter()
+                .for_each(|recorder| recorder.borrow_mut().observe(Observation::Step(&receipt)));
+            rest = &rest[length..];
+            causes.push((rest.len(), cause));
         }
+        self.step_tracker().streams.set_causes(direction, causes);
     }
 
     /// Handles the step of sending. Returns false if the instance is killed before it.

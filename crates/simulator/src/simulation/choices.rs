@@ -148,7 +148,8 @@ impl Simulation {
     }
 
     fn state_hash(&mut self, now: Duration) -> Option<u64> {
-        let exposed = self.worker.run_global_checks();
+        self.worker.run_global_checks();
+        let exposed = self.worker.exposed_states();
         // Two histories of operations can lead to the same state, and only one of them be right.
         if self.has_history.get() || exposed.iter().all(|(_, state)| state.is_none()) {
             return None;

@@ -85,6 +85,8 @@ pub struct SimulationConfig {
     pub judge_after: Option<Duration>,
     /// A deadline of `check.eventually` does not count under a fault or a chosen order of messages.
     pub excuses_deadlines: bool,
+    /// The nodes that have to keep their deadlines under faults that last. No fault excuses these.
+    pub core: Option<splay_model::script::Core>,
     /// Order of messages and timers; `None`: that of the latencies. The network must have no model then.
     pub schedule: Option<Vec<Move>>,
     /// Real time that a thread may run without yielding; `None`: no limit, and no OS thread that watches.
@@ -115,6 +117,7 @@ impl SimulationConfig {
             scenario: ScenarioConfig::default(),
             judge_after: None,
             excuses_deadlines: false,
+            core: None,
             schedule: None,
             slice: Some(SLICE),
         }

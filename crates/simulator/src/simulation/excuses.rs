@@ -31,7 +31,7 @@ impl Excuses {
             ScenarioChange::FaultBegan(fault) if fault.excuses_deadlines() => self.begin(),
             ScenarioChange::FaultEnded(fault) if fault.excuses_deadlines() && !fault.is_momentary() => {
                 self.active.update(|active| active.saturating_sub(1));
-                self.calm_since.update(|since| since.max(at));
+                self.calm_since.update(|since| since.max(at + fault.longest_delay()));
             }
             _ => {}
         }

@@ -13,7 +13,7 @@ jobs:
           key: corpus-${{ github.run_id }}
           restore-keys: corpus-
       - run: cargo install --locked --git ${{ vars.SPLAY_REPOSITORY }} splay-cli
-      - run: splay hunt protocol.lua -n 5 --budget 10m --corpus corpus
+      - run: splay hunt protocol.lua -n 5 --budget 10m --corpus corpus --seed ${{ github.run_id }}
       - uses: actions/upload-artifact@v4
         if: always()
         with:

@@ -6,7 +6,7 @@ use splay_engines::failure::{Failure, print_status};
 use splay_engines::report::counters;
 use splay_engines::report::options::Options;
 use splay_engines::report::results::Results;
-use splay_engines::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
+use splay_engines::report::views::{VIEW_FILE, stores_views};
 use splay_plot::Overlay;
 use splay_protocol::api::{Instance, Job, JobCounters};
 
@@ -20,7 +20,7 @@ pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -
     let id = &job.summary.id;
     let rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
     counters::write_of_job(results.folder(), &rows, job.duration().unwrap_or_default())?;
-    if !options.plot.is_empty() || options.instances <= MAX_VIEWS_WITHOUT_PLOT {
+    if stores_views(options) {
         let overlay: Overlay = client.get(&format!("/jobs/{id}/overlay"))?;
         if !overlay.nodes.is_empty() {
             results.write_json(VIEW_FILE, &overlay)?;

@@ -250,9 +250,9 @@ pub fn with_chunk<R>(body: impl FnOnce(&mut [u8]) -> R) -> R {
 }
 
 impl Incoming {
-    /// Takes received bytes and calls `frame` with every whole frame's payload until it returns
+    /// Takes received bytes and calls `frame` with every whole frame's payload and the number of bytes after it, until it returns
     /// false. `Err`: the stream is not made of frames.
-    pub fn feed(&mut self, bytes: &[u8], mut frame: impl FnMut(&[u8]) -> bool) -> Result<(), ()> {
+    pub fn feed(&mut self, bytes: &[u8], mut frame: impl FnMut(&[u8], usize) -> bool) -> Result<(), ()> {
         if self.partial.is_empty() {
             let used = Self::frames(bytes, &mut frame)?;
             self.partial.extend_from_slice(&bytes[used..]);
@@ -270,13 +270,13 @@ impl Incoming {
         Ok(())
     }
 
-    fn frames(data: &[u8], frame: &mut impl FnMut(&[u8]) -> bool) -> Result<usize, ()> {
+    fn frames(data: &[u8], frame: &mut impl FnMut(&[u8], usize) -> bool) -> Result<usize, ()> {
         let mut used = 0;
         loop {
             match llenc::parse(&data[used..], MAX_FRAME_BYTES) {
                 Parsed::Frame { payload } => {
                     let end = used + payload.end;
-                    let go_on = frame(&data[used + payload.start..end]);
+                    let go_on = frame(&data[used + payload.start..end], data.len() - end);
                     used = end;
                     if !go_on {
                         return Ok(data.len());
@@ -339,6 +339,6 @@ mod tests {
         let refused = check_length("reply", 300 << 20).unwrap_err();
         assert_eq!(refused, "reply length (314572800), above the limit of 256 MiB");
         let frame = format!("{}\n", MAX_DATA_BYTES + 100);
-        assert_eq!(Incoming::default().feed(frame.as_bytes(), |_| true), Ok(()));
+        assert_eq!(Incoming::default().feed(frame.as_bytes(), |_, _| true), Ok(()));
     }
 }

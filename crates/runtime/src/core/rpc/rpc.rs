@@ -121,7 +121,7 @@ impl SocketHandler for Caller {
                 match link::recv(cx, socket, chunk) {
                     Ok(0) => return Err("closed".to_owned()),
                     Ok(length) => {
-                        let fed = self.incoming.borrow_mut().feed(&chunk[..length], |frame| {
+                        let fed = self.incoming.borrow_mut().feed(&chunk[..length], |frame, _| {
                             reply = Some(frame.to_vec());
                             false
                         });

@@ -161,7 +161,7 @@ impl Connection {
                 match link::recv(cx, self.socket, chunk) {
                     Ok(0) => return Err(()),
                     Ok(length) => {
-                        self.incoming.borrow_mut().feed(&chunk[..length], |frame| {
+                        self.incoming.borrow_mut().feed(&chunk[..length], |frame, _| {
                             request = Some(frame.to_vec());
                             false
                         })?;

@@ -380,7 +380,8 @@ impl SocketHandler for Peer {
                     Ok(0) => return true,
                     Ok(length) => {
                         let mut incoming = self.incoming.take();
-                        let fed = incoming.feed(&chunk[..length], |frame| {
+                        let fed = incoming.feed(&chunk[..length], |frame, unused| {
+                            cx.use_received(socket, unused);
                             self.answered(cx, frame);
                             true
                         });

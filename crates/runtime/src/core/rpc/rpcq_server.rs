@@ -332,7 +332,8 @@ impl SocketHandler for Connection {
                     Ok(length) => {
                         let mut incoming = self.incoming.take();
                         let mut understood = true;
-                        let fed = incoming.feed(&chunk[..length], |frame| {
+                        let fed = incoming.feed(&chunk[..length], |frame, unused| {
+                            cx.use_received(socket, unused);
                             understood = self.frame(cx, frame).is_some();
                             understood
                         });

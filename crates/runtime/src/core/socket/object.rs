@@ -293,6 +293,17 @@ impl Sock {
         }
     }
 
+    /// Notes that the program gets all received bytes but the buffered ones.
+    #[inline]
+    pub(super) fn use_received(&self, cx: &Ctx) {
+        if cx.follows_steps.get()
+            && self.layer().is_none()
+            && let Ok(id) = self.open_id()
+        {
+            cx.use_received(id, self.buffer.borrow().len() - self.head.get() as usize);
+        }
+    }
+
     /// Puts bytes before the buffered ones.
     pub fn unread(&self, mut bytes: Vec<u8>) {
         let (rest, head) = self.take_buffer();

@@ -117,6 +117,7 @@ impl StreamReceive {
             let (used, over) = self.take(&bytes[head..]);
             self.sock.put_back(bytes, head + used);
             if over {
+                self.sock.use_received(cx);
                 return ReceiveStep::Done;
             }
         }
@@ -136,6 +137,7 @@ impl StreamReceive {
                         self.sock.put_back(scratch[used..count].to_vec(), 0);
                     }
                     if over {
+                        self.sock.use_received(cx);
                         return ReceiveStep::Done;
                     }
                 }

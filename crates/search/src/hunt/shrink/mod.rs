@@ -1,24 +1,26 @@
-//! Shrinks a failing run: fewer fault events, fewer instances, less time. A part is removed for good if the
+//! Shrinks a failing run: fewer rules, fewer fault events, fewer instances, less time. A part is removed for good if the
 //! same check is still violated without it (delta debugging). Removal alone stops early, because each removed
 //! event shifts all later ones, and five lost messages never become the one pause with the same effect. So
 //! the shrinker also tries runs with fewer faults and other seeds.
+
+mod drops;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_model::faults::{Fault, LinkSet};
 use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::Purpose;
 use splay_runtime::host::VERDICT;
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
 use super::messages::RunOutcome;
+use super::planner::{counts_as_violation, smallest_cluster};
 use super::pool::{FinishedRun, RunId, RunnerPool};
-use super::search::{counts_as_violation, smallest_cluster};
 use super::targets::TargetedFault;
 use super::{SearchControl, TestCase};
-use crate::monitor::{FoundViolation, LostPacket};
+use crate::monitor::FoundViolation;
 
 const MAX_RUNS: u32 = 1000;
 
@@ -40,14 +42,8 @@ const SHIFTS: [f64; 8] = [-0.125, -0.25, -0.375, -0.5, -0.75, -1.0, 0.25, 0.5];
 /// A smaller number of instances changes the whole run, so several seeds are tried for each number.
 const SEEDS_PER_SIZE: u64 = 6;
 
-/// With more lost messages than this, single ones are not removed.
-const MAX_DROP_RULES: usize = 800;
-
 /// Faults that are shorter are not shortened.
 const MIN_SHRINKABLE: Duration = Duration::from_millis(4);
-
-/// Scripts have times in microseconds: a rule around a message covers this much before and after it.
-const DROP_MARGIN: Duration = Duration::from_micros(1);
 
 /// The words of a message that contain no digit.
 fn words(message: &str) -> impl Iterator<Item = &str> {
@@ -71,8 +67,9 @@ pub struct Shrinker<'a> {
     pub found: FoundViolation,
     /// Fault events of the smallest run so far.
     pub events: u32,
-    /// Fault events and virtual time of the first failing run. No run with more of either counts as smaller.
+    /// Fault events, rules and virtual time of the first failing run. No run with more of any counts as smaller.
     pub most_events: u32,
+    pub most_rules: usize,
     pub longest: Duration,
     pub generator: &'a FaultGenerator,
     /// Whether the user gave the faults; see [`counts_as_violation`].
@@ -87,15 +84,21 @@ impl Shrinker<'_> {
     /// Returns the smallest failing run that was found. `targeted` were injected in the given one.
     pub fn shrink(&mut self, case: TestCase, targeted: &[TargetedFault]) -> Result<TestCase, Failure> {
         let max_limit = case.limit;
-        let case = self.target_alone(case, targeted)?;
+        let case = self.target_alone(case, targeted, 0)?;
         let case = self.resolve_nodes(case)?;
         let plain = TestCase { latency: None, ..case.clone() };
         let case = if plain == case { case } else { self.try_cases(case, vec![plain])?.0 };
         let case = self.shorten_run(case)?;
-        let mut case = self.remove_rules(case)?;
-        for _ in 0..MAX_ROUNDS {
+        let case = self.remove_patterns(case)?;
+        let case = self.remove_rules(case)?;
+        let mut case = self.condense(case)?;
+        for round in 1..=MAX_ROUNDS {
             let before = (self.events, case.instances);
-            case = self.reduce_instances(case)?;
+            case = self.reduce_instances(case, max_limit)?;
+            case = self.pause_instead(case)?;
+            if self.events > 1 {
+                case = self.target_alone(case, targeted, round)?;
+            }
             case = self.try_simpler_runs(case, max_limit)?;
             case = self.isolate_messages(case)?;
             case = self.shorten_rules(case)?;
@@ -112,17 +115,23 @@ impl Shrinker<'_> {
     }
 
     /// Tries each targeted fault without all other faults, the last one first. Removing rules does not find these runs,
-    /// because the injection point then comes at another time.
-    fn target_alone(&mut self, case: TestCase, targeted: &[TargetedFault]) -> Result<TestCase, Failure> {
+    /// because the injection point then comes at another time. Later rounds try the first point with other seeds.
+    fn target_alone(
+        &mut self,
+        case: TestCase,
+        targeted: &[TargetedFault],
+        round: u32,
+    ) -> Result<TestCase, Failure> {
         let mut candidates = Vec::new();
         let twins = case.script.faults.iter().filter(|rule| is_twin(&rule.fault)).cloned().collect();
         let bare = Script { faults: twins, ..Script::default() };
-        let mut targeted = targeted.to_vec();
-        targeted.dedup();
+        let is_last = |(index, fault): &(usize, &TargetedFault)| !targeted[index + 1..].contains(fault);
+        let targeted: Vec<TargetedFault> =
+            targeted.iter().enumerate().filter(is_last).map(|(_, fault)| *fault).collect();
         for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_POINTS) {
             candidates.extend(targeted.iter().rev().copied().map(|mut fault| {
-                fault.skip = skip;
-                let seed = case.seed.plus(skip.into());
+                (fault.skip, fault.recurs) = (if round == 0 { skip } else { 0 }, false);
+                let seed = case.seed.plus((skip + round * BATCH_RUNS).into());
                 TestCase { seed, latency, script: bare.clone(), targeted: vec![fault], ..case.clone() }
             }));
         }
@@ -255,10 +264,7 @@ impl Shrinker<'_> {
             text.push_str(&format!("{when} {}\n", period.fault));
         }
         match Script::parse(&text) {
-            Ok(script) => {
-                let other = TestCase { script, ..case.clone() };
-                Ok(self.try_cases(case, vec![other])?.0)
-            }
+            Ok(script) => self.try_expanded(case, script, self.most_rules),
             // A fault without a node cannot be written as a rule.
             Err(_) => Ok(case),
         }
@@ -285,34 +291,6 @@ impl Shrinker<'_> {
         Ok(case)
     }
 
-    /// Removes rules, in groups first and then one by one.
-    fn remove_rules(&mut self, mut case: TestCase) -> Result<TestCase, Failure> {
-        let mut parts = 1;
-        while !case.script.faults.is_empty() {
-            let rules = case.script.faults.len();
-            let size = rules.div_ceil(parts);
-            let without = |start: usize| {
-                let mut other = case.clone();
-                other.script.faults.drain(start..rules.min(start + size));
-                // Other rules may name a twin that is gone.
-                other.script =
-                    without_nodes_above(&other.script, other.instances + other.script.twin_count());
-                other
-            };
-            let candidates = (0..rules).step_by(size).map(without).collect();
-            let (smaller, better) = self.try_cases(case, candidates)?;
-            case = smaller;
-            if better {
-                parts = parts.saturating_sub(1).max(2).min(case.script.faults.len().max(1));
-            } else if size == 1 {
-                break;
-            } else {
-                parts = (parts * 2).min(rules);
-            }
-        }
-        Ok(case)
-    }
-
     /// Tries each rule alone at nearby times. Other rules may only delay the run until this one hits.
     fn move_alone(&mut self, case: TestCase) -> Result<TestCase, Failure> {
         let (twins, rules): (Vec<FaultRule>, Vec<FaultRule>) =
@@ -329,7 +307,7 @@ impl Shrinker<'_> {
         Ok(self.try_cases(case, candidates)?.0)
     }
 
-    fn reduce_instances(&mut self, case: TestCase) -> Result<TestCase, Failure> {
+    fn reduce_instances(&mut self, case: TestCase, max_limit: Duration) -> Result<TestCase, Failure> {
         if !self.may_reduce_instances {
             return Ok(case);
         }
@@ -339,58 +317,21 @@ impl Shrinker<'_> {
             if self.found.within.is_some() { smallest_cluster(self.pool.generator.nodes) } else { 1 };
         let smaller = (fewest..case.instances).filter(few);
         let candidates = smaller.flat_map(|instances| {
-            let script = without_nodes_above(&case.script, instances);
+            let scripts = [without_nodes_above(&case.script, instances), folded(&case.script, instances)];
             let (case, seeds) = (&case, 0..SEEDS_PER_SIZE);
             seeds.map(move |more| TestCase {
                 instances,
                 seed: case.seed.plus(more),
-                script: script.clone(),
-                limit: case.limit * 2,
+                script: scripts[more as usize % 2].clone(),
+                limit: (case.limit * 2).min(max_limit),
                 ..case.clone()
             })
         });
-        let candidates = candidates.collect();
+        let is_allowed =
+            |other: &TestCase| self.user_faults || self.generator.limits.allow(&other.script.faults);
+        let candidates = candidates.filter(is_allowed).collect();
         let (case, better) = self.try_cases(case, candidates)?;
         if better { self.shorten_run(case) } else { Ok(case) }
-    }
-
-    /// Replaces rules that lose messages by one rule for each lost message, then removes as many of these as
-    /// possible. If none can be removed, the original rules stay: they are shorter.
-    fn isolate_messages(&mut self, case: TestCase) -> Result<TestCase, Failure> {
-        let loses =
-            |rule: &&FaultRule| matches!(rule.fault, Fault::Loss(..) | Fault::Drop(_) | Fault::Partition(_));
-        // The sides of two twins explain more than their lost messages.
-        if !case.script.faults.iter().any(|rule| loses(&rule)) || case.script.twin_count() > 0 {
-            return Ok(case);
-        }
-        let Some(detail) = self.run_detailed(&case)?.and_then(|outcome| outcome.detail) else {
-            return Ok(case);
-        };
-        let during = |lost: &LostPacket| {
-            let mut times = case.script.faults.iter().filter(loses).flat_map(FaultRule::times);
-            times.any(|(from, to)| from <= lost.left && to.is_none_or(|to| lost.left < to))
-        };
-        let mut faults: Vec<FaultRule> =
-            case.script.faults.iter().filter(|rule| !loses(rule)).cloned().collect();
-        let mut drops: Vec<FaultRule> =
-            detail.lost.iter().filter(|lost| during(lost)).map(drop_rule).collect();
-        drops.dedup();
-        if drops.len() > MAX_DROP_RULES {
-            return Ok(case);
-        }
-        faults.extend(drops);
-        let before = (self.found.clone(), self.events);
-        let other = TestCase { script: Script { faults, ..case.script.clone() }, ..case.clone() };
-        let (other, same) = self.try_cases(case.clone(), vec![other])?;
-        if !same {
-            return Ok(case);
-        }
-        let other = self.remove_rules(other)?;
-        if self.events == before.1 {
-            (self.found, self.events) = before;
-            return Ok(case);
-        }
-        Ok(other)
     }
 
     /// Merges rules with the same fault into one rule over the whole time, if that adds no fault events.
@@ -405,29 +346,6 @@ impl Shrinker<'_> {
                 case = self.try_cases(case.clone(), vec![TestCase { script, ..case }])?.0;
             }
             index += 1;
-        }
-        Ok(case)
-    }
-
-    /// Tells lost messages of one node as a partition, if that has the same effect: people understand it sooner than five
-    /// drops. It may lose some more messages.
-    fn join_drops(&mut self, mut case: TestCase) -> Result<TestCase, Failure> {
-        for node in 1..=case.instances {
-            let is_of_node = |rule: &FaultRule| match (&rule.fault, rule.when) {
-                (Fault::Drop(LinkSet { from, to, .. }), RuleTime::During(..)) => {
-                    [from, to].into_iter().any(|nodes| listed_nodes(nodes) == [node])
-                }
-                _ => false,
-            };
-            let (drops, mut faults): (Vec<FaultRule>, Vec<FaultRule>) =
-                case.script.faults.iter().cloned().partition(is_of_node);
-            if let Some(when) = whole_period(&drops) {
-                let fault = Fault::Partition(vec![node_set([node]), NodeSelector::Rest]);
-                faults.push(FaultRule::new(when, fault));
-                let script = Script { faults, ..case.script.clone() };
-                let most = self.events.saturating_mul(2);
-                case = self.try_within(case.clone(), vec![TestCase { script, ..case }], most)?.0;
-            }
         }
         Ok(case)
     }
@@ -472,14 +390,17 @@ fn moved(rule: &FaultRule, fraction: f64) -> Option<FaultRule> {
     (length > MIN_SHRINKABLE).then(|| FaultRule { when, before_step: None, ..rule.clone() })
 }
 
-/// A rule that drops this message.
-fn drop_rule(lost: &LostPacket) -> FaultRule {
-    let micros = Duration::from_micros(lost.left.as_micros() as u64);
-    let between = LinkSet { from: node_set([lost.from]), to: node_set([lost.to]), both_ways: false };
-    FaultRule::new(
-        RuleTime::During(micros.saturating_sub(DROP_MARGIN), micros + DROP_MARGIN),
-        Fault::Drop(between),
-    )
+/// The script in which the remaining nodes get the faults of single nodes above `instances`.
+fn folded(script: &Script, instances: u32) -> Script {
+    let fold = |set: &NodeSelector| match listed_nodes(set)[..] {
+        [node] => Ok(node_set([(node - 1) % instances + 1])),
+        _ => Err(()),
+    };
+    let mut script = script.clone();
+    for rule in script.faults.iter_mut().filter(|rule| rule.fault.is_of_nodes()) {
+        rule.fault = rule.fault.try_map(fold).unwrap_or(rule.fault.clone());
+    }
+    without_nodes_above(&script, instances)
 }
 
 /// The script without nodes above `instances`.
@@ -511,11 +432,5 @@ mod tests {
         let script = Script::parse("at 1s crash {3, 5}\nat 2s crash {5}\nat 3s loss 5%\n").unwrap();
         let text = "at 1s crash {3}\nat 3s loss 5% between all and all\n";
         assert_eq!(without_nodes_above(&script, 3).to_string(), text);
-    }
-
-    #[test]
-    fn a_message_is_dropped_at_its_instant() {
-        let lost = LostPacket { left: Duration::from_nanos(3_200_000_400), from: 1, to: 2 };
-        assert_eq!(drop_rule(&lost).to_string(), "from 3.199999s to 3.200001s drop from {1} to {2}");
     }
 }

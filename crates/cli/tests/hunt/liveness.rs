@@ -1,0 +1,82 @@
+//! Tests `check.converges`, and hunts with faults that never end.
+
+use serde_json::Value;
+
+use crate::support::{Outcome, Workspace};
+
+fn splay(command: &str, status: i32) -> Outcome {
+    let workspace = Workspace::with(include_str!("liveness/gossip_set.lua"));
+    workspace.write("cut", "from 0s to 20s partition {3}");
+    workspace.write("late", "at 0s join 3\nat 20s join 1");
+    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(status)
+}
+
+fn says(command: &str, status: i32, text: &str) {
+    let said = splay(command, status).err;
+    assert!(said.contains(text), "{command}: no `{text}` in {said}");
+}
+
+fn violation(command: &str) -> Value {
+    let report: Value = serde_json::from_str(&splay(command, 1).out).unwrap();
+    assert_eq!(report["violation"]["confirmed"], true, "{report:#}");
+    report["violation"].clone()
+}
+
+#[test]
+fn nodes_must_agree_in_time_and_stay_so() {
+    for options in ["-n3", "-n3 --sandbox", "-n1000"] {
+        let said = splay(&format!("sim app.lua {options} --for=20s -- forget=18"), 1).err;
+        assert!(said.contains("items[3] is true at node 1, and nil at node 2"), "{said}");
+        assert!(said.contains("violated at 18") && !said.contains("is slow"), "{said}");
+    }
+    splay("sim app.lua -n3 --for=40s -- forget=5", 0);
+    says("sim app.lua -n3 --for=40s --faults=cut", 1, "violated at 15");
+    splay("sim app.lua -n3 --for=40s --faults=cut --excuse-deadlines", 0);
+    says("sim app.lua -n3 --for=40s --faults=cut --excuse-deadlines -- to=once", 1, "violated at 35");
+    splay("sim app.lua --churn=late --for=40s", 0);
+    says("sim app.lua --churn=late --for=40s -- to=once", 1, "violated at 35");
+    says("sim app.lua -n3 --for=20s -- field=itmes", 1, "no instance exposes `itmes`");
+    says("sim app.lua -n3 --for=10s", 0, "all have all");
+    splay("run app.lua -n3 --for=200ms", 0);
+}
+
+#[test]
+fn a_hunt_finds_an_update_that_is_never_repaired() {
+    let found = violation("hunt app.lua -n3 --json --kinds=drop -- to=once");
+    assert_eq!(found["after"]["events"]["messages"], 1, "{found:#}");
+    assert!(found["messages"].to_string().contains("is lost"), "{found:#}");
+    // All sets arrive at one instant, and each has only the item of its sender.
+    for line in
+        found["explanation"]["lines"].as_array().unwrap().iter().filter(|line| line["kind"] == "message")
+    {
+        let own = format!("items[{}] = true", &line["text"].as_str().unwrap()[..1]);
+        assert!(line["changes"].as_array().unwrap().iter().all(|change| *change == own), "{line}");
+    }
+}
+
+#[test]
+fn only_permanent_faults_break_a_ring() {
+    says(
+        "hunt app.lua -n5 --seeds=100 -- to=next",
+        0,
+        "not tried: crashes and cuts that never end (--permanent)",
+    );
+    let found = violation("hunt app.lua -n5 --seeds=100 --permanent --spare=1 --json -- to=next");
+    assert!(found["faults"].as_str().unwrap().starts_with("group core = {1, "), "{found:#}");
+    assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried"));
+}
+
+#[test]
+fn permanent_faults_that_cannot_work_are_refused() {
+    for options in [
+        "-n2",
+        "-n3 --spare=1-3",
+        "--groups=a=2,b=2",
+        "-n3 --kinds=loss",
+        "-n4 --twins=1",
+        "-n3 --faults=cut",
+    ] {
+        says(&format!("hunt app.lua --permanent {options}"), 2, "--permanent");
+    }
+    says("hunt chord -n3 --permanent --seeds=6", 0, "demands no progress");
+}

@@ -1,0 +1,68 @@
+//! Tests the commands that move the prompt of `splay replay`.
+
+use crate::support::{Outcome, Workspace};
+
+/// At second N, node 1 sends N to node 2, which passes the sum on to node 3. A message takes 20 ms.
+const RELAY: &str = r#"
+require "splay.base"
+local messages = require "splay.messages"
+local sum, send = 0, (arg or {})[1] and messages.reliable().send or messages.send
+function messages.on.add(_, n)
+  sum = sum + n
+  send(job.nodes[3], "total", sum)
+end
+function messages.on.total(_, total) sum = total end
+events.run(function()
+  for n = 1, job.position == 1 and 5 or 0 do
+    events.sleep(1)
+    send(job.nodes[2], "add", n)
+  end
+end)"#;
+
+fn recorded(options: &[&str]) -> Workspace {
+    let workspace = Workspace::with(RELAY);
+    Outcome::of(workspace.splay(&[&["sim", "app.lua", "--for=9s", "--record=a.rec"], options].concat()))
+        .ended(0);
+    workspace
+}
+
+fn replay(workspace: &Workspace, commands: &[&str]) -> Outcome {
+    let mut command = workspace.splay(&["replay", "a.rec", "--until=1.5s"]);
+    command.write_stdin(commands.join("\n"));
+    Outcome::of(command)
+}
+
+#[test]
+fn the_prompt_steps_in_both_directions() {
+    let steps = [
+        (":next", "2.000000 s  timer of 1"),
+        (":next 3", "2.040000 s  2 > 3  total(3)"),
+        (":next add", "3.020000 s  1 > 2  add(3)"),
+        (":back", "3.000000 s  timer of 1"),
+        (":back 2 add", "2.020000 s  1 > 2  add(2)"),
+        (":until sum >= 10", "4.020000 s  1 > 2  add(4)\ntrue"),
+        (":watch sum", "5.020000 s  1 > 2  add(5)\n15"),
+        (":back 1500ms\nsum", "6"),
+        (":time", "3.52s"),
+    ];
+    for options in [&["-n3"][..], &["-n70"], &["-n3", "--sandbox"], &["-n3", "--", "reliable"]] {
+        let outcome = replay(&recorded(options), &steps.map(|step| step.0)).ended(0);
+        assert_eq!(outcome.out.trim_end(), steps.map(|step| step.1).join("\n"), "{options:?}");
+    }
+}
+
+#[test]
+fn a_step_that_finds_nothing_stays() {
+    let workspace = recorded(&["-n3"]);
+    for (command, error) in [
+        (":next ad", "no such event until the end of the run at 9s"),
+        (":back 1 add", "no such event so far"),
+        (":until sum > 99", "no such value"),
+        (":until sum.x", "attempt to index"),
+        (":next 4", "none of the instances 1 to 3"),
+        (":watch", "needs a Lua expression"),
+    ] {
+        let outcome = replay(&workspace, &[command, ":time"]).ended(1);
+        assert!(outcome.err.contains(error) && outcome.out == "1.5s\n", "{command}: {outcome:?}");
+    }
+}

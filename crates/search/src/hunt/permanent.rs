@@ -1,0 +1,81 @@
+//! Generates the faults of `--permanent`: crashes and cuts that never end, around a connected majority. Pure.
+
+use std::collections::BTreeMap;
+
+use splay_model::faults::{CrashMode, Fault, LinkSet};
+use splay_model::groups::Groups;
+use splay_model::script::{Core, FaultRule, NodeGroup, NodeSelector, RuleTime, Script, SourceSpan};
+use splay_model::seed::SplitMix64;
+
+use super::draw::{one_of, some_of};
+use super::generate::{FaultGenerator, node_set, round_to_millis};
+use super::kind::FaultKind;
+
+pub struct PermanentFaults {
+    /// For each group: the nodes that are not spared, and how many of them can be outside the core.
+    candidates: Vec<(Vec<u32>, u32)>,
+    kinds: Vec<FaultKind>,
+}
+
+impl PermanentFaults {
+    pub fn new(generator: &FaultGenerator, groups: &Groups) -> Result<PermanentFaults, &'static str> {
+        let mut members: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+        (1..=generator.nodes).for_each(|node| members.entry(groups.number(node)).or_default().push(node));
+        let mut candidates = Vec::new();
+        for mut nodes in members.into_values() {
+            let minority = (nodes.len() as u32 - 1) / 2;
+            nodes.retain(|&node| !generator.limits.spares_from_all(node));
+            candidates.extend((minority > 0 && !nodes.is_empty()).then_some((nodes, minority)));
+        }
+        let mut kinds = vec![FaultKind::Crash, FaultKind::Partition, FaultKind::Drop];
+        kinds.retain(|kind| generator.kinds.contains(kind));
+        if kinds.is_empty() {
+            return Err("only crash, partition and drop can last, and this hunt has none of these kinds");
+        }
+        if candidates.is_empty() {
+            return Err(
+                "a majority of each group stays, so it needs three instances of one group, and one that is not spared",
+            );
+        }
+        Ok(PermanentFaults { candidates, kinds })
+    }
+
+    /// The faults begin within a period, in seconds.
+    pub fn add_to(
+        &self,
+        script: &mut Script,
+        generator: &FaultGenerator,
+        (from, to): (f64, f64),
+        random: &mut SplitMix64,
+    ) {
+        let mut outside = Vec::new();
+        for (nodes, minority) in &self.candidates {
+            // The smallest core has no node to spare, so it comes most often.
+            let count = one_of(&[*minority, 1 + random.below(*minority)], random);
+            outside.extend(some_of(nodes.iter().copied(), count, random));
+        }
+        let nodes = node_set((1..=generator.nodes).filter(|node| !outside.contains(node)));
+        script.groups.push(NodeGroup { name: Core::GROUP.to_owned(), nodes, span: SourceSpan::default() });
+        for node in outside {
+            // A node that is cut off from some others can crash later, when it has told only the rest.
+            for _ in 0..1 + random.below(2) {
+                let at = round_to_millis(from + random.unit() * (to - from));
+                let fault = self.fault(node, generator, random);
+                generator.add_if_allowed(script, FaultRule::new(RuleTime::At(at), fault));
+            }
+        }
+    }
+
+    fn fault(&self, node: u32, generator: &FaultGenerator, random: &mut SplitMix64) -> Fault<NodeSelector> {
+        let (one, others) = (node_set([node]), generator.others_than(node, random));
+        match (one_of(&self.kinds, random), random.below(2)) {
+            (FaultKind::Crash, 0) => Fault::Crash { nodes: one, mode: CrashMode::Killed, keeps_files: true },
+            (FaultKind::Crash, _) => {
+                Fault::Crash { nodes: one, mode: CrashMode::Silently, keeps_files: true }
+            }
+            (FaultKind::Partition, _) => Fault::Drop(LinkSet { from: one, to: others, both_ways: true }),
+            (_, 0) => Fault::Drop(LinkSet { from: one, to: others, both_ways: false }),
+            (_, _) => Fault::Drop(LinkSet { from: others, to: one, both_ways: false }),
+        }
+    }
+}

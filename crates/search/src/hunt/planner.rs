@@ -1,0 +1,211 @@
+//! Chooses each run of a hunt. Simple runs come first, because their violations are the easiest to understand. Pure.
+
+use std::time::Duration;
+
+use splay_model::script::Script;
+use splay_model::seed::{Purpose, SplitMix64};
+
+use super::TestCase;
+use super::dense::DenseFaults;
+use super::draw::one_of;
+use super::generate::{FaultGenerator, active_periods};
+use super::messages::RunOutcome;
+use super::permanent::PermanentFaults;
+use super::targets::Targets;
+use super::twins::TwinChoice;
+use crate::monitor::FoundViolation;
+
+/// The first runs have only a few faults at random times, which suffice for plain mistakes.
+const SPARSE_RUNS: u64 = 40;
+
+/// Up to this run, most have targeted faults, which by then have tried each injection point of a small program. Of the later
+/// ones, four of five have dense faults.
+const TARGETED_RUNS: u64 = 200;
+
+/// Protocols that agree need three nodes.
+const SMALLEST_CLUSTER: u32 = 3;
+
+/// Latencies of runs. A constant one delivers packets in the order in which they were sent, and most faults of
+/// protocols need another order.
+pub const LATENCIES: [Option<&str>; 4] =
+    [None, Some("uniform(5ms,60ms)"), Some("uniform(5ms,60ms)"), Some("uniform(1ms,300ms)")];
+
+/// The runs that a hunt may make.
+pub struct RunSpace<'a> {
+    /// The run without generated faults; its seed is the first one.
+    pub start: TestCase,
+    /// Whether the user gave the faults with `--faults`.
+    pub user_faults: bool,
+    pub generator: &'a FaultGenerator,
+    /// Every second new script ends its faults by this time, so that the longest deadline is judged. The others use the whole
+    /// time of faults, so that a deadline hides no later violation.
+    pub early_end: Duration,
+    pub twins: TwinChoice,
+    /// Whether runs get other latencies than the first one.
+    pub varies_latency: bool,
+    /// Whether runs may have fewer instances than the first one.
+    pub varies_size: bool,
+    /// Runs of earlier hunts, which come first.
+    pub kept: &'a [TestCase],
+    pub permanent: Option<PermanentFaults>,
+}
+
+impl RunSpace<'_> {
+    /// A run with its own seed, latency, size and twins, and the generator for its faults.
+    fn bare_case(&self, number: u64, random: &mut SplitMix64) -> (TestCase, FaultGenerator) {
+        let latency = if self.varies_latency { one_of(&LATENCIES, random) } else { None };
+        let instances = self.cluster_size(random);
+        let script = self.twins.vary(&self.start.script, random);
+        let mut generator = self.generator.for_run(instances, &script);
+        if number % 2 == 1 {
+            generator.until = self.early_end;
+        }
+        (
+            TestCase { seed: self.start.seed.plus(number), instances, script, latency, ..self.start.clone() },
+            generator,
+        )
+    }
+
+    /// Number of instances of a run: a quarter of the runs may have fewer than the user asks for, but a majority of them.
+    fn cluster_size(&self, random: &mut SplitMix64) -> u32 {
+        let most = self.start.instances;
+        let least = smallest_cluster(most);
+        if self.varies_size && least < most && random.below(4) == 0 {
+            least + random.below(most - least)
+        } else {
+            most
+        }
+    }
+
+    /// A missed deadline does not count if faults began while it ran. Returns the run without them.
+    fn without_excuse(&self, case: &TestCase, found: &FoundViolation) -> Option<TestCase> {
+        let since = found.at.saturating_sub(found.within?);
+        let mut calm = case.clone();
+        calm.script.faults.retain(|rule| rule.when.start() < since);
+        let has_cause = calm.script.faults.iter().any(|rule| rule.fault.excuses_deadlines());
+        (has_cause && calm != *case && counts_as_violation(found, &calm.script, self.user_faults))
+            .then_some(calm)
+    }
+}
+
+pub struct Planner<'a> {
+    space: RunSpace<'a>,
+    targets: Targets<'a>,
+    dense: DenseFaults,
+    /// Runs that repeat a missed deadline without its excuse.
+    follow_ups: Vec<TestCase>,
+}
+
+impl<'a> Planner<'a> {
+    /// `first`: the outcome of the run without generated faults.
+    pub fn new(space: RunSpace<'a>, first: &RunOutcome) -> Planner<'a> {
+        let targets = Targets::new(space.generator, &space.start, &first.injections.points);
+        let dense = DenseFaults::new(&first.activity, !space.user_faults);
+        Planner { space, targets, dense, follow_ups: Vec::new() }
+    }
+
+    pub fn learn(&mut self, case: &TestCase, outcome: &RunOutcome) {
+        self.dense.learn(&outcome.activity);
+        // The deadlines of a core count from the last rule of its script, so the run must not add any.
+        if self.space.permanent.is_some() && case.script.core().is_some() {
+            return;
+        }
+        self.targets.learn(case, &outcome.injections.points);
+        let missed = outcome.excused.as_ref().or(outcome.found.as_ref());
+        self.follow_ups.extend(missed.and_then(|found| self.space.without_excuse(case, found)));
+    }
+
+    /// The run with a number, from 0.
+    pub fn case(&mut self, number: u64) -> TestCase {
+        let space = &self.space;
+        let known = std::iter::once(&space.start).chain(space.kept).nth(number as usize).cloned();
+        if let Some(case) = known.or_else(|| self.follow_ups.pop()) {
+            return case;
+        }
+        let random = &mut space.start.seed.stream(Purpose::HuntRun(number));
+        let (bare, generator) = space.bare_case(number, random);
+        if let Some(permanent) = space.permanent.as_ref().filter(|_| random.below(2) == 0) {
+            return self.permanent_case(permanent, bare, random);
+        }
+        let sparse = TestCase { script: generator.add_rules(&bare.script, random), ..bare.clone() };
+        if number < SPARSE_RUNS {
+            return sparse;
+        }
+        let choice = random.below(8);
+        let is_dense = if number < TARGETED_RUNS { choice >= 6 } else { random.below(5) > 0 };
+        if is_dense {
+            let mut dense = bare.clone();
+            self.dense.add_to(&mut dense, &generator, &self.targets, random);
+            // The kinds of the hunt may allow none of its patterns.
+            if dense != bare {
+                return dense;
+            }
+        }
+        let targeted = match choice {
+            0..4 => Some(TestCase {
+                script: space.start.script.clone(),
+                targeted: self.targets.usual_faults(random),
+                ..bare
+            }),
+            4 => Some(TestCase { targeted: self.targets.usual_faults(random), ..sparse.clone() }),
+            5 => self.targets.rare_case(random),
+            _ => None,
+        };
+        targeted.filter(|case| !case.targeted.is_empty()).unwrap_or(sparse)
+    }
+
+    /// Half of these runs also have faults that end, so that nodes of the core can be behind.
+    fn permanent_case(
+        &self,
+        permanent: &PermanentFaults,
+        mut case: TestCase,
+        random: &mut SplitMix64,
+    ) -> TestCase {
+        let generator = FaultGenerator { until: self.space.early_end, ..self.space.generator.clone() };
+        case.instances = generator.nodes;
+        let period = self.dense.period(generator.until.as_secs_f64(), random);
+        permanent.add_to(&mut case.script, &generator, period, random);
+        if random.below(2) == 0 {
+            case.script = generator.add_rules(&case.script, random);
+        }
+        case
+    }
+}
+
+/// A majority of the instances that the user asks for, and at least three.
+pub fn smallest_cluster(instances: u32) -> u32 {
+    (instances / 2 + 1).max(SMALLEST_CLUSTER)
+}
+
+/// Whether a violation counts: a state that must be reached within a time needs that time without faults.
+/// `user_faults`: the user gave the faults.
+pub fn counts_as_violation(found: &FoundViolation, script: &Script, user_faults: bool) -> bool {
+    let Some(within) = found.within.filter(|_| !user_faults && script.core().is_none()) else { return true };
+    let since = found.at.saturating_sub(within);
+    let faults = script.faults.iter().filter(|rule| rule.fault.excuses_deadlines());
+    let mut times = faults.flat_map(active_periods);
+    !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_needs_time_without_faults() {
+        let script = Script::parse("from 10s to 20s partition {1}\nfrom 0s to 60s delay 5ms\n").unwrap();
+        let found = |at: u64, within: Option<u64>| FoundViolation {
+            at: Duration::from_secs(at),
+            instance: Some(1),
+            name: "joined".to_owned(),
+            message: String::new(),
+            within: within.map(Duration::from_secs),
+            ..FoundViolation::default()
+        };
+        assert!(counts_as_violation(&found(15, None), &script, false));
+        assert!(counts_as_violation(&found(9, Some(9)), &script, false));
+        assert!(!counts_as_violation(&found(25, Some(9)), &script, false));
+        assert!(counts_as_violation(&found(30, Some(9)), &script, false));
+        assert!(counts_as_violation(&found(25, Some(9)), &script, true));
+    }
+}

@@ -1,0 +1,60 @@
+--- Makes the conditions of `check.converges`. They read nothing of their instance, so that one
+--- instance evaluates them for all.
+
+local function shown(value)
+  if type(value) == "string" then return ("%q"):format(value) end
+  if type(value) == "number" and tonumber(tostring(value)) ~= value then
+    return ("%.17g"):format(value)
+  end
+  return type(value) == "table" and "a table" or tostring(value)
+end
+
+local function step_to(key)
+  if type(key) == "string" and key:find "^[%a_][%w_]*$" then return "." .. key end
+  return "[" .. shown(key) .. "]"
+end
+
+-- Returns the path to a difference, and both values there.
+local function difference(a, b)
+  if a == b then return nil end
+  if type(a) ~= "table" or type(b) ~= "table" then return "", a, b end
+  for key, value in pairs(a) do
+    local path, in_a, in_b = difference(value, b[key])
+    if path then return step_to(key) .. path, in_a, in_b end
+  end
+  for key, value in pairs(b) do
+    if a[key] == nil then return step_to(key), nil, value end
+  end
+end
+
+local function part_of(node, field)
+  if not field then return node.state end
+  if type(node.state) == "table" then return node.state[field] end
+end
+
+local function agree(nodes, field)
+  if not nodes[1] then return false, "no instance exposes a state" end
+  local first = part_of(nodes[1], field)
+  for i = 2, #nodes do
+    local path, a, b = difference(first, part_of(nodes[i], field))
+    if path then
+      return false, ("%s%s is %s at node %d, and %s at node %d"):format(
+        field or "state", path, shown(a), nodes[1].position, shown(b), nodes[i].position)
+    end
+  end
+  return first ~= nil, field and "no instance exposes `" .. field .. "`"
+end
+
+local conditions = {}
+
+--- Returns a condition over nodes: the same function for the same name and field.
+---
+--- `require "splay.check_agreement"("equal") { { state = 1 }, { state = 1 } }`
+---@param name string
+---@param field string?
+---@return fun(nodes: table[]): boolean, string?
+return function(name, field)
+  local key = name .. "\0" .. (field or "")
+  conditions[key] = conditions[key] or function(nodes) return agree(nodes, field) end
+  return conditions[key]
+end
