@@ -273,7 +273,8 @@ end
 --- Since: 0.4
 ---@param name string name of the property, reported with two nodes and a value in which they differ
 ---@param within number seconds from now
----@param field string? the field of the exposed state that is compared; by default the whole state
+---@param field string? the field of the exposed state that is compared, which must not stay nil; by
+--- default the whole state
 ---@return boolean asked true in a simulation, else false
 function M.converges(name, within, field)
   if type(name) ~= "string" or type(within) ~= "number" or type(field or "") ~= "string" then

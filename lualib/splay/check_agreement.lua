@@ -33,7 +33,7 @@ local function part_of(node, field)
 end
 
 local function agree(nodes, field)
-  if not nodes[1] then return false, "no instance exposes a state" end
+  if not nodes[1] then return true end
   local first = part_of(nodes[1], field)
   for i = 2, #nodes do
     local path, a, b = difference(first, part_of(nodes[i], field))

@@ -152,6 +152,11 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         note(&format!("instance {instance} fails without a generated fault: {error}"));
     }
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
+    for name in first.still_awaited.iter().filter(|_| first.found.is_none()) {
+        print_status(&format!(
+            "warning: `{name}` is not checked: the first run ends before its time is over"
+        ));
+    }
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
     let early_end = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));

@@ -107,7 +107,7 @@ impl<'a> Planner<'a> {
     pub fn learn(&mut self, case: &TestCase, outcome: &RunOutcome) {
         self.dense.learn(&outcome.activity);
         // The deadlines of a core count from the last rule of its script, so the run must not add any.
-        if self.space.permanent.is_some() && case.script.core().is_some() {
+        if !self.space.user_faults && case.script.core().is_some() {
             return;
         }
         self.targets.learn(case, &outcome.injections.points);

@@ -154,6 +154,7 @@ impl RunMonitor {
             histories: self.histories.into_iter().collect(),
             undecided: self.check_results.undecided().to_vec(),
             longest_wait: self.longest_wait,
+            still_awaited: self.check_results.still_awaited().into_iter().map(str::to_owned).collect(),
             verdict: self.check_results.verdict(),
             assumptions: self.assumptions.into_iter().collect(),
             seen: coverage.take_labels(),
@@ -266,8 +267,11 @@ impl RunMonitor {
             // A declared state counts as reached if any run reaches it.
             CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),
             CheckReport::Reached { name } => drop(self.goals.insert(name, true)),
-            CheckReport::Decided { .. } => {}
-            CheckReport::Awaited { within, .. } => self.longest_wait = self.longest_wait.max(Some(within)),
+            CheckReport::Decided { .. } => self.check_results.apply(at, instance, &check),
+            CheckReport::Awaited { within, .. } => {
+                self.longest_wait = self.longest_wait.max(Some(within));
+                self.check_results.apply(at, instance, &check);
+            }
             CheckReport::Operation { ref history, ref phase, .. } => {
                 let succeeded = matches!(phase, Phase::Ok(_));
                 match self.histories.get_mut(history) {

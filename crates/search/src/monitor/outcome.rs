@@ -65,6 +65,8 @@ pub struct Outcome<Injections = ()> {
     pub undecided: Vec<Undecided>,
     /// The longest time that `check.eventually` gives a condition.
     pub longest_wait: Option<Duration>,
+    /// The names of such conditions whose time had not ended with the run.
+    pub still_awaited: Vec<String>,
     pub verdict: VerdictState,
     /// The faults of `check.assume_no`, each with its reason.
     pub assumptions: Vec<(String, String)>,
