@@ -36,12 +36,20 @@ fn is_among(names: &str, name: &[u8]) -> bool {
 ///
 /// # Safety
 /// The function is alive, and its instance is the running one.
-pub(crate) unsafe fn inputs_of(cx: &Ctx, label: &str, function: Slot) -> Option<u64> {
+pub(crate) unsafe fn inputs_of(cx: &Ctx, label: &str, function: Slot) -> Option<InputHash> {
     let stack = cx.main_stack();
     cx.push_globals(stack);
     let globals = stack.slot(-1);
     stack.pop(1);
-    Some(hash((label, Inputs { globals: globals?, known: FxHashMap::default() }.value(function, 0)?)))
+    let mut inputs = Inputs { globals: globals?, known: FxHashMap::default(), has_variables: false };
+    let hash = hash((label, inputs.value(function, 0)?));
+    Some(InputHash { hash, can_change: inputs.has_variables })
+}
+
+pub(crate) struct InputHash {
+    pub hash: u64,
+    /// False: the function reads only its arguments and standard globals.
+    pub can_change: bool,
 }
 
 /// All values are reachable from a live function.
@@ -49,10 +57,12 @@ struct Inputs {
     globals: Slot,
     /// Hashes of tables and functions by their address; 0 while they are being visited.
     known: FxHashMap<usize, u64>,
+    has_variables: bool,
 }
 
 impl Inputs {
     fn value(&mut self, slot: Slot, depth: u32) -> Option<u64> {
+        self.has_variables |= depth > 0;
         match slot.kind() {
             LuaType::Nil | LuaType::Boolean | LuaType::Number | LuaType::LightUserdata => {
                 Some(slot.identity())

@@ -1,6 +1,7 @@
 //! The conditions of `check.global` in one instance, and the nodes that they get. The worker decides when they run.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{call_installed, text};
@@ -20,6 +21,8 @@ struct GlobalChecks {
     judge: Cell<i32>,
     /// Names and functions. The registry keeps the functions.
     conditions: RefCell<Vec<(Rc<str>, Slot)>>,
+    /// By index of a condition: the hash of its inputs, if that cannot change.
+    constant_inputs: RefCell<BTreeMap<usize, u64>>,
     /// Registry reference of a table that keeps the decoded nodes alive.
     anchors: Cell<i32>,
     /// The nodes of the last evaluation, in ascending order.
@@ -104,10 +107,16 @@ impl Instance {
 
     /// See [`inputs_of`].
     pub(crate) fn inputs_of_condition(&self, index: usize) -> Option<u64> {
+        let checks = self.context().extension::<GlobalChecks>();
+        if let Some(hash) = checks.constant_inputs.borrow().get(&index) {
+            return Some(*hash);
+        }
         let (name, function) = self.global_condition(index);
         let _running = self.context().enter();
         // SAFETY: the registry keeps the function.
-        unsafe { inputs_of(self.context(), &name, function) }
+        let inputs = unsafe { inputs_of(self.context(), &name, function) }?;
+        checks.constant_inputs.borrow_mut().extend((!inputs.can_change).then_some((index, inputs.hash)));
+        Some(inputs.hash)
     }
 
     /// Evaluates a condition. `is_past`: its result does not count.
