@@ -34,15 +34,20 @@ function M.start(settings)
     view:shuffle()
     local young, count = view:copy(), math.ceil(p.c / 2) - 1
     for _ = 1, math.min(p.H, #young - count) do young:remove(young:oldest()) end
-    return young:sample(count, me, p.data())
+    local sent = young:sample(count, me, p.data())
+    -- They are the head of the view, so they also go first among the oldest.
+    view:rank(function(node) return sent:get(node) and 0 or 1 end)
+    return sent
   end
 
   local function select(received, sent)
     received:remove(me)
     for _, node, age in received:entries() do
-      if sent and age < (view:get(node) or 0) then sent:remove(node) end -- it counts as received
+      if age < (view:get(node) or 0) then
+        view:remove(node)
+        if sent then sent:remove(node) end -- it counts as received
+      end
     end
-    view:refresh(received)
     view:merge(received)
     for _ = 1, math.min(p.H, #view - p.c) do view:remove(view:oldest()) end
     local size = math.max(p.c, #view - p.S) -- after the swap
