@@ -260,8 +260,11 @@ end
 --- expose nothing, such as clients, are left out.
 ---
 --- The time counts from the last call with this name in any instance. So call it at the start, and
---- again with each update. In a hunt, it also counts from the end of the last fault. As with
---- `check.global`, only a simulation checks it, and at least once a second.
+--- again with each update. If updates go on until the end of the run, nothing is checked, and the
+--- command says so.
+---
+--- In a hunt, the time also counts from the end of the last fault. As with `check.global`, only a
+--- simulation checks it, and at least once a second.
 ---
 --- ```lua
 --- local items, rounds = {}, 0

@@ -150,6 +150,6 @@ fn unknown_names_get_near_ones() {
 fn a_table_of_settings_has_its_fields() {
     for name in ["proof.judge", "splay.proof.settings"] {
         let text = Outcome::of(Workspace::new().splay(&["doc", name])).ended(0).out;
-        assert!(text.contains("  every: number?") && text.contains("  limit: number?"), "{text}");
+        assert!(text.contains("  every?: number") && text.contains("  limit?: number"), "{text}");
     }
 }

@@ -75,6 +75,16 @@ fn each_order_has_its_own_files() {
 }
 
 #[test]
+fn a_periodic_program_has_a_run_and_its_deadlines_are_named() {
+    let workspace = Workspace::with(include_str!("../../../docs/guide/code/hunting/spread.lua"));
+    let said = explore(&workspace, &["-n", "2", "--for", "30s", "--depth", "2"]).ended(0).err;
+    assert!(
+        said.contains("not checked: check.eventually and check.converges") && !said.contains(" 0 runs"),
+        "{said}"
+    );
+}
+
+#[test]
 fn what_would_be_ignored_is_refused() {
     let workspace = Workspace::with(FENCE);
     for words in [&["--loss", "5%"][..], &["--latency", "5ms"], &["--faults", "x"], &["--depth", "0"]] {

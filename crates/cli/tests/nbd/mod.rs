@@ -209,7 +209,9 @@ fn a_server_stays_until_it_is_stopped() {
     workspace.write("disk.lua", &script.replace("#!/usr/sbin/nbdkit lua", "#!/usr/bin/env -S splay nbd"));
     let running = workspace.start(&["nbd", "-p", &number, "-P", "pid", "disk.lua", "size=512"]);
     eventually("it listens", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
-    eventually("it tells its number", || workspace.path().join("pid").exists());
+    eventually("it tells its number", || {
+        fs::read(workspace.path().join("pid")).is_ok_and(|pid| !pid.is_empty())
+    });
     assert_eq!(workspace.read("pid").trim(), running.child.id().to_string());
     running.signal(Signal::TERM);
     let outcome = running.wait().ended(0);

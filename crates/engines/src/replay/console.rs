@@ -278,7 +278,7 @@ impl PausedSimulation {
                 _ => {}
             }
             let Some(all) = self.run.next_instant()? else { return self.give_up(start, "no such value") };
-            // An instant without events can have a restart, or the end of a wait for the disk.
+            // An instant without events can have the end of a wait for the disk.
             let may_have_changed = all.is_empty() || all.iter().any(|event| event.node == instance);
             events = all.into_iter().filter(|event| event.node == instance).collect();
             value = may_have_changed.then(|| self.run.simulation().worker().peek(instance, code)).flatten();

@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_model::quantity::{duration, duration_text, positive_duration};
+use splay_model::quantity::{duration, duration_text};
 use splay_simulator::recording::{EntryKind, Recorder};
 
 use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
@@ -77,7 +77,7 @@ pub struct ReplayArgs {
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
     /// Stop at this virtual time and open a prompt.
-    #[arg(long, value_name = "TIME", value_parser = positive_duration, conflicts_with = "list")]
+    #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "list")]
     pub until: Option<Duration>,
     /// Evaluate this code or command instead of opening a prompt; repeatable.
     #[arg(short = 'e', value_name = "CODE", requires = "until", allow_hyphen_values = true)]

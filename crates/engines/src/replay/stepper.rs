@@ -1,4 +1,4 @@
-//! Moves a repeated run from one event to another. An event is a message or a timer that a node handles. The run pauses only
+//! Moves a repeated run from one event to another. An event is a message, a timer, or the start or end of a node. The run pauses only
 //! between two instants, when all nodes wait. It goes back by starting again.
 
 use std::cell::RefCell;
@@ -13,6 +13,7 @@ use splay_model::message_kind;
 use splay_runtime::driver::Step;
 use splay_simulator::Simulation;
 use splay_simulator::observer::{Observation, Packet};
+use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::Progress;
 use splay_simulator::steps::NodeStep;
 
@@ -40,6 +41,20 @@ impl fmt::Display for NodeEvent {
 }
 
 impl NodeEvent {
+    fn of_entry(at: u64, kind: EntryKind, node: u32) -> Option<NodeEvent> {
+        let kind = match kind {
+            EntryKind::Started => "start",
+            EntryKind::Ended => "end",
+            _ => return None,
+        };
+        Some(NodeEvent {
+            at: Duration::from_nanos(at),
+            node,
+            kind: kind.to_owned(),
+            text: format!("{kind} of {node}"),
+        })
+    }
+
     fn of(step: &NodeStep<'_>, calls: &mut Calls) -> Option<NodeEvent> {
         let &NodeStep { at, node, connection, .. } = step;
         let (kind, text) = match step.step {
@@ -111,6 +126,11 @@ impl Stepper {
         let (events, mut calls) = (self.events.clone(), Calls::default());
         self.simulation().follow_steps();
         self.simulation().recorder().borrow_mut().set_observer(Box::new(move |observation| {
+            if let (Observation::Entry { at, kind, instance, .. }, Some(events)) =
+                (observation, &mut *events.borrow_mut())
+            {
+                events.extend(NodeEvent::of_entry(at, kind, instance));
+            }
             let Observation::Step(step) = observation else { return };
             match (&mut *events.borrow_mut(), step.step) {
                 (Some(events), _) => events.extend(NodeEvent::of(step, &mut calls)),

@@ -242,6 +242,11 @@ fn report(
             End::Interrupted => " (interrupted)",
         };
         print_status(&format!("no violation{reason}"));
+        if shared.has_deadlines.load(SeqCst) {
+            print_status(
+                "not checked: check.eventually and check.converges, because messages can take any time; use `splay hunt`",
+            );
+        }
         if !is_whole {
             print_status("not covered: later decisions in another order than that of sending");
         }

@@ -110,6 +110,7 @@ impl Exploration {
         match outcome {
             Ok(outcome) => {
                 self.shared.has_checks.fetch_or(outcome.checks, SeqCst);
+                self.shared.has_deadlines.fetch_or(outcome.longest_wait.is_some(), SeqCst);
                 if outcome.found.is_some() {
                     self.shared.report(&explorer.path);
                 }
@@ -153,7 +154,9 @@ fn commute(one: Move, other: Move) -> bool {
 impl Explorer {
     fn choose(&mut self, moment: &Moment<'_>) -> Option<usize> {
         let left = self.depth - self.path.len();
-        if self.shared.stop.load(SeqCst) || !self.is_new(moment, left) {
+        // A periodic protocol always returns to a known state, but one run has to end, to show what the program checks.
+        let must_end = left == 0 && self.shared.runs.load(SeqCst) == 0;
+        if self.shared.stop.load(SeqCst) || !self.is_new(moment, left) && !must_end {
             return self.give_up();
         }
         if left == 0 {

@@ -32,6 +32,8 @@ pub struct Shared {
     pub is_whole: AtomicBool,
     /// A program checked something.
     pub has_checks: AtomicBool,
+    /// Some of its checks have deadlines, which do not count.
+    pub has_deadlines: AtomicBool,
     /// Several processes have written to the same files.
     pub has_mixed_files: AtomicBool,
     /// Every process ends soon.
