@@ -6,7 +6,7 @@ require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 local p = require("splay.cli").parameters { bug = "none" }
 local bug, on, me, nodes = p.bug, messages.on, job.position, {}
-for i, node in ipairs(job.nodes) do nodes[i] = messages.node(node) end
+for i = 1, #job.nodes do nodes[i] = messages.node(job.nodes[i]) end
 
 local disk, records = assert(require("splay.journal").open("paxos"))
 local s = records[#records] or { promised = 0, accepted = 0, value = 0, ballot = 0, decided = 0 }

@@ -15,7 +15,8 @@ for i = 1, n do nodes[i], everyone[i] = messages.node(job.nodes[i]), true end
 
 local term, voted, log = 0, 0, {}
 local role, leader, commit, value, ticks = "follower", nil, 0, nil, 0
-local votes, tally, nexts, match, round, heard, reads
+local votes, tally, round, reads
+local nexts, match, heard = {}, {}, {}
 local members, members_at, text, applied = everyone, 0, "", ""
 local disk, records = assert(require("splay.journal").open("raft"))
 
