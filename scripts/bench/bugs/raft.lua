@@ -114,7 +114,7 @@ function on.refuse(from, t, hint)
 end
 function on.ack(from, t, last, r)
   if role ~= "leader" or t ~= term then return end
-  local i = from.position
+  local i = assert(from.position)
   match[i], heard[i] = math.max(match[i] or 0, last), math.max(heard[i] or 0, r)
   nexts[i] = match[i] + 1
   for index = #log, commit + 1, -1 do
