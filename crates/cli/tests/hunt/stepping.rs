@@ -43,7 +43,7 @@ fn the_prompt_steps_in_both_directions() {
         (":until sum >= 10", "4.020000 s  1 > 2  add(4)\ntrue"),
         (":watch sum", "5.020000 s  1 > 2  add(5)\n15"),
         (":back 1500ms\nsum", "6"),
-        (":time", "3.52s"),
+        (":time", "3.520001s"),
     ];
     for options in [&["-n3"][..], &["-n70"], &["-n3", "--sandbox"], &["-n3", "--", "reliable"]] {
         let outcome = replay(&recorded(options), &steps.map(|step| step.0)).ended(0);

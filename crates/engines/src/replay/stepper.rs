@@ -21,8 +21,8 @@ use super::rerun::{Setup, run_to, stopped_early};
 use crate::failure::Failure;
 use crate::sim::folders::InstanceFolders;
 
-/// The run pauses this long after an instant.
-const TICK: Duration = Duration::from_nanos(1);
+/// The run pauses at most this long after an instant. A shorter time would cut a pass of the driver short, and change the run.
+const TICK: Duration = Duration::from_micros(1);
 
 /// The kind of the events of timers.
 const TIMER: &str = "timer";
@@ -180,7 +180,12 @@ impl Stepper {
         let is_due = simulation.unstarted() > 0 || simulation.worker().next_run().is_some_and(|at| at <= now);
         let progress =
             if is_due { Progress::Going } else { simulation.step(end).map_err(Failure::Worker)? };
-        run_to(simulation, end.min(simulation.now() + TICK))?;
+        let (instant, halt) = (simulation.now(), simulation.worker().halt());
+        while simulation.now() == instant && instant < end && !halt.is_requested() {
+            if simulation.step(end.min(instant + TICK)).map_err(Failure::Worker)? != Progress::Going {
+                break;
+            }
+        }
         Ok(events.take().filter(|events| progress == Progress::Going || !events.is_empty()))
     }
 
