@@ -10,9 +10,13 @@ return function(log, rpc, server_count)
   -- Calls the presumed leader, and other servers, until the leader answers or `call.is_over`.
   function client.ask(request, call)
     while not (call and call.is_over) do
-      local ok, reply = rpc.acall(nodes.in_job(client.presumed_leader), request, 3 * p.timeout)
+      local asked = client.presumed_leader
+      local ok, reply = rpc.acall(nodes.in_job(asked), request, 3 * p.timeout)
       if ok and reply[1] then return reply[2] end
-      client.presumed_leader = ok and reply[2] or math.random(server_count)
+      -- Another session may have found the new leader meanwhile.
+      if client.presumed_leader == asked then
+        client.presumed_leader = ok and reply[2] or math.random(server_count)
+      end
       events.sleep(p.period * (1 + math.random()))
     end
   end

@@ -127,3 +127,23 @@ fn the_bench_runs_on_real_sockets() {
         assert_correct(bench(protocol).run(5, &["--", "warm_up=0", "seconds=1", "clients=6"]), 5);
     }
 }
+
+/// An election takes at most 2 s, and a call to the dead leader 3 s.
+#[test]
+fn concurrent_sessions_follow_a_new_leader() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local log = require("raft").start { replicas = 3, apply = function() return 1 end }
+        events.run(function()
+          for tenths = 1, log.is_replica and 0 or 250 do
+            events.thread(function() assert(log:submit(1, 2) or tenths < 120, "no answer") end)
+            events.sleep(0.1)
+          end
+        end)"#,
+    );
+    for node in 1..=3 {
+        workspace.write("f", &format!("at 4.2s crash {{{node}}}"));
+        let outcome = sim(&workspace, "-n7 --for=28s --seed=1 --latency=50ms --faults=f").ended(0);
+        assert!(!outcome.err.contains("no answer"), "{outcome:?}");
+    }
+}
