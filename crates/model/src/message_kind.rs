@@ -45,7 +45,9 @@ pub fn selects_datagram(name: &str, datagram: &[u8]) -> bool {
 
 /// The layer of a remote call `{ "layer:function", ... }` in bencode, alone or in its datagram.
 pub fn layer_of_call(bytes: &[u8]) -> Option<&[u8]> {
-    let call = bytes.strip_prefix(b"d4:call").unwrap_or(bytes);
+    // On a testbed, the first field is a proof of the job.
+    let after_proof = || bytes.strip_prefix(b"d3:job16:")?.get(16..)?.strip_prefix(b"4:call");
+    let call = bytes.strip_prefix(b"d4:call").or_else(after_proof).unwrap_or(bytes);
     // A list with nil among its arguments is a dictionary.
     let name = call.strip_prefix(b"l").or_else(|| call.strip_prefix(b"di1e")).unwrap_or(call);
     let mut parts = name.split(|byte| *byte == b':');

@@ -119,3 +119,11 @@ fn replacing_the_handler_of_another_file_brings_one_warning() {
         assert_eq!(said.matches("has replaced").count(), 1, "{said}");
     }
 }
+
+#[test]
+fn calls_count_for_their_layer_on_a_testbed() {
+    let words = "up -n 1 --exec splay submit app.lua -n 1 --wait";
+    let workspace = with_echo(TWO_LAYERS);
+    let outcome = Outcome::of(workspace.splay(&words.split(' ').collect::<Vec<_>>())).ended(0);
+    assert!(outcome.out.contains(ALL_HEARD), "{outcome:?}");
+}
