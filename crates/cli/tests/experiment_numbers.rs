@@ -187,3 +187,12 @@ fn latency_runs_against_throughput_after_the_warm_up() {
     let keys = "for = '10s'\nwarm_up = '1m'\nplot = [{ cdf = 'latency' }]";
     Study::run(LOAD, keys, &[]).ended(4).said("`warm_up` leaves nothing");
 }
+
+#[test]
+fn a_factor_without_an_effect_is_named() {
+    let workspace = Workspace::with("require('splay.measure').record('x', #table.concat(arg))");
+    workspace
+        .write("e.toml", "app = 'app.lua'\ninstances = 1\narguments = { used = [1, 10], idle = [1, 2] }\n");
+    let said = Outcome::of(workspace.splay(&["experiment", "run", "e.toml"])).ended(0).err;
+    assert!(said.contains("idle` changes no metric") && !said.contains("used` changes"), "{said}");
+}

@@ -391,6 +391,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     warnings::warn_of_late_warm_ups(&report.records);
     loaded.warn_of_divided_seconds(&report.records);
     warnings::warn_of_equal_samples(&report.records);
+    warnings::warn_of_idle_factors(&report.records);
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();
     }

@@ -172,6 +172,21 @@ pub fn warn_of_equal_samples(records: &[RunRecord]) {
     }
 }
 
+/// Warns of factors that change no metric of any run, such as an argument whose name the program does not know.
+pub fn warn_of_idle_factors(records: &[RunRecord]) {
+    for factor in records.iter().take(1).flat_map(|record| record.levels.keys()) {
+        let mut by_other_levels: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for record in records.iter().filter(|record| record.succeeded()) {
+            let others: Vec<_> = record.levels.iter().filter(|(name, _)| *name != factor).collect();
+            by_other_levels.entry((record.seed, others)).or_default().push(&record.figures);
+        }
+        let mut pairs = by_other_levels.values().flat_map(|runs| runs.windows(2)).peekable();
+        if pairs.peek().is_some() && pairs.all(|pair| pair[0] == pair[1]) {
+            print_status(&format!("note: `{factor}` changes no metric of any run; does the program use it?"));
+        }
+    }
+}
+
 /// Warns of instances that warm up while others measure.
 pub fn warn_of_late_warm_ups(records: &[RunRecord]) {
     let count = format!("{}.count", splay_engines::report::measures::WARMING_UP);
