@@ -98,6 +98,7 @@ end
 function M.always(name, condition)
   named(name, condition, "always")
   install()
+  core.has_invariant()
   always[#always + 1] = { name = name, fn = condition }
 end
 
@@ -251,6 +252,7 @@ function M.global(name, condition)
   named(name, condition, "global")
   if not core.simulated() then return false end
   install()
+  core.has_invariant()
   core.look(judge, name, condition)
   return true
 end
@@ -286,7 +288,8 @@ function M.converges(name, within, field)
   if not core.simulated() then return false end
   core.agree_within(name, within)
   local condition = require "splay.check_agreement"(name, field)
-  if not converging[condition] then M.global(name, condition) end
+  install()
+  if not converging[condition] then core.look(judge, name, condition) end
   if converging[condition] ~= within then core.awaits(within, name) end
   converging[condition] = math.max(within, converging[condition] or 0)
   return true

@@ -73,7 +73,7 @@ fn a_violation_is_repeated_and_drawn() {
     assert_eq!(outcome.out, workspace.result("found.faults"));
     assert!(workspace.result("found.svg").contains("acquire -&gt; true"), "the same lines");
     assert!(workspace.result("found.html").contains(r#""changes":["holding = true"]"#), "the same lines");
-    assert!(outcome.err.contains("` the run passes\nsplay: there, "), "{outcome:?}");
+    assert!(outcome.err.contains("` the run passes\nsplay: in that run, "), "{outcome:?}");
     let (_, messages) = outcome.err.split_once("splay: it follows from:\n").expect("messages");
     let messages: Vec<&str> = messages.lines().take_while(|line| line.starts_with(' ')).collect();
     assert!(messages.iter().any(|line| line.contains(" > 1  acquire(")), "{outcome:?}");

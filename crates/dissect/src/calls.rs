@@ -56,12 +56,10 @@ pub struct Content {
 }
 
 impl Content {
-    /// Whether a transport of remote calls sends it by itself.
+    /// Whether a transport of remote calls or a reliable link sends it by itself.
     pub fn is_upkeep(&self) -> bool {
-        self.is_known
-            && self.text.is_empty()
-            && self.call.is_none()
-            && matches!(&self.function[..], "free" | "ping")
+        let is_of_calls = self.text.is_empty() && matches!(&self.function[..], "free" | "ping");
+        self.is_known && self.call.is_none() && (is_of_calls || self.function == "_link")
     }
 }
 

@@ -395,6 +395,11 @@ impl Simulation {
         self.worker.totals().has_checks.get()
     }
 
+    /// Whether one of these checks has no deadline.
+    pub fn has_invariants(&self) -> bool {
+        self.worker.totals().has_invariants.get()
+    }
+
     /// Stops all live instances.
     pub fn stop(&mut self) {
         self.stop_each(|_| ());

@@ -84,7 +84,7 @@ fn a_retry_has_its_timeout_and_no_counterpart_in_the_passing_run() {
     let violation = hunt(RETRY, faults, &[]);
     assert_eq!(
         violation["explanation"]["difference"][1],
-        "there, 1 > 2  pay(10) is not sent again at 2.540 s"
+        "in that run, 1 > 2  pay(10) is not sent again at 2.540 s"
     );
 }
 
@@ -290,4 +290,53 @@ fn the_named_values_and_rare_kinds_have_lines() {
         }
     }
     assert!(lines.contains("new_view(9)"), "{lines}");
+}
+
+/// Each node tells the others its item once, at the second of its position.
+const ITEMS: &str = r#"
+require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local net, seen = arg[1] and messages.reliable() or messages, {}
+function net.on.item(_, name) seen[name] = true end
+check.expose(function() return { seen = seen } end)
+check.converges("all agree", 4.5, "seen")
+events.run(function()
+  if job.total < 4 then return end
+  net.broadcast(job.nodes, "item", "m0")
+  events.sleep(job.position)
+  net.broadcast(job.nodes, "item", "m" .. job.position)
+end)"#;
+
+#[test]
+fn a_disagreement_is_followed_to_the_loss_of_its_own_entry() {
+    let lines = explain(ITEMS, "from 1.9s to 2.1s drop from {2} to {3}", &[]);
+    assert_has(&lines, r#"2 > 3  item("m2")"#, "is lost");
+    assert_has(&lines, "2 > 1", "seen.m2 = true");
+    assert!(!lines.concat().contains("m4"), "{lines:#?}");
+}
+
+#[test]
+fn a_message_to_a_crashed_node_is_lost() {
+    let program = ITEMS.replace("messages, {}", "messages, { m0 = true }");
+    for arguments in [&[][..], &["links"]] {
+        let lines = explain(&program, "from 1.01s to 1.1s crash {2}", arguments);
+        assert_has(&lines, r#"1 > 2  item("m1")"#, "is lost");
+        assert!(!lines.concat().contains("_link"), "{lines:#?}");
+    }
+}
+
+#[test]
+fn a_deadline_within_the_backoff_of_tcp_has_a_hint() {
+    let violation = hunt(ITEMS, "from 0.9s to 4.4s drop from {1} to {3}", &["links"]);
+    assert!(violation["explanation"].to_string().contains("too short for TCP"), "{violation:#}");
+}
+
+#[test]
+fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
+    let words = ["hunt", "app.lua", "-n4", "--for=3s", "--seeds=3"];
+    let outcome = Outcome::of(Workspace::with(ITEMS).splay(&words)).ended(5);
+    assert!(outcome.err.contains("each run ends before a check is due"), "{outcome:?}");
+    let with_invariant =
+        ITEMS.replace("events.run", "check.always('true', function() return true end) events.run");
+    Outcome::of(Workspace::with(&with_invariant).splay(&words)).ended(0);
 }

@@ -57,7 +57,8 @@ fn a_step_that_finds_nothing_stays() {
     for (command, error) in [
         (":next ad", "no such event until the end of the run at 9s"),
         (":back 1 add", "no such event so far"),
-        (":until sum > 99", "no such value"),
+        (":until sum > 99", "it does not hold"),
+        (":watch job.position", "it does not change"),
         (":until sum.x", "attempt to index"),
         (":next 4", "none of the instances 1 to 3"),
         (":watch", "needs a Lua expression"),

@@ -98,11 +98,16 @@ pub fn evaluate_all(
     codes: Vec<String>,
 ) -> Result<ExitCode, Failure> {
     let ends = spawn_presenter(events, Box::new(StandardStreams), print_end);
-    for code in codes {
+    for (later, code) in (0..codes.len()).rev().zip(codes) {
         match evaluate_one(session, &ends, code)? {
             // The code may have ended the instance: its own success is unknown.
             EvaluationEnd::Gone { status } => return Ok(ExitCode::from(status.max(1))),
-            EvaluationEnd::Over { well } if !well => return Ok(ExitCode::from(1)),
+            EvaluationEnd::Over { well } if !well => {
+                if later > 0 {
+                    crate::failure::print_status("after this error, no further -e is evaluated");
+                }
+                return Ok(ExitCode::from(1));
+            }
             _ => {}
         }
     }

@@ -29,7 +29,7 @@ const HELP: [&str; 14] = [
     ":sockets          its sockets",
     ":flight           packets in flight to or from it; `:flight all`: all packets",
     ":go TIME          advance virtual time by TIME, such as :go 1s",
-    ":next [N] [KIND]  go to the next message or timer, of instance N or of a kind: :next 3 vote",
+    ":next [N] [KIND]  go to the next receipt or timer, of instance N or of a kind: :next 3 vote",
     ":back [N] [KIND]  go to the previous one; `:back 2s` goes back by a time",
     ":until EXPR       go on until a Lua expression is true in the instance: :until term > 3",
     ":watch EXPR       go on until its value changes",
@@ -223,8 +223,10 @@ impl PausedSimulation {
                 }
             }
             "until" | "watch" if rest.is_empty() => Err(format!(":{name} needs a Lua expression")),
-            "until" => self.follow(rest, |_, value| !matches!(value, "" | "nil" | "false"))?,
-            "watch" => self.follow(rest, |first, value| first != Some(value))?,
+            "until" => {
+                self.follow(rest, "it does not hold", |_, value| !matches!(value, "" | "nil" | "false"))?
+            }
+            "watch" => self.follow(rest, "it does not change", |first, value| first != Some(value))?,
             _ => Err(format!("no command :{name}; :help lists them")),
         };
         match lines {
@@ -264,6 +266,7 @@ impl PausedSimulation {
     fn follow(
         &mut self,
         code: &str,
+        missing: &str,
         is_reached: impl Fn(Option<&str>, &str) -> bool,
     ) -> Result<Answer, Failure> {
         let (start, instance) = (self.run.simulation().now(), self.instance);
@@ -277,7 +280,7 @@ impl PausedSimulation {
                 }
                 _ => {}
             }
-            let Some(all) = self.run.next_instant()? else { return self.give_up(start, "no such value") };
+            let Some(all) = self.run.next_instant()? else { return self.give_up(start, missing) };
             // An instant without events can have the end of a wait for the disk.
             let may_have_changed = all.is_empty() || all.iter().any(|event| event.node == instance);
             events = all.into_iter().filter(|event| event.node == instance).collect();

@@ -23,6 +23,7 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"install", install),
+                (c"has_invariant", has_invariant),
                 (c"look", global::look),
                 (c"violated", violated),
                 (c"declare", declare),
@@ -167,6 +168,12 @@ native! {
         installed.expose.set(stack.store());
         cx.run_after_passes(evaluate);
         cx.totals.has_checks.set(true);
+        Ok(Return::Values(0))
+    }
+
+    /// `has_invariant()`: the program has a check without a deadline.
+    fn has_invariant(cx, _stack) {
+        cx.totals.has_invariants.set(true);
         Ok(Return::Values(0))
     }
 

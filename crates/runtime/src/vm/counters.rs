@@ -46,6 +46,8 @@ pub struct WorkerTotals {
     pub discards_views: Cell<bool>,
     /// Some instance has checks (`splay.check`).
     pub has_checks: Cell<bool>,
+    /// One of these checks has no deadline.
+    pub has_invariants: Cell<bool>,
     /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
     pub judge_after: Cell<Option<Duration>>,
     /// `None`: all nodes have to keep their deadlines.

@@ -56,29 +56,31 @@ fn first_difference<'a>(
     for message in messages {
         let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message));
         let candidates = candidates(message, failing, passing);
-        let Some(other) = counterpart(message, failing, &candidates) else {
+        let Some(other) = counterpart(message, failing, passing, &candidates) else {
             let equal = candidates.iter().filter(|other| is_equal(message, other));
             return Some(match equal.min_by_key(|other| other.first_sent.abs_diff(message.first_sent)) {
                 Some(other) => format!(
-                    "there, {way}  {text} is sent at {}, and not at {}",
+                    "in that run, {way}  {text} is sent at {}, and not at {}",
                     seconds(other.first_sent),
                     seconds(message.first_sent)
                 ),
                 None if passing.messages.iter().any(|other| is_equal(message, other)) => {
-                    format!("there, {way}  {text} is not sent again at {}", seconds(message.first_sent))
+                    format!("in that run, {way}  {text} is not sent again at {}", seconds(message.first_sent))
                 }
-                None => format!("there, {way}  {text} is never sent"),
+                None => format!("in that run, {way}  {text} is never sent"),
             });
         };
         match (other.arrives, message.arrives) {
             _ if other.content.text != message.content.text => {
                 let [there, here] = around_difference([other, message].map(|one| one.content.to_string()));
-                return Some(format!("there, {way}  {there} is sent instead of {here}"));
+                return Some(format!("in that run, {way}  {there} is sent instead of {here}"));
             }
-            (Some(at), None) => return Some(format!("there, {way}  {text} arrives at {}", seconds(at))),
+            (Some(at), None) => {
+                return Some(format!("in that run, {way}  {text} arrives at {}", seconds(at)));
+            }
             (Some(at), Some(here)) if at != here => {
                 later.get_or_insert(format!(
-                    "there, {way}  {text} arrives at {} instead of {}",
+                    "in that run, {way}  {text} arrives at {} instead of {}",
                     seconds(at),
                     seconds(here)
                 ));
@@ -116,14 +118,25 @@ fn candidates<'a>(message: &Message, failing: &Trace, passing: &'a Trace) -> Vec
 
 /// The message of the passing run that stands for one of the failing run: one of its kind at about its time. A message that
 /// each run sends once stands for itself at any time.
-fn counterpart<'a>(message: &Message, failing: &Trace, candidates: &[&'a Message]) -> Option<&'a Message> {
+fn counterpart<'a>(
+    message: &Message,
+    failing: &Trace,
+    passing: &Trace,
+    candidates: &[&'a Message],
+) -> Option<&'a Message> {
     let is_same = |other: &&Message| is_equal(message, other);
     let mut equal = candidates.iter().copied().filter(is_same);
     if failing.messages.iter().filter(is_same).count() == 1 && equal.clone().count() == 1 {
         return equal.next();
     }
     let distance = |other: &&Message| other.first_sent.abs_diff(message.first_sent);
-    let near = candidates.iter().copied().filter(|other| distance(other) <= NEAR);
+    // With other values, it has the same cause only if it is sent at the same instant, or answers the same call.
+    let call = |one: &Message, trace: &Trace| one.call.map(|call| trace.message(call).content.text.clone());
+    let answers_same =
+        |other: &&Message| message.call.is_some() && call(message, failing) == call(other, passing);
+    let is_related =
+        |other: &&Message| is_same(other) || distance(other).as_micros() == 0 || answers_same(other);
+    let near = candidates.iter().copied().filter(|other| distance(other) <= NEAR && is_related(other));
     near.min_by_key(|other| (!is_equal(message, other), distance(other), other.sent.abs_diff(message.sent)))
 }
 

@@ -115,6 +115,8 @@ impl Subject {
             subject.tables.insert(table_in(name).to_owned());
             subject.keys.extend(keys_in(name).map(str::to_owned));
             subject.values.extend(values_in(values).map(str::to_owned));
+            // Messages carry the key of `seen.m1` as a string.
+            subject.values.extend(name.split('.').skip(1).map(str::to_owned));
         }
         let has_key = |name: &str| keys_in(name).next().map(|key| subject.keys.contains(key));
         // `executed[4]` was made from `log[4]`, so the log has the same slots.
@@ -326,10 +328,12 @@ impl Walk<'_> {
             trace.faults.iter().any(|fault| is_single_drop(fault) && message.is_lost_in(fault))
         };
         let lost = trace.messages.iter().filter(|message| message.is_faulted && message.arrives.is_none());
+        let mut lost: Vec<&Message> = lost
+            .filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
+            .collect();
+        lost.sort_by_key(|message| self.subject.values_of(message).next().is_none());
         let mut kinds = BTreeSet::new();
-        for message in
-            lost.filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
-        {
+        for message in lost {
             if kinds.len() < MAX_LOST_KINDS && kinds.insert(message.kind()) {
                 self.add(TO_VICTIM, Item::Lost(message.packet), 0);
             }

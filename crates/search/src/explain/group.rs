@@ -78,13 +78,18 @@ impl<'a> Group<'a> {
         let (message, mut others) = (arrival.message, self.arrivals.iter().map(|other| other.message));
         let is_equal = self.line.kind == later.line.kind
             && is_equal(first.message, message, trace)
+            && (message.arrives.is_some()
+                || trace.later_arrival(first.message) == trace.later_arrival(message))
             && first.is_duplicate(trace) == arrival.is_duplicate(trace);
         let is_of_broadcast = |other: &Message| {
             (other.from, other.sent) == (message.from, message.sent) && other.to != message.to
         };
         let is_of_round = |other: &Message| other.to == message.to && other.from != message.from;
         let is_broadcast = others.clone().all(is_of_broadcast) && self.line.changes == later.line.changes;
-        let is_round = others.all(is_of_round) && arrival.at - first.at <= ROUND;
+        // A round has the time of its last message, so it cannot show the values of an earlier one.
+        let would_move_changes =
+            later.line.changes.is_empty() && !self.line.changes.is_empty() && arrival.at > self.line.at;
+        let is_round = others.all(is_of_round) && arrival.at - first.at <= ROUND && !would_move_changes;
         if !is_equal
             || self.is_read() && self.line.changes != later.line.changes
             || !(is_broadcast || is_round)
@@ -124,7 +129,10 @@ impl<'a> Group<'a> {
         let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
         let has_one_sender = arrivals.iter().all(|other| other.message.from == first.message.from);
         let fate = match arrivals.iter().rfind(|arrival| arrival.is_late(trace)).map(|late| late.message) {
-            _ if line.kind == LineKind::Lost => " is lost".to_owned(),
+            _ if line.kind == LineKind::Lost => match trace.later_arrival(first.message) {
+                Some(at) => format!(" is lost, and TCP delivers it at {}", seconds(at)),
+                None => " is lost".to_owned(),
+            },
             _ if arrivals.iter().all(|arrival| arrival.is_duplicate(trace)) => " arrives again".to_owned(),
             Some(late) if has_one_sender => format!(", sent at {}", seconds(late.sent)),
             Some(late) => format!(", sent at {} by {}", seconds(late.sent), late.from),

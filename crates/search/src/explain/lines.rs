@@ -159,9 +159,13 @@ pub fn lines(
     let votes: BTreeSet<Item> = earlier.map(|arrival| arrival.item).filter(is_plain).collect();
     single.retain(|group| group.arrivals.last().is_none_or(|last| !votes.contains(&last.item)));
     single.extend(fault_groups(trace, found.at));
-    // At one instant, a fault follows the event that it interrupts, and a node starts after its fault.
+    // At one instant, a fault follows the event that it interrupts, and a start or a loss follows its fault.
     single.sort_by_key(|Group { line, .. }| {
-        (line.at.as_micros(), line.kind == LineKind::Start, line.kind == LineKind::Fault)
+        (
+            line.at.as_micros(),
+            matches!(line.kind, LineKind::Start | LineKind::Lost),
+            line.kind == LineKind::Fault,
+        )
     });
     let mut groups: Vec<Group<'_>> = Vec::new();
     for group in single {

@@ -25,7 +25,7 @@ use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;
 
 use crate::monitor::{FoundViolation, Judgement};
-use trace::Rerun;
+use trace::{Rerun, Trace};
 use verdict::Verdict;
 
 /// A violation in words, and as SVG.
@@ -52,10 +52,26 @@ pub fn explain(
     // A passing run has its verdict earlier, so the judge's messages always differ.
     let messages =
         messages.filter(|message| verdict.as_ref().is_none_or(|verdict| !verdict.is_of_judge(message)));
-    let difference = difference::from_passing_run(&rerun, &trace, messages)?;
+    let mut difference = difference::from_passing_run(&rerun, &trace, messages)?;
+    difference.extend(backoff_hint(&trace, found));
     let explanation = Explanation { lines, difference };
     let picture = diagram::draw(&options.name, found, &explanation, &trace);
     Ok(Some(Explained { found: found.clone(), explanation, picture }))
+}
+
+/// Tells that TCP can be the reason for a missed deadline, if faults of the network have lasted longer than the time since.
+fn backoff_hint(trace: &Trace, found: &FoundViolation) -> Option<String> {
+    let mut faults = trace.faults.iter().filter(|fault| !fault.is_of_nodes && !lines::is_single_drop(fault));
+    let end = faults.clone().filter_map(|fault| fault.to).max()?;
+    let length = end - faults.next()?.from;
+    let uses_tcp = trace.messages.iter().any(|message| message.connection.is_some());
+    (uses_tcp && found.within.is_some() && found.at < end + length).then(|| {
+        format!(
+            "the deadline may be too short for TCP, which doubles its timeout after each loss: after {:.0} s of faults, \
+             a connection can stay silent for as long again",
+            length.as_secs_f64()
+        )
+    })
 }
 
 /// Prints the lines of an explanation.

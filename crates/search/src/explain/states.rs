@@ -41,6 +41,9 @@ pub fn objected_changes(
     trace: &Trace,
     found: &FoundViolation,
 ) -> Result<Vec<Objection>, Failure> {
+    if let Some(objections) = disagreement(trace, found).filter(|objections| !objections.is_empty()) {
+        return Ok(objections);
+    }
     let (config, _files) = rerun.configure(None)?;
     let mut simulation = Simulation::new(config, Recorder::new(), |_| ())?;
     simulation.run(found.at.saturating_sub(Duration::from_micros(1))).map_err(Failure::Worker)?;
@@ -68,6 +71,28 @@ pub fn objected_changes(
         .take(MAX_CHANGES)
         .flat_map(|(exposure, changes)| objections(trace, exposure, changes))
         .collect())
+}
+
+/// The message of `check.converges` names a field and two nodes. Returns the last change of that field at each of them. Trials
+/// cannot find these, because any earlier state of a node disagrees too.
+fn disagreement(trace: &Trace, found: &FoundViolation) -> Option<Vec<Objection>> {
+    let (field, values) = found.within.and(found.message.split_once(" is "))?;
+    let nodes = values.split(" at node ").skip(1).filter_map(|rest| rest.split(',').next()?.parse().ok());
+    let contains = |outer: &str, inner: &str| {
+        inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    };
+    let is_of_field = |change: &FieldChange| {
+        let path = change.keys().concat();
+        contains(&format!("state{path}"), field) || contains(&path, &format!(".{field}"))
+    };
+    let histories = histories(trace, found.at);
+    let last_change = |node: u32| {
+        histories.get(&node)?.states.iter().rev().find_map(|exposure| {
+            let change = changes_of(trace, exposure).into_iter().find(is_of_field)?;
+            Some(objections(trace, exposure, &[change]))
+        })
+    };
+    Some(nodes.filter_map(last_change).flatten().collect())
 }
 
 fn histories(trace: &Trace, until: Duration) -> BTreeMap<u32, History<'_>> {

@@ -17,7 +17,7 @@ use splay_runtime::driver::{Cause, Step};
 use splay_runtime::program::Program;
 use splay_runtime::vm::data_flow::{self, Activation, DataFlow, FailedCall, Point, Read, Trigger, Violation};
 use splay_simulator::causes::{Causes, PacketNumber};
-use splay_simulator::observer::{Observation, Packet};
+use splay_simulator::observer::{ConnectionId, Observation, Packet};
 use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;
 use splay_simulator::{EPOCH, SimulationConfig};
@@ -46,6 +46,8 @@ pub struct Message {
     pub arrives: Option<Duration>,
     /// A fault has lost, delayed, duplicated or changed it.
     pub is_faulted: bool,
+    /// `None`: it is a datagram.
+    pub connection: Option<ConnectionId>,
     pub content: Content,
     /// The step that sent it; for a retransmission, that of the first attempt.
     pub origin: Option<Cause>,
@@ -160,11 +162,34 @@ impl Rerun<'_> {
             }));
         })?;
         let faults = outcome.detail.map_or(Vec::new(), |detail| detail.faults);
+        tracing.borrow_mut().add_losses_of_crashes(&faults);
         Ok(Trace { found: outcome.found, faults, ..tracing.take().trace })
     }
 }
 
 impl Tracing {
+    /// The network delivers a packet to a node that is down, or that has lost the connection in a crash. No program receives it.
+    fn add_losses_of_crashes(&mut self, faults: &[FaultPeriod]) {
+        let mut first_uses = HashMap::new();
+        for message in &mut self.trace.messages {
+            let first_use =
+                message.connection.map(|connection| *first_uses.entry(connection).or_insert(message.sent));
+            let Some(arrives) = message.arrives.filter(|_| !self.received.contains(&message.packet)) else {
+                continue;
+            };
+            let needed_since = first_use.unwrap_or(arrives);
+            let is_fatal = |fault: &FaultPeriod| {
+                fault.is_crash
+                    && fault.nodes.contains(&message.to)
+                    && fault.from <= arrives
+                    && fault.to.is_none_or(|to| needed_since < to)
+            };
+            if faults.iter().any(is_fatal) {
+                (message.arrives, message.is_faulted) = (None, true);
+            }
+        }
+    }
+
     fn add_packet(&mut self, packet: &Packet<'_>) {
         let (found, content) = (self.causes.packet(packet), self.calls.content(packet));
         let earlier = self.payloads.insert((packet.from, packet.to, hash(packet.bytes)), found.number);
@@ -188,6 +213,7 @@ impl Tracing {
             first_sent,
             arrives: packet.arrives.map(Duration::from_nanos),
             is_faulted: packet.faulted,
+            connection: packet.connection,
             content,
             origin,
             instruction,
@@ -246,6 +272,15 @@ impl Trace {
 
     pub fn message(&self, packet: PacketNumber) -> &Message {
         &self.messages[packet as usize - 1]
+    }
+
+    /// The time at which a retransmission brings a lost message of a connection.
+    pub fn later_arrival(&self, lost: &Message) -> Option<Duration> {
+        let way = (Some(lost.connection?), lost.from);
+        let later = self.messages[lost.packet as usize..].iter();
+        later
+            .filter(|other| (other.connection, other.from) == way && other.content == lost.content)
+            .find_map(|other| other.arrives)
     }
 
     pub fn event(&self, id: EventId) -> &Activation {

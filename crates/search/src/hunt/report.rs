@@ -111,6 +111,11 @@ impl<'a> HuntReport<'a> {
         if *runs == 0 || self.args.failures || self.violation.is_some() {
             return None;
         }
+        if !checks && self.stats.ends_too_early {
+            return Some(
+                "nothing was checked: each run ends before a check is due; try a longer --for".to_owned(),
+            );
+        }
         if !checks {
             let help = "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
             return Some(format!("nothing was checked: {help}"));

@@ -151,6 +151,7 @@ impl RunMonitor {
             recording: format!("{:032x}", simulation.fingerprint().1),
             goals: self.goals.into_iter().collect(),
             checks: simulation.has_checks() || self.checked,
+            ends_too_early: self.longest_wait.is_some() && !simulation.has_invariants() && !self.checked,
             histories: self.histories.into_iter().collect(),
             undecided: self.check_results.undecided().to_vec(),
             longest_wait: self.longest_wait,
@@ -245,7 +246,10 @@ impl RunMonitor {
     }
 
     fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
-        self.checked |= !matches!(check, CheckReport::Assumed { .. } | CheckReport::VerdictAwaited { .. });
+        self.checked |= !matches!(
+            check,
+            CheckReport::Assumed { .. } | CheckReport::Awaited { .. } | CheckReport::VerdictAwaited { .. }
+        );
         match check {
             CheckReport::Assumed { faults, reason } => drop(self.assumptions.insert((faults, reason))),
             CheckReport::VerdictAwaited { .. } | CheckReport::VerdictGiven => {

@@ -59,6 +59,8 @@ pub struct Outcome<Injections = ()> {
     pub goals: Vec<(String, bool)>,
     /// Whether the program checked anything.
     pub checks: bool,
+    /// All of its checks have a deadline, and none was decided.
+    pub ends_too_early: bool,
     /// Histories of operations, and whether an operation succeeded.
     pub histories: Vec<(String, bool)>,
     /// Histories that were too long to check.
