@@ -225,10 +225,10 @@ async fn connect(leader: &Leader) -> Result<http1::SendRequest<Body>, String> {
     let (host, port) = controller_address(&leader.url).ok_or("its address is not valid")?;
     let stream = TcpStream::connect((host, port)).await.map_err(|error| text(&error))?;
     let _ = stream.set_nodelay(true);
-    let config = splay_trust::client_config(&leader.fingerprint).map_err(|error| text(&error))?;
+    let config = splay_certificates::client_config(&leader.fingerprint).map_err(|error| text(&error))?;
     let name = ServerName::try_from(host.to_owned()).map_err(|error| text(&error))?;
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
-    let stream = stream.map_err(|error| splay_trust::explain(&error))?;
+    let stream = stream.map_err(|error| splay_certificates::explain(&error))?;
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| text(&error))?;
     tokio::spawn(connection.with_upgrades());
     Ok(sender)

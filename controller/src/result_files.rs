@@ -9,10 +9,9 @@ use splay_protocol::api::MissingResult;
 use splay_protocol::session::ResultPart;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
+use crate::safe_path::{MAX_PATH_BYTES, is_safe_path};
 use crate::state::{Event, ReplacedResult};
 use crate::store::{Commit, ResultKey, ResultRow, Store, StoreError};
-
-const MAX_PATH_BYTES: usize = 1024;
 
 /// Size of the parts in which a file is read.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -195,25 +194,9 @@ fn write_part(path: &Path, offset: u64, total: u64, data: &[u8]) -> io::Result<(
     file.sync_data()
 }
 
-/// True if a path is relative and stays in its folder.
-pub fn is_safe_path(path: &str) -> bool {
-    let name = |part: &str| !part.is_empty() && part != "." && part != ".." && part.len() <= 255;
-    path.len() <= MAX_PATH_BYTES && !path.contains(['\0', '\\']) && path.split('/').all(name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn paths() {
-        for path in ["a", "a/b.txt", "ä b/..c"] {
-            assert!(is_safe_path(path), "{path}");
-        }
-        for path in ["", "/a", "a//b", "../a", "a/..", "a/./b", "a\0", "a\\b", "a/"] {
-            assert!(!is_safe_path(path), "{path}");
-        }
-    }
 
     #[test]
     fn a_part_leaves_no_gap_and_stays_within_the_file() {

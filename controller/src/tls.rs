@@ -50,7 +50,7 @@ pub enum TlsError {
     #[error("make a certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// The key does not belong to the certificate.
-    #[error("certificate and key do not fit: {}", splay_trust::explain_settings(.0))]
+    #[error("certificate and key do not fit: {}", splay_certificates::explain_settings(.0))]
     Fit(#[from] rustls::Error),
 }
 
@@ -119,14 +119,18 @@ fn load_identity(config: &Config) -> Result<TlsIdentity, TlsError> {
             let chain = CertificateDer::pem_file_iter(cert).and_then(Iterator::collect);
             let chain: Vec<CertificateDer<'static>> = chain.map_err(|error| content(cert, &error))?;
             let first = chain.first().ok_or_else(|| content(cert, &"no certificate in it"))?;
-            splay_trust::check_time(first, now()).map_err(|error| content(cert, &error))?;
-            let fingerprint = splay_trust::fingerprint(first);
+            splay_certificates::check_time(first, now()).map_err(|error| content(cert, &error))?;
+            let fingerprint = splay_certificates::fingerprint(first);
             let text = fs::read(key).map_err(|error| TlsError::File(key.clone(), error))?;
-            (chain, splay_trust::private_key(&text).map_err(|error| content(key, &error))?, fingerprint)
+            (
+                chain,
+                splay_certificates::private_key(&text).map_err(|error| content(key, &error))?,
+                fingerprint,
+            )
         }
         _ => issue_certificate(&config.data, &config.certified_names())?,
     };
-    let pinned = |certificate: &&CertificateDer<'_>| splay_trust::fingerprint(certificate) == known_by;
+    let pinned = |certificate: &&CertificateDer<'_>| splay_certificates::fingerprint(certificate) == known_by;
     let trusted = chain.iter().find(pinned).expect("the chain has what clients pin").clone();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut server = ServerConfig::builder_with_provider(provider)
@@ -152,8 +156,8 @@ pub fn token_fingerprint(config: &Config) -> Result<String, TlsError> {
         return fingerprint_of(&config.data.join("tls/cert.pem")).map(hex::encode);
     };
     let der = CertificateDer::from_pem_file(cert).map_err(|error| content(cert, &error))?;
-    let pinned = splay_trust::signs_itself(&der);
-    Ok(if pinned { hex::encode(splay_trust::fingerprint(&der)) } else { String::new() })
+    let pinned = splay_certificates::signs_itself(&der);
+    Ok(if pinned { hex::encode(splay_certificates::fingerprint(&der)) } else { String::new() })
 }
 
 /// Returns the digest of the authority in a data folder, for join tokens that are created beside a
@@ -190,9 +194,9 @@ fn issue_certificate(data: &Path, names: &[String]) -> Result<IssuedCertificate,
     // RFC 5280 requires it, and strict clients refuse a certificate without it.
     params.use_authority_key_identifier_extension = true;
     let pair = rcgen::KeyPair::generate()?;
-    let issuer = rcgen::Issuer::new(certificate_params(vec![], splay_trust::AUTHORITY, CA_DAYS)?, key);
+    let issuer = rcgen::Issuer::new(certificate_params(vec![], splay_certificates::AUTHORITY, CA_DAYS)?, key);
     let made = params.signed_by(&pair, &issuer)?;
-    let fingerprint = splay_trust::fingerprint(&authority);
+    let fingerprint = splay_certificates::fingerprint(&authority);
     let key = PrivatePkcs8KeyDer::from(pair.serialize_der());
     Ok((vec![made.der().clone(), authority], key.into(), fingerprint))
 }
@@ -206,20 +210,20 @@ fn load_authority(folder: &Path) -> Result<(CertificateDer<'static>, rcgen::KeyP
     };
     if cert.exists() && key.exists() {
         let der = CertificateDer::from_pem_file(&cert).map_err(|error| content(&cert, &error))?;
-        match splay_trust::check_time(&der, now() + (MIN_CA_DAYS * DAY) as i64) {
+        match splay_certificates::check_time(&der, now() + (MIN_CA_DAYS * DAY) as i64) {
             Ok(()) => {
                 let pem = fs::read_to_string(&key).map_err(file(&key))?;
                 let pair = rcgen::KeyPair::from_pem(&pem).map_err(|error| content(&key, &error))?;
                 return Ok((der, pair));
             }
-            Err(splay_trust::TrustError::Expired(when)) => tracing::warn!(
+            Err(splay_certificates::TrustError::Expired(when)) => tracing::warn!(
                 "the controller's authority expires {when}: a new one is made; splayds and users that know the old one \
                  need new join tokens and logins"
             ),
             Err(error) => return Err(content(&cert, &error)),
         }
     }
-    let mut params = certificate_params(vec![], splay_trust::AUTHORITY, CA_DAYS)?;
+    let mut params = certificate_params(vec![], splay_certificates::AUTHORITY, CA_DAYS)?;
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(0));
     params.key_usages = vec![rcgen::KeyUsagePurpose::KeyCertSign, rcgen::KeyUsagePurpose::DigitalSignature];
     let pair = rcgen::KeyPair::generate()?;
@@ -259,12 +263,14 @@ mod tests {
         assert_eq!(fingerprint_of(&tls.join("cert.pem")).unwrap(), first);
         assert_eq!(fs::metadata(tls.join("key.pem")).unwrap().permissions().mode() & 0o777, 0o600);
         let pair = rcgen::KeyPair::generate().unwrap();
-        let soon =
-            certificate_params(vec![], splay_trust::AUTHORITY, 29).unwrap().self_signed(&pair).unwrap();
+        let soon = certificate_params(vec![], splay_certificates::AUTHORITY, 29)
+            .unwrap()
+            .self_signed(&pair)
+            .unwrap();
         fs::write(tls.join("cert.pem"), soon.pem()).unwrap();
         fs::write(tls.join("key.pem"), pair.serialize_pem()).unwrap();
         let next = ServerCertificate::open(&config).unwrap().current().fingerprint;
-        assert!(next != first && next != splay_trust::fingerprint(soon.der()));
+        assert!(next != first && next != splay_certificates::fingerprint(soon.der()));
     }
 
     #[test]
@@ -276,7 +282,10 @@ mod tests {
         let params = |name| certificate_params(vec!["localhost".to_owned()], name, 10).unwrap();
         let own = params("lab").self_signed(&pair).unwrap();
         fs::write(&cert, own.pem()).unwrap();
-        assert_eq!(token_fingerprint(&config).unwrap(), hex::encode(splay_trust::fingerprint(own.der())));
+        assert_eq!(
+            token_fingerprint(&config).unwrap(),
+            hex::encode(splay_certificates::fingerprint(own.der()))
+        );
         let issuer = rcgen::Issuer::new(params("authority"), other);
         fs::write(&cert, params("lab").signed_by(&pair, &issuer).unwrap().pem()).unwrap();
         assert_eq!(token_fingerprint(&config).unwrap(), "");
@@ -309,7 +318,7 @@ mod tests {
             let made = params.self_signed(&pair).unwrap();
             fs::write(&cert, made.pem()).unwrap();
             fs::write(&key, pair.serialize_pem()).unwrap();
-            splay_trust::fingerprint(made.der())
+            splay_certificates::fingerprint(made.der())
         };
         let first = write(10);
         let config = Config { cert: Some(cert.clone()), key: Some(key.clone()), ..Config::default() };

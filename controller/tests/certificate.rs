@@ -13,7 +13,7 @@ use serde_json::json;
 /// Returns the fingerprint that a new connection gets; `None` if the client does not trust it.
 async fn shown(client: &Client) -> Option<[u8; 32]> {
     let stream = harness::client::connect(client.address, client.fingerprint).await.ok()?;
-    Some(splay_trust::fingerprint(&stream.get_ref().1.peer_certificates()?[0]))
+    Some(splay_certificates::fingerprint(&stream.get_ref().1.peer_certificates()?[0]))
 }
 
 fn hang_up(process: &Process) {
@@ -49,7 +49,7 @@ fn write(folder: &Path) -> [u8; 32] {
     std::fs::create_dir_all(folder).unwrap();
     std::fs::write(folder.join("key.pem"), made.signing_key.serialize_pem()).unwrap();
     std::fs::write(folder.join("cert.pem"), made.cert.pem()).unwrap();
-    splay_trust::fingerprint(made.cert.der())
+    splay_certificates::fingerprint(made.cert.der())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -232,7 +232,7 @@ async fn programs_can_verify_the_certificate() {
     let client = &controller.client;
     let pem = client.with("").send(Method::GET, "/certificate", None).await.text();
     let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
-    assert_eq!(splay_trust::fingerprint(&certificate), client.fingerprint);
+    assert_eq!(splay_certificates::fingerprint(&certificate), client.fingerprint);
     // A client that trusts it, and checks the name as all do.
     let mut roots = rustls::RootCertStore::empty();
     roots.add(certificate).unwrap();

@@ -4,7 +4,6 @@
 
 pub mod cgroup;
 mod files;
-pub mod probe;
 mod syscalls;
 pub mod user;
 
@@ -13,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
+use splay_drivers::real::perimeter::MAX_UNPROVEN_CONNECTIONS;
 use splay_model::Limits;
-use splay_runtime::perimeter::MAX_UNPROVEN_CONNECTIONS;
 
 use crate::config::Config;
 use crate::facts::{KernelFolders, MachineFacts};

@@ -4,10 +4,10 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use splay_drivers::real::perimeter::is_elsewhere;
 use splay_model::seed::Seeding;
 use splay_protocol::join::JoinToken;
 use splay_protocol::session::{Leave, RefusedCode, SplaydInfo, ToController};
-use splay_runtime::perimeter::is_elsewhere;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};

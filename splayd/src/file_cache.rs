@@ -9,8 +9,8 @@ use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
 use sha2::{Digest as _, Sha256};
+use splay_drivers::disk_share::{BLOCK_BYTES, DiskSpace};
 use splay_protocol::session::{FilePart, ShippedFile};
-use splay_runtime::disk_share::{BLOCK_BYTES, DiskSpace};
 
 use crate::status::has_room_for;
 

@@ -19,17 +19,17 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use splay_drivers::disk_share::JobDisk;
+use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
+use splay_drivers::real::RealDriver;
+use splay_drivers::real::perimeter::{Perimeter, PerimeterConfig};
 use splay_model::groups::Groups;
 use splay_model::seed::Seed;
 use splay_model::topology::Pins;
 use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
-use splay_runtime::disk_share::JobDisk;
-use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
 use splay_runtime::host::{InstanceConfig, InstanceMode, NativeLibrary, SentFiles, WorkerConfig};
-use splay_runtime::perimeter::{Perimeter, PerimeterConfig};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
 
 use crate::confine;

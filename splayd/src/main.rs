@@ -4,6 +4,7 @@ mod check;
 mod clock;
 mod config;
 mod confine;
+mod confinement_probe;
 mod daemon;
 mod facts;
 mod file_cache;
@@ -134,7 +135,7 @@ fn main() -> ExitCode {
         Command::ConfineProbe { folder, port, user } => {
             let user = user.as_deref().and_then(confine::user::find);
             exit_code(
-                confine::probe::main(&folder, port, user).map(|()| ExitCode::SUCCESS).map_err(Into::into),
+                confinement_probe::main(&folder, port, user).map(|()| ExitCode::SUCCESS).map_err(Into::into),
             )
         }
     }
@@ -217,7 +218,7 @@ fn run(token: Option<&str>, is_ephemeral: bool, options: &ConfigOptions) -> anyh
     init_logging();
     let token = token.map(read_token).transpose()?;
     let config = Config::load(options)?;
-    splay_runtime::real::raise_descriptor_limit();
+    splay_drivers::real::raise_descriptor_limit();
     let runtime = runtime()?;
     let outcome = runtime.block_on(daemon::run(config, token, is_ephemeral));
     runtime.shutdown_background();

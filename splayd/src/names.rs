@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use serde::{Deserialize, Serialize};
-use splay_runtime::driver::{Query, Resolved};
-use splay_runtime::real;
+use splay_drivers::driver::{Query, Resolved};
+use splay_drivers::real;
 
 use crate::confine::{self, Confinement};
 use crate::pipe;

@@ -200,12 +200,12 @@ fn split_url(address: &ControllerAddress) -> Result<(&str, u16), String> {
 /// Opens a TLS connection and checks the controller's certificate.
 pub async fn connect_tls(address: &ControllerAddress) -> Result<TlsStream<TcpStream>, String> {
     let (host, port) = split_url(address)?;
-    let config = splay_trust::client_config(&address.fingerprint).map_err(|why| why.to_string())?;
+    let config = splay_certificates::client_config(&address.fingerprint).map_err(|why| why.to_string())?;
     let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
     let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
     let _ = stream.set_nodelay(true);
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
-    connected.map_err(|error| splay_trust::explain(&error))
+    connected.map_err(|error| splay_certificates::explain(&error))
 }
 
 /// Opens the WebSocket.

@@ -28,8 +28,8 @@ use std::path::{Path, PathBuf};
 use log_backlog::LogBacklog;
 use record::{HEADER_BYTES, encode_record, numbered_files, read_record};
 use reserve::Reserve;
+use splay_drivers::disk_share::DiskSpace;
 use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
-use splay_runtime::disk_share::DiskSpace;
 use window::{Stream, Window};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.

@@ -11,7 +11,7 @@ use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use splay_model::view::View;
-use splay_plot::{InstanceView, Overlay, PictureKind, draw};
+use splay_overlay_svg::{InstanceView, Overlay, PictureKind, draw};
 use splay_protocol::api::{self, InstanceState};
 use splay_protocol::session::Ending;
 

@@ -13,7 +13,7 @@ use splay_protocol::api::{ErrorCode, ResultFile};
 use super::page::{Page, PageParams};
 use super::user_slots::Slot;
 use super::{ApiError, ApiResult, ApiState, Caller, QueryParams};
-use crate::result_files::is_safe_path;
+use crate::safe_path::is_safe_path;
 use crate::store::{ResultKey, ResultRow};
 
 /// Entries of a tar archive fill whole blocks, and two empty ones end it.

@@ -21,7 +21,7 @@ use splay_protocol::submission::TOPOLOGY_FILE;
 
 use super::{ApiError, ApiResult, ApiState, Caller, JsonBody};
 use crate::clock::now_us;
-use crate::result_files::is_safe_path;
+use crate::safe_path::is_safe_path;
 use crate::secrets::{random_id, random_secret};
 use crate::state::{JobSpec, NativeBuild, expand_schedule};
 

@@ -7,7 +7,7 @@ use splay_protocol::session::ResultPart;
 
 use super::job_data::{is_power_of_ten, stored_job};
 use super::{Action, Job, Micros, State, StoredJob};
-use crate::result_files::is_safe_path;
+use crate::safe_path::is_safe_path;
 
 /// Most missing files of a job whose names are stored.
 pub const MAX_NAMED_MISSING: u64 = 1000;

@@ -125,7 +125,7 @@ impl Client {
 
 /// Opens a TLS connection to a server with this fingerprint.
 pub async fn connect(address: SocketAddr, fingerprint: [u8; 32]) -> std::io::Result<TlsStream<TcpStream>> {
-    let config = splay_trust::client_config(&hex::encode(fingerprint)).unwrap();
+    let config = splay_certificates::client_config(&hex::encode(fingerprint)).unwrap();
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     TlsConnector::from(Arc::new(config)).connect(ServerName::from(address.ip()), stream).await

@@ -1,5 +1,5 @@
 //! Stands in for the functions of the C library that use a file by its name, and passes the name to
-//! [`splay_runtime::opened_files`] and [`splay_runtime::mirror`]. LuaJIT, the runtime, C modules and `ffi` all call these
+//! [`splay_drivers::opened_files`] and [`splay_drivers::mirror`]. LuaJIT, the runtime, C modules and `ffi` all call these
 //! functions. `build.rs` gives each hook the names of the functions that it replaces.
 
 use std::borrow::Cow;
@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use libc::{AT_FDCWD, FILE, mode_t};
-use splay_runtime::mirror;
-use splay_runtime::opened_files::{self, Use};
+use splay_drivers::mirror;
+use splay_drivers::opened_files::{self, Use};
 
 /// Calls the C library's own function of a name.
 macro_rules! call_original {

@@ -19,7 +19,7 @@ static ALLOCATOR: Allocator<mimalloc::MiMalloc> = Allocator(mimalloc::MiMalloc);
 fn main() -> ExitCode {
     // SAFETY: the process has no other thread yet.
     unsafe { opened_files::start_if_requested() };
-    splay_runtime::mirror::start_if_requested();
+    splay_drivers::mirror::start_if_requested();
     splay_services::init();
     splay_runtime::registry::ship_modules(splay_engines::shipped::module);
     diagnostics::start();

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use splay_model::message_kind;
 use splay_runtime::codec::llenc::unframed;
 use splay_runtime::codec::message::{Reader, Token};
-use splay_runtime::codec::opaque_text;
+use splay_runtime::text::opaque_text;
 
 /// Deeper tables are no message of a program.
 const MAX_DEPTH: usize = 256;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splay_drivers::driver::{FileChange, Step};
 use splay_runtime::codec::benc::{Items, Reader};
-use splay_runtime::driver::{FileChange, Step};
 use splay_simulator::observer::ConnectionId;
 use splay_simulator::recording::hash;
 use splay_simulator::steps::NodeStep;

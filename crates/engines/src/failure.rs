@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use splay_model::ListError;
 use splay_model::script::SourceError;
-use splay_plot::{PictureKind, PlotError};
+use splay_overlay_svg::{PictureKind, PlotError};
 use splay_protocol::api::ErrorCode;
 use splay_runtime::program::ProgramError;
 

@@ -5,7 +5,7 @@ mod latex;
 
 use clap::ValueEnum;
 use splay_chart::{one_line, spreadsheet_text};
-use splay_plot::svg::escape;
+use splay_overlay_svg::svg::escape;
 use unicode_width::UnicodeWidthStr;
 
 pub use align::MISSING;

@@ -14,7 +14,7 @@ use splay_engines::pool::own_command;
 use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
 use splay_model::groups::Groups;
-use splay_plot::Overlay;
+use splay_overlay_svg::Overlay;
 use splay_protocol::api::{Job, JobCounters, JobEvent, JobState, JobSummary, LogLine, TIME_LIMIT};
 use splay_protocol::sample_line::SampleLine;
 

@@ -1,7 +1,8 @@
 //! Reduces a history that no order explains to a few operations that already contradict each other.
 
 use crate::OperationKind::{Cas, Get, Put, Read, Write};
-use crate::check::is_violated;
+use crate::patterns::{Finding, patterns};
+use crate::search::Search;
 use crate::{Model, Operation, Outcome, Value};
 
 /// Steps of all searches together. A result that is not minimal is still right.
@@ -69,5 +70,16 @@ fn value_of(operation: &Operation) -> Option<&Value> {
         (Write | Put, _) => operation.arguments.last().filter(|value| !value.is_empty()),
         (Read | Get, Outcome::Ok(results)) => results.first().filter(|value| !value.is_empty()),
         _ => None,
+    }
+}
+
+/// Whether no order explains the operations. Takes the steps of the search from `left`; without enough of them
+/// the answer is no.
+fn is_violated(model: Model, operations: &[&Operation], left: &mut u64) -> bool {
+    *left = left.saturating_sub(operations.len() as u64);
+    match patterns(model, operations) {
+        Finding::Fine => false,
+        Finding::Violated(_) => true,
+        Finding::Unknown => matches!(Search::new(model, operations.to_vec()).run(left), Ok(Some(_))),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::transactions::same_steps;
+use crate::steps::same_steps;
 use crate::value::canonical;
 use crate::{Model, OperationKind, Value};
 

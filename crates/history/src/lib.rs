@@ -8,17 +8,19 @@ mod contradiction;
 mod history;
 mod kind;
 mod model;
-mod queue;
-mod register;
+mod order;
+mod patterns;
 mod search;
-mod set;
+mod steps;
 mod transactions;
 mod value;
+mod verdict;
 
-pub use check::{Budget, Verdict, Violation, check};
+pub use check::check;
 pub use history::{History, HistoryError, Operation, Outcome, Phase};
 pub use kind::OperationKind;
 pub use model::Model;
+pub use verdict::{Budget, Verdict, Violation};
 
 pub use value::show;
 

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::OperationKind::{
     self, Add, Cas, Contains, Delete, Dequeue, Enqueue, Get, Put, Read, Remove, Txn, Write,
 };
-use crate::transactions::{Action, Step, appended};
+use crate::steps::{Action, Step, appended};
 use crate::value::{FALSE, NIL, TRUE, items};
 use crate::{HistoryError, Operation, Outcome, Value};
 

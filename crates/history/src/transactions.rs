@@ -9,16 +9,15 @@ mod graph;
 mod lists;
 mod registers;
 mod serial;
-mod steps;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::check::find_order;
+use crate::order::find_order;
 use crate::search::OutOfBudget;
+use crate::steps::{Action, Step};
 use crate::value::{items, show};
 use crate::{Budget, History, Model, Operation, Outcome, Value, Verdict, Violation};
 use graph::{Cycle, Graph};
-pub(crate) use steps::{Action, Step, appended, same_steps};
 
 /// A transaction that happened or may have happened.
 struct Transaction<'a> {

@@ -1,6 +1,6 @@
 //! LuaJIT's own operators: replaces them for the parser, and finds those that compute otherwise than in Lua 5.3.
 
-use splay_runtime::compat::operators::{BIT_OPERATOR, find};
+use splay_compat::operators::{BIT_OPERATOR, find};
 
 use crate::{Finding, FindingKind, Position};
 

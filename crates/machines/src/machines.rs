@@ -62,7 +62,7 @@ impl Machines {
         let mut programs = vec![Program::read("splay", Path::new("/proc/self/exe"))?];
         programs.extend(splayd.map(|path| Program::read("splayd", path)).transpose()?);
         let installation = Arc::new(Installation::new(programs));
-        splay_runtime::real::raise_descriptor_limit();
+        splay_drivers::real::raise_descriptor_limit();
         let Allocation { hosts, failed, lease } = target.provider.allocate(is_interrupted)?;
         let (sender, inputs) = crossbeam_channel::unbounded();
         let mut machines = Machines { all: Vec::new(), inputs, _sender: sender.clone(), _lease: lease };

@@ -10,7 +10,7 @@ use std::str::FromStr;
 use serde::{Serialize, Serializer};
 
 use crate::quantity::{share, share_text};
-use crate::topology::REGIONS;
+use crate::regions::REGIONS;
 
 /// The variable of `job.env` that describes the groups.
 const VARIABLE: &str = "SPLAY_GROUPS";

@@ -12,6 +12,7 @@ pub mod list;
 pub mod message_kind;
 pub mod node;
 pub mod quantity;
+mod regions;
 pub mod scenario;
 pub mod script;
 pub mod seed;

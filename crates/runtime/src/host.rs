@@ -7,11 +7,11 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::disk_share::JobDisk;
+use splay_drivers::real::perimeter::Perimeter;
 use splay_model::Job;
 pub use splay_model::message_kind::MessageCounts;
 
-use crate::disk_share::JobDisk;
-use crate::perimeter::Perimeter;
 use crate::program::Program;
 use splay_model::view::View;
 

@@ -1,32 +1,24 @@
-//! Runs SPLAY applications: one [`mlua`] LuaJIT state per instance, a coroutine scheduler,
-//! native libraries, limits. Knows no daemon, no controller and no HTTP.
+//! Runs SPLAY applications on LuaJIT. From the bottom up: [`vm`] has the state and the threads of an instance, [`codec`] turns Lua
+//! values into bytes, [`natives`] has the modules behind the libraries, and a [`worker`] runs many instances over one driver.
 
 pub mod codec;
-pub mod compat;
-pub mod core;
-pub mod disk;
-pub mod disk_share;
-pub mod driver;
-pub mod emulation;
 pub mod fork;
 pub mod host;
 pub mod memory;
-pub mod mirror;
-pub mod opened_files;
-pub mod perimeter;
+pub mod natives;
 pub mod program;
-pub mod real;
-pub mod registry;
 pub mod requires;
-pub mod scheduler;
 pub mod signals;
 pub mod standalone;
+pub mod text;
 pub mod vm;
 pub mod worker;
 
 #[cfg(test)]
 use splay_lualib as _;
 
-pub use vm::profiler as profile;
+use natives::BUILTINS;
+pub use vm::inspection::profiler as profile;
+pub use vm::loading::registry;
 
 use splay_luajit as _;

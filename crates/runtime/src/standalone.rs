@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::driver::Driver;
+use splay_drivers::driver::Driver;
+use splay_drivers::real::{RealDriver, Waker};
+
 use crate::host::{EndReason, InstanceConfig, InstanceNumber, OutputStream, Report, WorkerConfig};
-use crate::real::{RealDriver, Waker};
 use crate::signals::{self, STATUS_INTERRUPTED};
 use crate::worker::Worker;
 

@@ -22,12 +22,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use splay_drivers::driver::{Driver, Owner, Wake};
+use splay_scheduler::calendar::Calendar;
+use splay_scheduler::share::CpuShare;
 
-use crate::driver::{Driver, Owner, Wake};
 use crate::fork::{self, SingleThread};
 use crate::host::{EndReason, InstanceNumber, Report, ResourceUsage, WorkerConfig};
-use crate::scheduler::calendar::Calendar;
-use crate::scheduler::share::CpuShare;
 pub use crate::vm::{ActivitySnapshot, Halt, WorkerActivity, WorkerLoad};
 use crate::vm::{Instance, Setup, SharedState, Watchdog, WorkerTotals};
 use execution::defer;
@@ -227,7 +227,7 @@ impl Worker {
         self.totals.traced_calls.set(Some(0));
     }
 
-    /// Lets all instances announce their [steps](crate::driver::Step) to the driver from now on.
+    /// Lets all instances announce their [steps](splay_drivers::driver::Step) to the driver from now on.
     pub fn follow_steps(&mut self) {
         if !self.totals.follows_steps.replace(true) {
             self.slots.iter().filter_map(|slot| slot.instance.as_ref()).for_each(Instance::follow_steps);

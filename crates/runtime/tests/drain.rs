@@ -4,9 +4,9 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_runtime::driver::{Driver, Family, Owner, OwnerLimits, Transport};
-use splay_runtime::emulation::{EmulatedDriver, JobTraffic};
-use splay_runtime::real::RealDriver;
+use splay_drivers::driver::{Driver, Family, Owner, OwnerLimits, Transport};
+use splay_drivers::emulation::{EmulatedDriver, JobTraffic};
+use splay_drivers::real::RealDriver;
 
 #[test]
 fn a_poll_returns_if_the_last_datagram_is_due_at_its_start() {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
     EndReason, EvaluationOutcome, EvaluationReport, InstanceConfig, InstanceMode, Report, SandboxConfig,
     WorkerConfig,
 };
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::{StepResult, Worker};
 
 const IDLE: &str = "events = require 'splay.events' events.run(function() events.sleep(3600) end)";

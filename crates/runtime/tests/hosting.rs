@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::real::RealDriver;
 use splay_model::seed::Seed;
 use splay_model::{Job, ListType, Node, NodeLists, loopback_nodes};
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
 
 /// Runs programs, one instance each, and returns lines of output, deaths and ends, each with

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use splay_runtime::driver::Driver;
+use splay_drivers::driver::Driver;
+use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
     EndReason, InstanceConfig, InstanceMode, Report, ResourceUsage, SandboxConfig, WorkerConfig,
 };
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
 
 /// Results of the instances.

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::real::RealDriver;
 use splay_model::view::{Link, Peer, RingId, StateValue, View};
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, SandboxConfig, WorkerConfig};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
 
 /// Runs a program to its end, or stops it when nothing can happen any more. Returns its view, which must be

@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::driver::Driver;
+use splay_drivers::real::RealDriver;
 use splay_lualib as _;
 use splay_model::seed::Seed;
-use splay_runtime::driver::Driver;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::standalone::{ProgramOutput, run_program_over};
 use splay_simulator::{NetworkConfig, VirtualDriver};
 

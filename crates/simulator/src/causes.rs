@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
-use splay_runtime::driver::{Cause, Step};
+use splay_drivers::driver::{Cause, Step};
 
+use crate::entry::hash;
 use crate::observer::{ConnectionId, Packet};
-use crate::recording::hash;
 use crate::steps::NodeStep;
 use crate::time::{Time, nanoseconds};
 

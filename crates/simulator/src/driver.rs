@@ -17,17 +17,17 @@ use std::time::Duration;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
-use splay_model::scenario::Twin;
-use splay_model::seed::{Purpose, Seed};
-use splay_runtime::disk::SimulatedDisk;
-use splay_runtime::driver::{
+use splay_drivers::disk::SimulatedDisk;
+use splay_drivers::driver::{
     Cause, Coming, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SocketId, SocketOption,
     Step, Transport, Wake, WatchMode,
 };
+use splay_model::scenario::Twin;
+use splay_model::seed::{Purpose, Seed};
 
+use crate::disks::InstanceDisks;
 use crate::network::{Network, NetworkConfig, SharedRecorder};
 use crate::recording::EntryKind;
-use crate::simulation::disks::InstanceDisks;
 use crate::steps::StepTracker;
 use crate::time::{Time, nanoseconds};
 

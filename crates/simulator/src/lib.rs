@@ -1,4 +1,4 @@
-//! The deterministic driver: a virtual clock and an in-memory network behind [`splay_runtime::driver::Driver`].
+//! The deterministic driver: a virtual clock and an in-memory network behind [`splay_drivers::driver::Driver`].
 //!
 //! The same program, options and seed give the same run, byte for byte. These rules ensure it; this crate's
 //! `clippy.toml` enforces most of them:
@@ -11,10 +11,13 @@
 //! 4. One thread. Other threads can only cause a [`Wake::External`], which moves no time and touches no socket.
 //! 5. There is no I/O inside [`network`]: a call changes the state and schedules events.
 //!
-//! [`Wake::External`]: splay_runtime::driver::Wake::External
+//! [`Wake::External`]: splay_drivers::driver::Wake::External
 
+mod addresses;
 pub mod causes;
+mod disks;
 mod driver;
+mod entry;
 pub mod model;
 pub mod network;
 pub mod observer;

@@ -32,8 +32,8 @@ use std::time::Duration;
 
 use slab::Slab;
 use smallvec::SmallVec;
+use splay_drivers::driver::{Family, Owner, SocketId, Transport, Wake, WatchMode};
 use splay_model::seed::Seed;
-use splay_runtime::driver::{Family, Owner, SocketId, Transport, Wake, WatchMode};
 
 use connections::Connections;
 use datagrams::{Datagram, DatagramQueues};
@@ -45,6 +45,8 @@ use hosts::{HostId, HostTable};
 use ideal::{Flow, Request, StreamSender, Transmission};
 use ports::{Ports, Side};
 
+pub use crate::model::LOOPBACK_LATENCY;
+pub(crate) use crate::model::NO_OWNER;
 use crate::model::flow_queue::{Completion, FlowQueues};
 use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled};
 use crate::observer::{ConnectionId, Observation, Packet};
@@ -53,13 +55,10 @@ use crate::time::{Time, nanoseconds};
 
 use socket::{PendingReadiness, Socket, SocketOptions, SocketRef, SocketState, Stream, error};
 
-/// Time that a packet takes within its host.
-pub const LOOPBACK_LATENCY: Duration = Duration::from_micros(50);
-
 /// The model of connections and of limited links.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum TcpModel {
-    /// Segments, acknowledgements and congestion control: see [`splay_transport::tcp`].
+    /// Segments, acknowledgements and congestion control: see [`splay_tcp_model::tcp`].
     #[default]
     Linux,
     /// A connection has its fair share from its first byte, up to a fixed window. Headers take no bandwidth.
@@ -201,9 +200,6 @@ struct Fate {
 
 /// A recorder that the driver and the host of a simulation share.
 pub type SharedRecorder = Rc<RefCell<Recorder>>;
-
-/// Stands for the owner of a host without instances.
-pub(crate) const NO_OWNER: Owner = Owner(u32::MAX);
 
 /// Records a packet.
 #[inline(never)]

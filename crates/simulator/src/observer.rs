@@ -3,7 +3,8 @@
 
 use std::net::SocketAddr;
 
-use crate::recording::EntryKind;
+use crate::entry::EntryKind;
+pub use crate::steps::ConnectionId;
 use crate::steps::NodeStep;
 use crate::time::Time;
 
@@ -38,16 +39,6 @@ pub enum Observation<'a> {
     },
     /// A step of a node, if the simulation [follows them](crate::Simulation::follow_steps).
     Step(&'a NodeStep<'a>),
-}
-
-/// Tells apart the connections between two nodes, by their ports. Both ends have the same value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct ConnectionId(u16, u16);
-
-impl ConnectionId {
-    pub fn of_ports(one: u16, other: u16) -> ConnectionId {
-        ConnectionId(one.min(other), one.max(other))
-    }
 }
 
 /// A datagram, or bytes of a stream.

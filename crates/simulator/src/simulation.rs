@@ -2,7 +2,6 @@
 
 pub mod choices;
 mod config;
-pub(crate) mod disks;
 mod excuses;
 mod scenario;
 mod variation;
@@ -16,26 +15,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::disk::FileUse;
+use splay_drivers::driver::Owner;
+use splay_drivers::real::thread_time;
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
 use splay_model::seed::Seeding;
 use splay_model::{ListError, NodeLists};
-use splay_runtime::disk::FileUse;
-use splay_runtime::driver::Owner;
 use splay_runtime::host::{
     CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
 };
 use splay_runtime::program::Program;
-use splay_runtime::real::thread_time;
 use splay_runtime::worker::{StepResult, Worker, apply};
 
+pub use crate::addresses::{MAX_INSTANCES, address, nodes, position};
+use crate::disks::InstanceDisks;
 use crate::driver::{EPOCH, VirtualDriver};
 use crate::model::FaultId;
 use crate::network::{Counters, Network, SharedRecorder};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::nanoseconds;
 use choices::Choices;
-pub use config::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig, address, nodes, position};
-use disks::InstanceDisks;
+pub use config::{MANY_INSTANCES, Modes, SimulationConfig};
 use excuses::Excuses;
 
 /// Real time that a thread may run without yielding. A run that exceeds it cannot be repeated.

@@ -6,15 +6,24 @@ pub(crate) mod streams;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use splay_drivers::driver::{Cause, Owner, Step};
 use splay_model::faults::Fault;
 use splay_model::scenario::{FaultPlan, OccurrenceId, StepFault};
 use splay_model::script::FaultRule;
 use splay_model::seed::Seed;
-use splay_runtime::driver::{Cause, Owner, Step};
 
 use crate::model::FaultId;
-use crate::observer::ConnectionId;
 use crate::time::Time;
+
+/// Tells apart the connections between two nodes, by their ports. Both ends have the same value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ConnectionId(u16, u16);
+
+impl ConnectionId {
+    pub fn of_ports(one: u16, other: u16) -> ConnectionId {
+        ConnectionId(one.min(other), one.max(other))
+    }
+}
 
 /// A step that a node is about to take.
 #[derive(Debug, Clone, Copy)]

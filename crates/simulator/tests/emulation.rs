@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::driver::{Driver, Family, Owner, OwnerLimits, SocketId, Transport, Wake, WatchMode};
+use splay_drivers::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
 use splay_model::Node;
 use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
 use splay_model::seed::Seed;
 use splay_model::topology::Topology;
-use splay_runtime::driver::{Driver, Family, Owner, OwnerLimits, SocketId, Transport, Wake, WatchMode};
-use splay_runtime::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
 const A: Owner = Owner(0);
@@ -529,7 +529,7 @@ fn the_accepting_end_decides_about_its_own_small_writes() {
     for (no_delay, expected) in [(true, 50), (false, 130)] {
         let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
         let (client, accepted) = connected(&mut driver);
-        driver.set_option(accepted, &splay_runtime::driver::SocketOption::NoDelay(no_delay)).unwrap();
+        driver.set_option(accepted, &splay_drivers::driver::SocketOption::NoDelay(no_delay)).unwrap();
         pass(&mut driver, milliseconds(100));
         let start = driver.now();
         for _ in 0..2 {

@@ -5,10 +5,10 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use splay_model::seed::Seed;
-use splay_runtime::driver::{
+use splay_drivers::driver::{
     Driver, Family, KnownMarks, LocalNetwork, Mark, Owner, Query, SocketId, Transport, Wake, WatchMode,
 };
+use splay_model::seed::Seed;
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
 fn driver() -> VirtualDriver {

@@ -6,8 +6,8 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use splay_drivers::driver::{Driver as _, Family, Owner, SocketId, Transport, Wake, WatchMode};
 use splay_model::seed::Seed;
-use splay_runtime::driver::{Driver as _, Family, Owner, SocketId, Transport, Wake, WatchMode};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::address;
 use splay_simulator::{NetworkConfig, VirtualDriver};

@@ -11,7 +11,7 @@ use splay_engines::input::instance_set::InstanceSet;
 use splay_engines::report::options::shell_line;
 use splay_model::groups::sizes_in_environment;
 use splay_model::quantity::size_text;
-use splay_plot::{Overlay, PictureKind};
+use splay_overlay_svg::{Overlay, PictureKind};
 use splay_protocol::api::{
     Instance, InstanceState, Job, JobCounters, JobEventKind, JobKey, JobState, JobSummary, Kill, SeatHolder,
     Spread, thread_deaths,
@@ -189,7 +189,7 @@ fn draw(args: &JobArgs, kind: Option<PictureKind>) -> Result<ExitCode, Failure> 
         return Ok(ExitCode::SUCCESS);
     }
     let kind = kind.unwrap_or_else(|| PictureKind::of(&overlay));
-    let text = splay_plot::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
+    let text = splay_overlay_svg::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
     io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     Ok(ExitCode::SUCCESS)
 }

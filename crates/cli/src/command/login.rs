@@ -184,7 +184,7 @@ fn decide_trust(url: &str) -> Result<String, Failure> {
     {
         return Ok(String::new());
     }
-    let (tls, shown) = splay_trust::unverified_config();
+    let (tls, shown) = splay_certificates::unverified_config();
     Client::with_tls(url, Arc::new(tls), None).get::<Health>("/health")?;
     let shown = shown.get().cloned().unwrap_or_default();
     if !std::io::stdin().is_terminal() {

@@ -45,8 +45,8 @@ use clap::{CommandFactory, Parser, Subcommand};
 use splay_engines::failure::Failure;
 use splay_engines::{replay, sim};
 use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
+use splay_hunt::{explore, hunt};
 use splay_machines::{NetworkArgs, Target, agent};
-use splay_search::{explore, hunt};
 
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
 

@@ -10,7 +10,7 @@ use splay_engines::failure::Failure;
 use splay_engines::prompt::attach::socket;
 use splay_engines::report::draw::{read, write};
 use splay_engines::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
-use splay_plot::PictureKind;
+use splay_overlay_svg::PictureKind;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -60,7 +60,7 @@ pub fn execute(args: PlotArgs) -> Result<ExitCode, Failure> {
     let file = find_view_file(&args.runs, args.run)?;
     let overlay = read(&file)?;
     let kind = args.kind.unwrap_or_else(|| PictureKind::of(&overlay));
-    let text = splay_plot::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
+    let text = splay_overlay_svg::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
     let path = args.output.unwrap_or_else(|| file.with_file_name(kind.file_name()));
     if path == Path::new("-") {
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;

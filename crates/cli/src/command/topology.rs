@@ -17,7 +17,7 @@ use splay_import::latency::named_csv;
 use splay_model::quantity::{rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
 use splay_model::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
-use splay_plot::topology as topology_picture;
+use splay_overlay_svg::topology as topology_picture;
 
 use super::table_options::LatencyArgs;
 

@@ -46,7 +46,7 @@ impl Client {
     /// Connects to the controller at `url`. Its certificate must have this fingerprint, or be trusted by the
     /// system if the fingerprint is empty.
     pub fn new(url: &str, fingerprint: &str, token: Option<String>) -> Result<Client, Failure> {
-        let config = splay_trust::client_config(fingerprint)
+        let config = splay_certificates::client_config(fingerprint)
             .map_err(|why| Failure::Controller { url: url.to_owned(), message: why.to_string() })?;
         Ok(Client::with_tls(url, Arc::new(config), token))
     }
@@ -199,7 +199,7 @@ fn explain(error: &ureq::Error) -> String {
             ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
                 format!("{error}: is this machine on the network?")
             }
-            _ => splay_trust::explain(error),
+            _ => splay_certificates::explain(error),
         },
         ureq::Error::HostNotFound => "there is no host of this name: is it spelt right?".to_owned(),
         ureq::Error::Timeout(_) => "no answer in time: is it reachable from here?".to_owned(),

@@ -1,4 +1,4 @@
-//! TLS for the HTTP client. The settings of [`splay_trust`] decide which certificates are trusted.
+//! TLS for the HTTP client. The settings of [`splay_certificates`] decide which certificates are trusted.
 
 use std::fmt;
 use std::io::{Read as _, Write as _};

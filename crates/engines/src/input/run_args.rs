@@ -8,7 +8,7 @@ use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{positive_duration, size};
 use splay_model::seed::Seeding;
-use splay_plot::PictureKind;
+use splay_overlay_svg::PictureKind;
 
 use crate::input::instance_set::InstanceSet;
 

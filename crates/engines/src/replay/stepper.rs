@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use splay_dissect::calls::Calls;
+use splay_drivers::driver::Step;
 use splay_model::message_kind;
-use splay_runtime::driver::Step;
 use splay_simulator::Simulation;
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::EntryKind;

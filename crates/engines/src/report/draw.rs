@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splay_plot::{Overlay, PictureKind};
+use splay_overlay_svg::{Overlay, PictureKind};
 
 use super::views::VIEW_FILE;
 use crate::failure::{Failure, print_status};
@@ -35,7 +35,8 @@ fn draw_all(folder: &Path, kinds: &[PictureKind]) -> Vec<Result<(PictureKind, Pa
         Err(failure) => return vec![Err(failure)],
     };
     let one = |&kind: &PictureKind| {
-        let text = splay_plot::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
+        let text =
+            splay_overlay_svg::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
         let path = folder.join(kind.file_name());
         write(&path, &text)?;
         Ok((kind, path))

@@ -9,7 +9,7 @@ use splay_model::ListType;
 use splay_model::groups::Groups;
 use splay_model::quantity::duration_text;
 use splay_model::seed::Seed;
-use splay_plot::PictureKind;
+use splay_overlay_svg::PictureKind;
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::SandboxConfig;
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use splay_plot::svg::escape;
+use splay_overlay_svg::svg::escape;
 use splay_runtime::profile::{Profile, ProfileFrame, SAMPLE_INTERVAL};
 
 use crate::failure::{Failure, print_status};

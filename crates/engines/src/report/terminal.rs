@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style as Ansi};
 use indicatif::ProgressBar;
-use splay_plot::svg::shortened;
+use splay_overlay_svg::svg::shortened;
 use splay_runtime::host::{INSTANCE_CONTINUES, InstanceNumber, OutputStream};
 
 use super::repeats::{Repeats, SharedLines};

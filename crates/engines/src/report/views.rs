@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use splay_model::loopback_nodes;
-use splay_plot::{InstanceView, Overlay};
+use splay_overlay_svg::{InstanceView, Overlay};
 use splay_runtime::host::InstanceNumber;
 use splay_simulator::simulation::nodes;
 

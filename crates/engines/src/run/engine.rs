@@ -11,10 +11,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
+use splay_drivers::emulation::JobTraffic;
+use splay_drivers::real::Waker;
 use splay_model::{Job, NodeLists};
-use splay_runtime::emulation::JobTraffic;
 use splay_runtime::host::{InstanceConfig, InstanceNumber, Report, WorkerConfig};
-use splay_runtime::real::Waker;
 use splay_runtime::vm::Interrupter;
 use splay_runtime::worker::{self, NewWorker, StepResult, Worker, WorkerActivity, WorkerLoad};
 

@@ -14,11 +14,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::topology::Topology;
 use splay_model::{Job, Node, NodeLists, loopback_nodes};
 use splay_protocol::submission::PlaceOrder;
-use splay_runtime::emulation::{EmulatedNetwork, JobTraffic};
 use splay_runtime::host::{InstanceConfig, InstanceMode, WorkerConfig};
 use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;

@@ -23,7 +23,7 @@ use splay_simulator::EPOCH;
 use splay_simulator::Time;
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
-use splay_transport::tcp::SEGMENT_BYTES;
+use splay_tcp_model::tcp::SEGMENT_BYTES;
 
 use crate::failure::Failure;
 

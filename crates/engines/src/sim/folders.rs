@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
-use splay_runtime::disk::FileUse;
+use splay_drivers::disk::FileUse;
 use splay_runtime::fork::descriptors::{link_of, open_descriptors, replace_descriptor};
 
 use crate::failure::Failure;

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use splay_dissect::payload::address;
 use splay_model::view::View;
-use splay_plot::{InstanceView, Overlay, ring_positions};
+use splay_overlay_svg::{InstanceView, Overlay, ring_positions};
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::{nodes, position};

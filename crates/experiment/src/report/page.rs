@@ -7,7 +7,7 @@ use splay_chart::number;
 use splay_engines::failure::Failure;
 use splay_engines::report::options::shell_line;
 use splay_engines::shipped;
-use splay_plot::svg::escape;
+use splay_overlay_svg::svg::escape;
 
 use super::{Report, verdicts};
 use crate::comparison::Comparison;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use splay_chart::number;
 use splay_engines::failure::Failure;
 use splay_engines::input::program_files::read_file;
-use splay_plot::svg::escape;
+use splay_overlay_svg::svg::escape;
 
 use super::Report;
 use crate::comparison::{Compared, Comparison};

@@ -1,4 +1,4 @@
-//! The agent's mirror of the user's files. [`splay_runtime::mirror`] is the side of the runs.
+//! The agent's mirror of the user's files. [`splay_drivers::mirror`] is the side of the runs.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -8,9 +8,9 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use crossbeam_channel::Sender;
+use splay_drivers::mirror::{self, ABOUT_COMMAND, ABOUT_FILE, SOCKET};
 use splay_engines::input::opened_files::Stamp;
 use splay_engines::input::program_files::files_below;
-use splay_runtime::mirror::{self, ABOUT_COMMAND, ABOUT_FILE, SOCKET};
 
 use super::Input;
 use crate::link::Outbox;

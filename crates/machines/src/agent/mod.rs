@@ -73,7 +73,7 @@ pub fn execute(args: &AgentArgs) -> Result<ExitCode, Failure> {
 
 impl Agent {
     fn start(args: &AgentArgs) -> io::Result<(Agent, Receiver<Input>)> {
-        splay_runtime::real::raise_descriptor_limit();
+        splay_drivers::real::raise_descriptor_limit();
         let (inputs, received) = crossbeam_channel::unbounded();
         let (mut signals, sender) = (Signals::new([SIGHUP, SIGINT, SIGTERM])?, inputs.clone());
         std::thread::spawn(move || {

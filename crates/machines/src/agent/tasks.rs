@@ -14,10 +14,10 @@ use rustix::io::retry_on_intr;
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, kill_process, set_parent_process_death_signal, waitid,
 };
+use splay_drivers::mirror;
 use splay_engines::failure::{STATUS_INTERRUPTED, STATUS_UNWRITTEN};
 use splay_engines::input::opened_files;
 use splay_engines::input::program_files::files_below;
-use splay_runtime::mirror;
 
 use super::Input;
 use crate::link::Outbox;

@@ -11,7 +11,7 @@ use crate::groups::Groups;
 use crate::quantity::{check_delay_unit, duration, duration_text, positive_duration, rate, share};
 use crate::seed::Seed;
 
-pub use shapes::{REGIONS, region_rtt_ms};
+pub use crate::regions::{REGIONS, region_rtt_ms};
 
 /// Greatest number of vertices.
 const MAX_VERTICES: u64 = 10_000_000;

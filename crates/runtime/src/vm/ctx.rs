@@ -6,28 +6,29 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::disk::SimulatedDisk;
+use splay_drivers::driver::{Driver, Owner, Query, Resolved, SocketId, WatchMode};
 use splay_model::Job;
+use splay_scheduler::threads::{ThreadId, ThreadStatus};
+use splay_scheduler::timers::{TimerId, Timers};
 
-use super::coroutines::Coroutine;
-use super::counters::{InstanceCounters, WorkerTotals, add};
-use super::handlers::Periodic;
-use super::lua_state::LuaState;
-use super::memory::Heap;
-use super::native::{NativeResult, Return};
-use super::parts::{MAIN_THREAD, Rare, Tasks};
-use super::requests::{DeferredAction, Interest, Request, SocketHandler};
-use super::setup::Setup;
-use super::shared::SharedInstance;
-use super::stack::{Stack, State};
-use super::steps::Effect;
-use super::watchdog::SliceWatch;
-use crate::core::RandomState;
-use crate::core::messages::{KindCounters, Mailbox};
-use crate::disk::SimulatedDisk;
-use crate::driver::{Driver, Owner, Query, Resolved, SocketId, WatchMode};
 use crate::host::{InstanceConfig, InstanceMode, InstanceNumber, ResourceUsage};
-use crate::scheduler::threads::{ThreadId, ThreadStatus};
-use crate::scheduler::timers::{TimerId, Timers};
+use crate::vm::parts::{MAIN_THREAD, Rare, Tasks};
+use crate::vm::raw::layout::RandomState;
+use crate::vm::raw::memory::Heap;
+use crate::vm::raw::native::{NativeResult, Return};
+use crate::vm::raw::stack::{Stack, State};
+use crate::vm::reporting::counters::{InstanceCounters, WorkerTotals, add};
+use crate::vm::reporting::kinds::KindCounters;
+use crate::vm::running::coroutines::Coroutine;
+use crate::vm::running::handlers::Periodic;
+use crate::vm::running::mailbox::Mailbox;
+use crate::vm::running::requests::{DeferredAction, Interest, Request, SocketHandler};
+use crate::vm::running::steps::Effect;
+use crate::vm::running::watchdog::SliceWatch;
+use crate::vm::setup::Setup;
+use crate::vm::sharing::lua_state::LuaState;
+use crate::vm::sharing::shared::SharedInstance;
 
 /// Text of Lua's error when a function that waits is called outside a thread (manual, events).
 pub const OUTSIDE_THREAD: &str = "attempt to yield across metamethod/C-call boundary";
@@ -96,7 +97,7 @@ pub struct Ctx {
     pub(crate) is_charged: Cell<bool>,
     /// Its program has ended: see [`Ctx::end_in_order`].
     pub(super) is_lingering: Cell<bool>,
-    /// Its sockets have limits: see [`crate::core::socket::guard`].
+    /// Its sockets have limits: see [`crate::natives::socket::guard`].
     pub limited: Cell<bool>,
     /// It announces its steps to the driver.
     pub(crate) follows_steps: Cell<bool>,
@@ -222,7 +223,7 @@ impl Ctx {
     }
 
     pub(crate) fn enter(&self) -> RunGuard {
-        super::depth::begin();
+        crate::vm::raw::depth::begin();
         if let Some(member) = &self.member {
             member.begin();
         }
@@ -300,7 +301,7 @@ impl Ctx {
     // ---- waiting ------------------------------------------------------------------------
 
     /// The running thread. If there is none, the error that Lua programs know.
-    pub fn thread(&self) -> Result<ThreadId, super::native::NativeError> {
+    pub fn thread(&self) -> Result<ThreadId, crate::vm::raw::native::NativeError> {
         match self.current_thread() {
             Some(id) if id != MAIN_THREAD => Ok(id),
             _ => Err(OUTSIDE_THREAD.into()),
@@ -309,7 +310,7 @@ impl Ctx {
 
     /// The running thread, or the main chunk, which may wait for the network as well, so that plain LuaSocket
     /// scripts work.
-    pub fn waiter(&self) -> Result<ThreadId, super::native::NativeError> {
+    pub fn waiter(&self) -> Result<ThreadId, crate::vm::raw::native::NativeError> {
         self.current_thread().ok_or_else(|| OUTSIDE_THREAD.into())
     }
 

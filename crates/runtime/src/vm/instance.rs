@@ -4,24 +4,28 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use mlua::ffi;
+use splay_drivers::driver::{Owner, Wake};
+use splay_scheduler::threads::Thread;
 
 use splay_model::scenario::MachineConditions;
 use splay_model::view::View;
 
-use super::arena::Arena;
-use super::ctx::{Ctx, MainChunk};
-use super::lua_state::LuaState;
-use super::memory::Heap;
-use super::run::NextRun;
-use super::setup::Setup;
-use super::shared::{SharedInstance, SharedState};
-use super::stack::{Stack, State};
-use super::{depth, libraries, package, templates, watchdog};
-use crate::core::drawn_numbers;
-use crate::driver::{Owner, Wake};
+use crate::BUILTINS;
 use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
 use crate::program::Program;
-use crate::scheduler::threads::Thread;
+use crate::vm::ctx::{Ctx, MainChunk};
+use crate::vm::loading::libraries;
+use crate::vm::loading::package;
+use crate::vm::raw::arena::Arena;
+use crate::vm::raw::depth;
+use crate::vm::raw::memory::Heap;
+use crate::vm::raw::stack::{Stack, State};
+use crate::vm::raw::templates;
+use crate::vm::running::run::NextRun;
+use crate::vm::running::watchdog;
+use crate::vm::setup::Setup;
+use crate::vm::sharing::lua_state::LuaState;
+use crate::vm::sharing::shared::{SharedInstance, SharedState};
 
 unsafe extern "C" {
     /// LuaJIT's switch for its compiler (luajit.h).
@@ -140,7 +144,7 @@ impl Instance {
             cx.driver().fill_random(&mut bytes);
             u64::from_le_bytes(bytes)
         });
-        crate::core::seed_random(cx, stack, seed);
+        (BUILTINS.seed_random)(cx, stack, seed);
         stack.set_top(0);
         if cx.member.is_some() { Ok(()) } else { cx.load_main_chunk() }
     }
@@ -152,9 +156,9 @@ impl Instance {
         if !matches!(config.mode, InstanceMode::Interpreter) {
             depth::install(stack, config.jit && !cx.driver().is_virtual());
         }
-        crate::core::install(cx, stack, config);
+        (BUILTINS.install)(cx, stack, config);
         if cx.member.is_none() {
-            crate::core::install_own(cx, stack);
+            (BUILTINS.install_own)(cx, stack);
         }
         // Before the other libraries, which keep the functions that they find in `os` and `io`.
         if cx.driver().is_virtual() {
@@ -269,10 +273,10 @@ impl Instance {
         self.context.view()
     }
 
-    /// Reads the table `view.words`, in bencode.
-    pub fn view_words(&self) -> Option<Vec<u8>> {
+    /// Reads the table `view.words`. `encode` finds it on top of the stack.
+    pub(crate) fn encoded_view_words(&self, encode: fn(Stack) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
         let _entered = self.context.enter();
-        self.context.view_words()
+        self.context.view_words(encode)
     }
 
     /// Closes the instance and reports its end. The counts of its messages come before that; a simulation reports
@@ -281,7 +285,7 @@ impl Instance {
         let cx = &*self.context;
         cx.abandon_charges(true);
         if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
-            crate::core::measure::close_marks(cx);
+            (BUILTINS.close_marks)(cx);
         }
         cx.drop_queued();
         let view = self.view();
@@ -296,7 +300,8 @@ impl Instance {
         if is_last || !cx.driver().is_virtual() {
             cx.totals.report_counts(at, &mut *cx.setup.sink.borrow_mut());
         }
-        let report = Report::Ended { instance: cx.number, at, reason, usage, drawn: drawn_numbers(cx) };
+        let report =
+            Report::Ended { instance: cx.number, at, reason, usage, drawn: (BUILTINS.drawn_numbers)(cx) };
         let (sink, totals) = (cx.setup.sink.clone(), cx.totals.clone());
         drop(self);
         // The finalisers may have measured something.

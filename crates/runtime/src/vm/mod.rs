@@ -1,93 +1,48 @@
-//! One instance's Lua state and the running of its threads. [`stack`] wraps the raw Lua API;
-//! [`crate::scheduler`] has the decisions that need no Lua.
+//! One instance: its Lua state and its threads. A worker holds it as an [`Instance`], and native functions see it as a [`Ctx`].
+//! Each folder adds the methods for one job to these two types.
 
-mod addresses;
-mod arena;
-mod arguments;
-mod blocking;
-mod callers;
-mod collector;
-mod common_functions;
-mod complete;
-mod conditions;
-mod coroutines;
-mod counters;
+mod builtins;
 mod ctx;
-pub mod data_flow;
-mod depth;
-mod evaluate;
-mod factory;
-mod file_locals;
-pub(crate) mod fingerprint;
-mod free_list;
-mod handlers;
-mod inspect;
+pub mod inspection;
 mod instance;
-mod kill;
-mod late_globals;
-mod layers;
-pub(crate) mod layout;
-mod libraries;
-mod library_tables;
-mod lingering;
-pub(crate) mod links;
-mod loans;
-mod lua_state;
-mod main_chunk;
-mod memory;
-mod native;
-pub(crate) mod node_value;
-mod output;
-mod package;
-pub(crate) mod partial_view;
+pub mod loading;
 mod parts;
-pub mod prefetch;
-pub mod profiler;
-mod requests;
-mod run;
-mod schedule;
+pub mod raw;
+pub(crate) mod reporting;
+pub(crate) mod running;
 mod setup;
-mod shared;
-mod show;
-mod spending;
-pub mod stack;
-mod standard_globals;
-mod steps;
-mod string_cache;
-mod templates;
-mod thread_clock;
-mod thread_info;
-mod traffic;
-mod view;
-mod waits;
-mod watchdog;
-mod watchers;
+mod sharing;
 
 /// The classes into which Lua heaps divide their blocks.
 pub mod size_classes {
-    pub use super::arena::{CLASSES, class_of, size_of_class};
+    pub use super::raw::arena::{CLASSES, class_of, size_of_class};
 }
 
-pub use addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};
-pub use conditions::FileAccess;
-pub use counters::{WorkerTotals, add};
+pub(crate) use builtins::Builtins;
 pub use ctx::Ctx;
-pub use evaluate::{Completeness, completeness};
-pub use inspect::ThreadInfo;
+pub use inspection::evaluate::{Completeness, completeness};
+pub use inspection::inspect::ThreadInfo;
 pub use instance::Instance;
 pub use instance::compile_in_new_state;
-pub use libraries::{BYTECODE, NativeModule, compile, suggest_library};
-pub(crate) use libraries::{is_library, is_offered, load_file, load_source, push_library, search_embedded};
-pub(crate) use lua_state::InstanceCell;
-pub use native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
-pub(crate) use package::{known_module, push_package, search_shipped};
-pub use requests::{DeadlineResult, Interest, Request, SocketHandler, ThreadEnd, ThreadOutcome};
-pub use run::{NextRun, name_of, push_name, thread_named};
+pub use loading::libraries::{BYTECODE, NativeModule, compile, suggest_library};
+pub(crate) use loading::libraries::{
+    is_library, is_offered, load_file, load_source, push_library, search_embedded,
+};
+pub(crate) use loading::package::{known_module, push_package, search_shipped};
+pub use raw::addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};
+pub use raw::native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
+pub use raw::stack::{LuaType, Stack, State};
+pub use reporting::counters::{WorkerTotals, add};
+pub use running::conditions::FileAccess;
+pub use running::requests::{DeadlineResult, Interest, Request, SocketHandler, ThreadEnd, ThreadOutcome};
+pub use running::run::{NextRun, name_of, push_name, thread_named};
+pub(crate) use running::spending::PieceNumber;
+pub use running::thread_clock::{ThreadClock, ThreadMoment};
+pub use running::watchdog::{
+    ActivitySnapshot, Halt, Interrupter, SliceWatch, Watchdog, WorkerActivity, WorkerLoad,
+};
 pub use setup::Setup;
-pub use shared::SharedState;
-pub(crate) use shared::{own_modules, push_ipv4, push_text};
-pub(crate) use spending::PieceNumber;
-pub use stack::{LuaType, Stack, State};
-pub(crate) use standard_globals::preloaded;
-pub use thread_clock::{ThreadClock, ThreadMoment};
-pub use watchdog::{ActivitySnapshot, Halt, Interrupter, SliceWatch, Watchdog, WorkerActivity, WorkerLoad};
+pub(crate) use sharing::lua_state::InstanceCell;
+pub use sharing::shared::SharedState;
+pub(crate) use sharing::shared::{own_modules, push_ipv4, push_text};
+pub(crate) use sharing::standard_globals::preloaded;

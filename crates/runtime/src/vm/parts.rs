@@ -9,19 +9,19 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
+use splay_drivers::driver::Resolved;
+use splay_scheduler::events::Events;
+use splay_scheduler::threads::{ThreadId, ThreadStatus, Threads};
 
-use super::conditions::MachineState;
-use super::coroutines::Coroutine;
-use super::ctx::Ctx;
-use super::evaluate::Evaluation;
-use super::lua_state::InstanceCell;
-use super::requests::{DeferredAction, Request, ThreadEnd};
-use super::schedule::PassPosition;
-use super::watchers::WatchedSockets;
-use crate::driver::Resolved;
 use crate::host::EndReason;
-use crate::scheduler::events::Events;
-use crate::scheduler::threads::{ThreadId, ThreadStatus, Threads};
+use crate::vm::ctx::Ctx;
+use crate::vm::inspection::evaluate::Evaluation;
+use crate::vm::running::conditions::MachineState;
+use crate::vm::running::coroutines::Coroutine;
+use crate::vm::running::requests::{DeferredAction, Request, ThreadEnd};
+use crate::vm::running::schedule::PassPosition;
+use crate::vm::running::watchers::WatchedSockets;
+use crate::vm::sharing::lua_state::InstanceCell;
 
 type ResolveCallback = Box<dyn FnOnce(&Ctx, Result<Resolved, String>)>;
 

@@ -4,12 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::counters::WorkerTotals;
-use super::loans::Loans;
-use super::package::KnownModules;
-use crate::driver::Driver;
+use splay_drivers::driver::Driver;
+
 use crate::host::{InstanceConfig, InstanceMode, Report};
 use crate::program::Program;
+use crate::vm::loading::package::KnownModules;
+use crate::vm::reporting::counters::WorkerTotals;
+use crate::vm::sharing::loans::Loans;
 
 /// The parts of an [`InstanceConfig`] that do not depend on the position, and those of the worker.
 pub struct Setup {
@@ -33,6 +34,7 @@ impl Setup {
         sink: Rc<RefCell<dyn FnMut(Report)>>,
         totals: Rc<WorkerTotals>,
     ) -> Setup {
+        splay_drivers::caller::identify_with(|| crate::vm::Ctx::running().is_some());
         let InstanceConfig { program, arguments, mode, compact, .. } = config.clone();
         Setup {
             program,

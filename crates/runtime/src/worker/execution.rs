@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use splay_drivers::driver::{Owner, Wake};
 use splay_model::scenario::MachineConditions;
 
 use super::{NO_DEADLINE, Worker};
-use crate::driver::{Owner, Wake};
 use crate::host::Report;
 use crate::vm::{Instance, NextRun};
 

@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use super::Worker;
 use super::judges::Judges;
-use crate::core::check::ExposedState;
-use crate::core::rpc::observe::Observation;
 use crate::fork::compute_in_copy;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
+use crate::natives::check::ExposedState;
 use crate::vm::Instance;
+use crate::vm::inspection::observation::Observation;
 
 /// Longest time of a check on states that the run never had, on which it may loop.
 const TRIAL_SECONDS: u32 = 5;

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use splay_drivers::driver::{Owner, OwnerLimits};
 use splay_model::NodeLists;
 use splay_model::scenario::MachineConditions;
+use splay_scheduler::share::CpuShare;
 
 use super::{InstanceSlot, NO_DEADLINE, Throttle, Worker};
-use crate::driver::{Owner, OwnerLimits};
 use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
-use crate::scheduler::share::CpuShare;
 use crate::vm::{Instance, Setup, SharedState};
 
 impl Worker {

@@ -1,9 +1,11 @@
 //! Prepares the processor's cache for the instances that run next. With thousands of simulated instances, each message meets
 //! one whose memory is not there.
 
+use splay_drivers::driver::Trigger;
+use splay_drivers::driver::{Coming, Owner};
+
 use super::Worker;
-use crate::driver::{Coming, Owner};
-use crate::vm::prefetch::{Prefetcher, Trigger};
+use crate::vm::raw::prefetch::Prefetcher;
 
 /// Fewer instances fit into the cache.
 const MIN_INSTANCES: usize = 2000;

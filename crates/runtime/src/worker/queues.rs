@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use splay_scheduler::timers::nanoseconds;
+
 use super::{NO_DEADLINE, Worker};
-use crate::scheduler::timers::nanoseconds;
 
 impl Worker {
     /// Whether a wake can be handled at once: nothing limits or charges the instance's processor, and it is

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread;
 
+use splay_drivers::driver::Driver;
+use splay_drivers::emulation::{EmulatedDriver, JobTraffic};
+use splay_drivers::real::perimeter::Perimeter;
+use splay_drivers::real::{RealDriver, Waker};
+
 use super::{Worker, WorkerActivity};
-use crate::driver::Driver;
-use crate::emulation::{EmulatedDriver, JobTraffic};
 use crate::host::{Report, WorkerConfig};
-use crate::perimeter::Perimeter;
-use crate::real::{RealDriver, Waker};
 
 /// A worker on another OS thread.
 #[derive(Debug)]

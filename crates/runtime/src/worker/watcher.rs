@@ -7,6 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use super::Worker;
+use crate::codec::benc;
 use crate::fork::compute_in_copy;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
 use crate::vm::Instance;
@@ -170,5 +171,16 @@ impl Worker {
             watch.next_look = now + Duration::from_micros(1) + now / divisor.max(1);
         }
         self.watch = Some(watch);
+    }
+}
+
+impl Instance {
+    /// Reads the table `view.words`, in bencode.
+    pub fn view_words(&self) -> Option<Vec<u8>> {
+        self.encoded_view_words(|stack| {
+            let mut out = Vec::new();
+            // SAFETY: the index is a value on a live stack.
+            unsafe { benc::encode(stack.raw(), stack.top(), &mut out) }.ok().map(|()| out)
+        })
     }
 }

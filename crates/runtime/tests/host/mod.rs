@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splay_drivers::real::RealDriver;
 use splay_model::Job;
 use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Report, WorkerConfig};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::{StepResult, Worker};
 
 /// Result of a run.

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::real::RealDriver;
 use splay_runtime::host::{InstanceConfig, InstanceMode, Report, SandboxConfig, SentFiles, WorkerConfig};
 use splay_runtime::program::Program;
-use splay_runtime::real::RealDriver;
 use splay_runtime::worker::Worker;
 
 const SECRET: &str = "return 'ESCAPED: secret'";

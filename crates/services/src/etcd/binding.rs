@@ -6,8 +6,8 @@ use std::cell::RefCell;
 use slab::Slab;
 use splay_etcd::service::{Entry, Outcome, Service};
 use splay_etcd::{Member, Request, Write};
-use splay_runtime::core::function_table;
 use splay_runtime::native;
+use splay_runtime::natives::function_table;
 use splay_runtime::vm::{Ctx, NativeError, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {

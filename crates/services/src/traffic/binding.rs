@@ -8,12 +8,12 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use splay_runtime::core::function_table;
-use splay_runtime::core::socket::guard;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::native;
-use splay_runtime::scheduler::threads::ThreadId;
+use splay_runtime::natives::function_table;
+use splay_runtime::natives::socket::guard;
 use splay_runtime::vm::{Ctx, DeadlineResult, LuaType, NativeError, NativeModule, Request, Return, Stack};
+use splay_scheduler::threads::ThreadId;
 
 use crate::traffic::engine::hooks::{Hook, HookFactory, NoHooks};
 use crate::traffic::engine::lua::{Image, LuaAccess, LuaHooks, push_names};

@@ -3,12 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 
-use splay_runtime::driver::{KnownMarks, LocalNetwork, Mark, Owner, SocketId, Step};
+use splay_drivers::driver::{KnownMarks, LocalNetwork, Mark, Owner, SocketId, Step};
 use splay_runtime::vm::Ctx;
 
 use super::VirtualDriver;
+use crate::addresses::position;
 use crate::observer::{ConnectionId, Observation};
-use crate::simulation::position;
 use crate::steps::streams::Direction;
 use crate::steps::{NodeStep, ReachedFault, StepTracker};
 

@@ -4,11 +4,11 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use splay_drivers::driver::SocketId;
 use splay_model::scenario::Twin;
-use splay_runtime::driver::SocketId;
 
 use super::VirtualDriver;
-use crate::simulation::{address, position};
+use crate::addresses::{address, position};
 
 /// The address with the same port and family at another instance.
 fn at_instance(mut socket: SocketAddr, instance: u32) -> SocketAddr {

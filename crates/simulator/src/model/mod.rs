@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use splay_drivers::driver::Owner;
 use splay_model::faults::{Fault, packets};
 use splay_model::seed::{Purpose, Seed, SplitMix64};
 use splay_model::topology::{NetworkPath, PathTable, Topology};
-use splay_runtime::driver::Owner;
-use splay_transport::fifo::{Crossing, FifoLink, Passage};
-use splay_transport::link_queue::datagram_loss;
-use splay_transport::tcp::{CONNECTION_TIMEOUT, DEFAULT_QUEUE_SEGMENTS};
+use splay_tcp_model::fifo::{Crossing, FifoLink, Passage};
+use splay_tcp_model::link_queue::datagram_loss;
+use splay_tcp_model::tcp::{CONNECTION_TIMEOUT, DEFAULT_QUEUE_SEGMENTS};
 
 pub use fair_share::{FairShares, FlowId, LinkId};
 pub use latency::Latency;
@@ -28,8 +28,13 @@ pub use nodes::FaultId;
 use nodes::nodes;
 pub(crate) use nodes::{covers, is_modelled, node};
 
-use crate::network::{LOOPBACK_LATENCY, NO_OWNER};
 use crate::time::{Time, nanoseconds};
+
+/// Time that a packet takes within its host.
+pub const LOOPBACK_LATENCY: Duration = Duration::from_micros(50);
+
+/// Stands for the owner of a host without instances.
+pub(crate) const NO_OWNER: Owner = Owner(u32::MAX);
 
 /// Source of delays.
 #[derive(Debug, Clone)]

@@ -1,9 +1,9 @@
 //! Mapping between the instances of the network and the nodes that faults name.
 
+use splay_drivers::driver::Owner;
 use splay_model::faults::LinkSet;
-use splay_runtime::driver::Owner;
 
-use crate::network::NO_OWNER;
+use super::NO_OWNER;
 
 /// An active fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,10 +5,10 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use smallvec::SmallVec;
-use splay_runtime::driver::{
+use splay_drivers::driver::{
     Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, Wake, WatchMode,
 };
-use splay_runtime::real::UNKNOWN_HOST;
+use splay_drivers::real::UNKNOWN_HOST;
 
 use super::ports::Binding;
 use super::socket::{Datagrams, SocketState, error};
@@ -38,7 +38,7 @@ pub(super) fn destination(family: Family, mut to: SocketAddr) -> io::Result<Sock
 }
 
 impl Network {
-    /// See [`splay_runtime::driver::Driver::open`].
+    /// See [`splay_drivers::driver::Driver::open`].
     pub fn open(&mut self, owner: Owner, transport: Transport, family: Family) -> io::Result<SocketId> {
         if self.has_no_sockets(owner) {
             return Err(error(libc::EMFILE));
@@ -61,7 +61,7 @@ impl Network {
         })
     }
 
-    /// See [`splay_runtime::driver::Driver::bind`].
+    /// See [`splay_drivers::driver::Driver::bind`].
     pub fn bind(&mut self, id: SocketId, mut address: SocketAddr) -> io::Result<()> {
         let socket = self.get(id)?;
         if socket.local.is_some() {
@@ -95,7 +95,7 @@ impl Network {
         Ok(())
     }
 
-    /// See [`splay_runtime::driver::Driver::close`].
+    /// See [`splay_drivers::driver::Driver::close`].
     pub fn close(&mut self, id: SocketId) {
         let Ok(socket) = self.get(id) else { return };
         match socket.state {
@@ -128,7 +128,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::close_all`].
+    /// See [`splay_drivers::driver::Driver::close_all`].
     pub fn close_all(&mut self, owner: Owner) {
         self.discard_held_packets(owner);
         let Some(owned) = self.owned.get(owner.0 as usize) else { return };
@@ -138,13 +138,13 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::local_address`].
+    /// See [`splay_drivers::driver::Driver::local_address`].
     pub fn local_address(&self, id: SocketId) -> io::Result<SocketAddr> {
         let socket = self.get(id)?;
         Ok(socket.local.unwrap_or_else(|| unspecified(socket.family)))
     }
 
-    /// See [`splay_runtime::driver::Driver::peer_address`].
+    /// See [`splay_drivers::driver::Driver::peer_address`].
     pub fn peer_address(&self, id: SocketId) -> io::Result<SocketAddr> {
         match &self.get(id)?.state {
             SocketState::Stream(stream) if !stream.over() => Ok(stream.peer_address),
@@ -153,7 +153,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::set_option`].
+    /// See [`splay_drivers::driver::Driver::set_option`].
     pub fn set_option(&mut self, id: SocketId, option: &SocketOption) -> io::Result<()> {
         let (is_ideal, socket) = (self.tcp == TcpModel::Ideal, self.entry(id)?);
         socket.set_option(option)?;
@@ -167,12 +167,12 @@ impl Network {
         Ok(())
     }
 
-    /// See [`splay_runtime::driver::Driver::option`].
+    /// See [`splay_drivers::driver::Driver::option`].
     pub fn option(&mut self, id: SocketId, name: OptionName) -> io::Result<SocketOption> {
         self.entry(id)?.option(name)
     }
 
-    /// See [`splay_runtime::driver::Driver::readiness`].
+    /// See [`splay_drivers::driver::Driver::readiness`].
     pub fn readiness(&self, id: SocketId) -> io::Result<Readiness> {
         let socket = self.get(id)?;
         // Without a connection an operation fails instead of blocking.
@@ -180,7 +180,7 @@ impl Network {
         Ok(Readiness { readable: fails || socket.readable(), writable: fails || socket.writable() })
     }
 
-    /// See [`splay_runtime::driver::Driver::watch`].
+    /// See [`splay_drivers::driver::Driver::watch`].
     pub fn watch(&mut self, id: SocketId, mode: WatchMode) -> io::Result<()> {
         let socket = self.entry(id)?;
         if socket.watch == Some(mode) {
@@ -194,7 +194,7 @@ impl Network {
         Ok(())
     }
 
-    /// See [`splay_runtime::driver::Driver::resolve`].
+    /// See [`splay_drivers::driver::Driver::resolve`].
     pub fn resolve(&mut self, owner: Owner, query: u64, question: Query) {
         if let Some(recorder) = &self.recorder {
             let asked = match &question {

@@ -1,10 +1,10 @@
 //! The way of a datagram from its host to another: the queue for limited links, and its fate.
 
 use rustc_hash::FxHashMap;
+use splay_drivers::driver::{Mark, Owner};
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
-use splay_runtime::driver::{Mark, Owner};
-use splay_transport::fifo::{Crossing, Passage};
-use splay_transport::link_queue::{LinkQueue, datagram_size};
+use splay_tcp_model::fifo::{Crossing, Passage};
+use splay_tcp_model::link_queue::{LinkQueue, datagram_size};
 
 use super::connections::TURN_BYTES;
 use super::endpoints::Endpoints;

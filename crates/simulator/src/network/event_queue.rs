@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use slab::Slab;
-use splay_runtime::scheduler::calendar::{Calendar, PREFETCH_BATCH};
+use splay_scheduler::calendar::{Calendar, PREFETCH_BATCH};
 
 use crate::time::Time;
 

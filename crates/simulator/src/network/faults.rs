@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use splay_drivers::driver::{Owner, SocketId, SocketOption};
 use splay_model::faults::{CrashMode, Fault, FaultError, NodeSet};
-use splay_runtime::driver::{Owner, SocketId, SocketOption};
 
 use super::datagrams::Datagram;
 use super::socket::{SocketRef, SocketState};

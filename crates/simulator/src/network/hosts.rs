@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-use splay_runtime::driver::{Owner, Query, Resolved};
+use splay_drivers::driver::{Owner, Query, Resolved};
 
 use super::addresses::Addresses;
 use super::{NO_OWNER, NetworkConfig};

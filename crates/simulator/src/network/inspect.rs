@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use splay_runtime::driver::{Owner, SocketId};
+use splay_drivers::driver::{Owner, SocketId};
 
 use super::datagrams::Datagram;
 use super::ideal::{Flow, Transmission};

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use splay_runtime::driver::{KnownMarks, LocalNetwork, Mark, SocketId};
+use splay_drivers::driver::{KnownMarks, LocalNetwork, Mark, SocketId};
 
 use super::Network;
 use super::socket::{ReceivedDatagram, SocketState};

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use splay_runtime::driver::{SocketId, Transport};
+use splay_drivers::driver::{SocketId, Transport};
 
 use super::datagrams::Datagram;
 use super::socket::{ReceivedDatagram, SocketState};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
-use splay_runtime::driver::Owner;
+use splay_drivers::driver::Owner;
 
 use super::Network;
 
@@ -20,12 +20,12 @@ impl std::fmt::Debug for Outboxes {
 }
 
 impl Network {
-    /// See [`splay_runtime::driver::Driver::hold_packets`].
+    /// See [`splay_drivers::driver::Driver::hold_packets`].
     pub(crate) fn hold_packets(&mut self, owner: Owner) {
         self.outboxes.0.entry(owner).or_default().push_back(Vec::new());
     }
 
-    /// See [`splay_runtime::driver::Driver::release_packets`].
+    /// See [`splay_drivers::driver::Driver::release_packets`].
     pub(crate) fn release_packets(&mut self, owner: Owner) {
         let Some(mut holds) = self.outboxes.0.remove(&owner) else { return };
         holds.pop_front().into_iter().flatten().for_each(|departure| departure(self));

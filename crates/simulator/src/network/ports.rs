@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
-use splay_runtime::driver::{SocketId, Transport};
-use splay_runtime::vm::prefetch::fetch;
+use splay_drivers::driver::{SocketId, Transport};
+use splay_runtime::vm::raw::prefetch::fetch;
 
 use super::HostId;
 use crate::time::Time;

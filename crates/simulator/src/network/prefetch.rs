@@ -2,9 +2,10 @@
 
 use slab::Slab;
 use smallvec::SmallVec;
-use splay_runtime::driver::{Coming, Owner};
-use splay_runtime::scheduler::calendar::PREFETCH_BATCH;
-use splay_runtime::vm::prefetch::{Trigger, fetch, fetch_bytes};
+use splay_drivers::driver::Trigger;
+use splay_drivers::driver::{Coming, Owner};
+use splay_runtime::vm::raw::prefetch::{fetch, fetch_bytes};
+use splay_scheduler::calendar::PREFETCH_BATCH;
 
 use super::datagrams::Datagram;
 use super::ports::Ports;
@@ -15,7 +16,7 @@ use super::{Event, HostId, Network};
 const MAX_FETCHED_BYTES: usize = 1024;
 
 impl Network {
-    /// See [`splay_runtime::driver::Driver::prefetch`].
+    /// See [`splay_drivers::driver::Driver::prefetch`].
     #[inline]
     pub(crate) fn prefetch(&mut self, coming: &mut Coming) {
         if !coming.timers.is_empty() {

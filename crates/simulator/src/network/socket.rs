@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 
-use splay_runtime::driver::{Family, Mark, OptionName, Owner, SocketId, SocketOption, Transport, WatchMode};
-use splay_transport::tcp;
+use splay_drivers::driver::{Family, Mark, OptionName, Owner, SocketId, SocketOption, Transport, WatchMode};
+use splay_tcp_model::tcp;
 
 use super::addresses;
 use super::connections::ConnectionEnd;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{IpAddr, Shutdown, SocketAddr};
 
-use splay_runtime::driver::{Family, SocketId, Transport};
+use splay_drivers::driver::{Family, SocketId, Transport};
 
 use super::calls::{destination, unspecified};
 use super::endpoints::Endpoints;
@@ -16,7 +16,7 @@ use super::{EntryKind, HostId, Network, TcpModel};
 const MAX_BACKLOG: u32 = 4096;
 
 impl Network {
-    /// See [`splay_runtime::driver::Driver::listen`].
+    /// See [`splay_drivers::driver::Driver::listen`].
     pub fn listen(&mut self, id: SocketId, backlog: u32) -> io::Result<()> {
         let backlog = backlog.min(MAX_BACKLOG) as usize + 1;
         match &mut self.entry(id)?.state {
@@ -43,7 +43,7 @@ impl Network {
         Ok(())
     }
 
-    /// See [`splay_runtime::driver::Driver::connect`].
+    /// See [`splay_drivers::driver::Driver::connect`].
     pub fn connect(&mut self, id: SocketId, address: SocketAddr) -> io::Result<()> {
         let socket = self.get(id)?;
         let to = destination(socket.family, address)?;
@@ -163,7 +163,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::connect_result`].
+    /// See [`splay_drivers::driver::Driver::connect_result`].
     pub fn connect_result(&mut self, id: SocketId) -> io::Result<()> {
         let socket = self.entry(id)?;
         socket.check()?;
@@ -174,7 +174,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::accept`].
+    /// See [`splay_drivers::driver::Driver::accept`].
     pub fn accept(&mut self, id: SocketId) -> io::Result<(SocketId, SocketAddr)> {
         match &mut self.entry(id)?.state {
             SocketState::Listening(listener) => {
@@ -189,7 +189,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::send`].
+    /// See [`splay_drivers::driver::Driver::send`].
     pub fn send(&mut self, id: SocketId, data: &[u8]) -> io::Result<usize> {
         let from = self.reference(id)?;
         let socket = self.entry(id)?;
@@ -234,7 +234,7 @@ impl Network {
         self.note(EntryKind::Stream, owner, b"", &ends, bytes);
     }
 
-    /// See [`splay_runtime::driver::Driver::recv`].
+    /// See [`splay_drivers::driver::Driver::recv`].
     pub fn recv(&mut self, id: SocketId, buffer: &mut [u8]) -> io::Result<usize> {
         let socket = self.entry(id)?;
         let stream = match &mut socket.state {
@@ -265,7 +265,7 @@ impl Network {
         Ok(count)
     }
 
-    /// See [`splay_runtime::driver::Driver::shutdown`].
+    /// See [`splay_drivers::driver::Driver::shutdown`].
     pub fn shutdown(&mut self, id: SocketId, how: Shutdown) -> io::Result<()> {
         let which = self.reference(id)?;
         let socket = self.entry(id)?;

@@ -3,8 +3,8 @@
 use std::io;
 use std::net::SocketAddr;
 
+use splay_drivers::driver::{Family, Mark, SocketId, Transport, WatchMode};
 use splay_model::seed::Seeding;
-use splay_runtime::driver::{Family, Mark, SocketId, Transport, WatchMode};
 
 use super::calls::{destination, unspecified};
 use super::datagrams::Datagram;
@@ -62,7 +62,7 @@ impl Network {
         Ok(())
     }
 
-    /// See [`splay_runtime::driver::Driver::disconnect`].
+    /// See [`splay_drivers::driver::Driver::disconnect`].
     pub fn disconnect(&mut self, id: SocketId) -> io::Result<()> {
         self.datagrams(id)?.peers().connected = None;
         Ok(())
@@ -109,7 +109,7 @@ impl Network {
         Ok(Endpoints::new(from, to))
     }
 
-    /// See [`splay_runtime::driver::Driver::send_to`].
+    /// See [`splay_drivers::driver::Driver::send_to`].
     pub fn send_to(
         &mut self,
         id: SocketId,
@@ -197,7 +197,7 @@ impl Network {
         self.mark(sender.id, sender.generation, true, true);
     }
 
-    /// See [`splay_runtime::driver::Driver::take_refusal`].
+    /// See [`splay_drivers::driver::Driver::take_refusal`].
     pub fn take_refusal(&mut self, id: SocketId) -> Option<SocketAddr> {
         self.datagrams(id).ok()?.take_refusal()
     }
@@ -219,7 +219,7 @@ impl Network {
         }
     }
 
-    /// See [`splay_runtime::driver::Driver::recv_from`].
+    /// See [`splay_drivers::driver::Driver::recv_from`].
     pub fn recv_from(&mut self, id: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let socket = self.entry(id)?;
         let SocketState::Datagrams(datagrams) = &mut socket.state else {

@@ -1,14 +1,13 @@
 //! Configuration of a simulation: the program, its instances, their network and scenario.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::ListType;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::seed::Seed;
-use splay_model::{ListType, Node};
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 
@@ -18,9 +17,6 @@ use crate::network::NetworkConfig;
 
 /// Above this number of instances the use of memory and caches decides the speed.
 pub const MANY_INSTANCES: u32 = 64;
-
-/// Greatest number of instances: the addresses of 10.0.0.0/8.
-pub const MAX_INSTANCES: u32 = (1 << 24) - 2;
 
 /// Returns the mode of the instance at a position: hosted or in a sandbox.
 #[derive(Clone)]
@@ -122,21 +118,4 @@ impl SimulationConfig {
             slice: Some(SLICE),
         }
     }
-}
-
-/// Address of the instance at a position: 10.0.0.1 and so on.
-pub fn address(position: u32) -> Ipv4Addr {
-    Ipv4Addr::from(0x0a00_0000 + position)
-}
-
-/// Position of the instance with an address; 0: none.
-pub fn position(address: IpAddr) -> u32 {
-    let IpAddr::V4(address) = address else { return 0 };
-    let position = u32::from(address).wrapping_sub(u32::from(self::address(0)));
-    if position <= MAX_INSTANCES { position } else { 0 }
-}
-
-/// Returns the addresses of all instances, by position.
-pub fn nodes(instances: u32, port: u16) -> Vec<Node> {
-    (1..=instances).map(|position| Node { ip: address(position).to_string(), port }).collect()
 }

@@ -5,9 +5,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use splay_drivers::real::thread_time;
 use splay_model::scenario::FaultPlan;
 use splay_runtime::fork::SingleThread;
-use splay_runtime::real::thread_time;
 
 use super::{SAMPLE_EVERY, Simulation};
 use crate::steps::{ReachedFault, ReachedRule, Striker};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use rustc_hash::FxHashMap;
-use splay_runtime::driver::Cause;
+use splay_drivers::driver::Cause;
 
 /// The addresses of the writer and of the reader.
 pub(crate) type Direction = (SocketAddr, SocketAddr);

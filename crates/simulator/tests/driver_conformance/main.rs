@@ -6,15 +6,15 @@ use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_model::Node;
-use splay_model::seed::Seed;
-use splay_model::topology::Topology;
-use splay_runtime::driver::{
+use splay_drivers::driver::{
     Driver, Family, OptionName, Owner, OwnerLimits, Query, Resolved, SocketId, SocketOption, Transport, Wake,
     WatchMode,
 };
-use splay_runtime::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
-use splay_runtime::real::{RealDriver, UNKNOWN_HOST};
+use splay_drivers::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
+use splay_drivers::real::{RealDriver, UNKNOWN_HOST};
+use splay_model::Node;
+use splay_model::seed::Seed;
+use splay_model::topology::Topology;
 
 const ME: Owner = Owner(7);
 
@@ -28,7 +28,7 @@ const ARRIVAL_TIME: Duration = Duration::from_millis(30);
 macro_rules! on_every_driver {
     ($($name:ident),* $(,)?) => {
         mod real {
-            $(#[test] fn $name() { super::$name(&mut splay_runtime::real::RealDriver::new().unwrap()) })*
+            $(#[test] fn $name() { super::$name(&mut splay_drivers::real::RealDriver::new().unwrap()) })*
         }
         mod shaped {
             $(#[test] fn $name() { super::$name(&mut super::super::shaped()) })*

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::{Just, ProptestConfig, Strategy, prop, prop_assert_eq, prop_oneof, proptest};
 use proptest::test_runner::RngSeed;
+use splay_drivers::real::RealDriver;
 use splay_model::seed::Seed;
-use splay_runtime::real::RealDriver;
 use splay_simulator::{NetworkConfig, VirtualDriver};
 
 use super::*;

@@ -163,8 +163,8 @@ fn transfer(driver: &mut VirtualDriver, flows: &[(u32, u32)], bytes: usize) -> V
         driver.connect(client, SocketAddr::new(ip(to), port)).unwrap_err();
         outcome(driver, client).0.unwrap();
         let accepted = accept(driver, server);
-        driver.watch(client, splay_runtime::driver::WatchMode::Edge).unwrap();
-        driver.watch(accepted, splay_runtime::driver::WatchMode::Readable).unwrap();
+        driver.watch(client, splay_drivers::driver::WatchMode::Edge).unwrap();
+        driver.watch(accepted, splay_drivers::driver::WatchMode::Readable).unwrap();
         ends.push((client, accepted, 0, 0, Duration::ZERO));
     }
     let start = driver.now();

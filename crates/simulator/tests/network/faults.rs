@@ -1,7 +1,7 @@
 //! Every fault affects the nodes it names, and no others, until it ends.
 
+use splay_drivers::driver::{Query, Wake};
 use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
-use splay_runtime::driver::{Query, Wake};
 
 use super::*;
 

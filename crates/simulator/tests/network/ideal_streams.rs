@@ -193,7 +193,7 @@ fn data_for_a_closed_end_is_reset_if_the_reset_arrives() {
     // The reset of the closing end is lost. The reset that answers the data is not.
     let to_zero = LinkSet::one_way(NodeSet::numbers([2]), NodeSet::numbers([1]));
     let cut = driver.network_mut().begin_fault(Fault::Drop(to_zero)).unwrap();
-    driver.set_option(server, &splay_runtime::driver::SocketOption::Linger(Some(0))).unwrap();
+    driver.set_option(server, &splay_drivers::driver::SocketOption::Linger(Some(0))).unwrap();
     driver.close(server);
     pass(&mut driver, ms(1_000));
     assert_eq!(code(driver.recv(client, &mut [0; 8])), libc::EAGAIN);

@@ -13,8 +13,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use splay_drivers::driver::{Driver, Family, Owner, SocketId, Transport};
 use splay_model::seed::Seed;
-use splay_runtime::driver::{Driver, Family, Owner, SocketId, Transport};
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
 
@@ -73,7 +73,7 @@ fn pass(driver: &mut VirtualDriver, time: Duration) {
 fn udp(driver: &mut VirtualDriver, host: u32) -> SocketId {
     let socket = driver.open(Owner(host), Transport::Udp, Family::V4).unwrap();
     driver.bind(socket, at(host)).unwrap();
-    driver.watch(socket, splay_runtime::driver::WatchMode::Readable).unwrap();
+    driver.watch(socket, splay_drivers::driver::WatchMode::Readable).unwrap();
     socket
 }
 
@@ -138,7 +138,7 @@ fn listener(driver: &mut VirtualDriver, host: u32) -> SocketId {
 /// Starts to connect.
 fn dial(driver: &mut VirtualDriver, host: u32, to: u32) -> SocketId {
     let socket = driver.open(Owner(host), Transport::Tcp, Family::V4).unwrap();
-    driver.watch(socket, splay_runtime::driver::WatchMode::Edge).unwrap();
+    driver.watch(socket, splay_drivers::driver::WatchMode::Edge).unwrap();
     assert_eq!(code(driver.connect(socket, at(to))), libc::EAGAIN);
     socket
 }
@@ -170,7 +170,7 @@ fn pair(driver: &mut VirtualDriver) -> (SocketId, SocketId) {
 
 /// Waits for a connection.
 fn accept(driver: &mut VirtualDriver, server: SocketId) -> SocketId {
-    driver.watch(server, splay_runtime::driver::WatchMode::Edge).unwrap();
+    driver.watch(server, splay_drivers::driver::WatchMode::Edge).unwrap();
     loop {
         if let Ok((accepted, _)) = driver.accept(server) {
             return accepted;
@@ -199,7 +199,7 @@ fn receive(
             Ok(read) => got.extend_from_slice(&buffer[..read]),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 assert!(driver.now() < end, "{} of {count} bytes came", got.len());
-                driver.watch(socket, splay_runtime::driver::WatchMode::Readable)?;
+                driver.watch(socket, splay_drivers::driver::WatchMode::Readable)?;
                 driver.poll(Some(end), &mut Vec::new())?;
             }
             Err(error) => return Err(error),

@@ -1,7 +1,7 @@
 //! Multicast and broadcast pass the model once for each receiver.
 
+use splay_drivers::driver::SocketOption;
 use splay_model::faults::{Fault, LinkSet};
-use splay_runtime::driver::SocketOption;
 
 use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::net::Shutdown;
 
+use splay_drivers::driver::{SocketOption, WatchMode};
 use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
-use splay_runtime::driver::{SocketOption, WatchMode};
 
 use super::*;
 

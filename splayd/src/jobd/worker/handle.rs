@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use splay_drivers::real::Waker;
 use splay_protocol::session::LiveNodes;
 use splay_runtime::host::WorkerConfig;
-use splay_runtime::real::Waker;
 use splay_runtime::worker::{self, NewWorker, SpawnedWorker, WorkerActivity};
 
 use super::JobWorker;

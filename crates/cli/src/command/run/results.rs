@@ -7,7 +7,7 @@ use splay_engines::report::counters;
 use splay_engines::report::options::Options;
 use splay_engines::report::results::Results;
 use splay_engines::report::views::{VIEW_FILE, stores_views};
-use splay_plot::Overlay;
+use splay_overlay_svg::Overlay;
 use splay_protocol::api::{Instance, Job, JobCounters};
 
 use crate::command::results::download;

@@ -87,7 +87,7 @@ fn address(
             && splay_protocol::join::is_controller_url(url.trim())
         {
             let url = url.trim().to_owned();
-            let (tls, shown) = splay_trust::unverified_config();
+            let (tls, shown) = splay_certificates::unverified_config();
             // The controller runs on this machine, so its certificate is trusted.
             let health =
                 Client::with_tls(&url, std::sync::Arc::new(tls), None).get::<serde_json::Value>("/health");

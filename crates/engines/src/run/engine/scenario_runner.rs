@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
+use splay_drivers::emulation::EmulatedDriver;
 use splay_model::NodeLists;
 use splay_model::churn::{ChurnEvent, NodeAction};
 use splay_model::faults::Fault;
 use splay_model::scenario::{
     Due, FaultEvent, OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioChange, ScenarioConfig, ScenarioReport,
 };
-use splay_runtime::emulation::EmulatedDriver;
 use splay_runtime::host::{InstanceConfig, InstanceNumber};
 use splay_runtime::worker::{ScenarioEngine, StepResult, Worker, apply};
 

@@ -6,7 +6,7 @@ use std::slice;
 
 use mlua::ffi::{self, lua_State};
 
-use crate::vm::layout::{Slot, Table, Thread};
+use crate::vm::raw::layout::{Slot, Table, Thread};
 
 /// Returns the elements of a table whose keys are exactly 1 to n, if LuaJIT stores it as an array.
 ///

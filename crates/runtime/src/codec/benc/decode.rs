@@ -7,7 +7,8 @@ use mlua::ffi::{self, lua_State};
 use super::array::fill;
 use super::reader::Cursor;
 use super::{DecodeError, MAX_DEPTH, MAX_VALUES};
-use crate::vm::{Stack, node_value, push_text};
+use crate::vm::raw::node_value;
+use crate::vm::{Stack, push_text};
 
 /// Decodes the value `data` starts with, pushes it and returns its length in bytes; on error
 /// the stack is as before. Bytes after the value are ignored.

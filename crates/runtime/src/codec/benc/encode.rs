@@ -8,7 +8,7 @@ use std::os::raw::c_int;
 use super::array::{Field, elements, fields, rank};
 use super::reader::Cursor;
 use super::{EncodeError, MAX_DEPTH};
-use crate::vm::layout::{Slot, Table};
+use crate::vm::raw::layout::{Slot, Table};
 use crate::vm::{LuaType, Stack};
 
 /// Appends the value at `index` to `out`; on error `out` and the stack are as before.

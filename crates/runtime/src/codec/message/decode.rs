@@ -1,9 +1,9 @@
 //! MessagePack to Lua values. After an error, the stack has values that the caller must remove.
 
 use super::{DecodeError, MAX_ARGUMENTS, MAX_DEPTH, Reader, Token};
-use crate::vm::layout::Slot;
-use crate::vm::node_value::{NodeBits, Origin};
-use crate::vm::partial_view::{Entry, MAX_ENTRIES, PartialView, age_of};
+use crate::vm::raw::layout::Slot;
+use crate::vm::raw::node_value::{NodeBits, Origin};
+use crate::vm::raw::partial_view::{Entry, MAX_ENTRIES, PartialView, age_of};
 use crate::vm::{Stack, push_text};
 
 /// Pushes the arguments after the [header](Reader::header) of a message.

@@ -10,8 +10,8 @@ use super::{
     VIEW_WITH_DATA_EXTENSION,
 };
 use crate::codec::benc::array::elements;
-use crate::vm::layout::{Slot, Table};
-use crate::vm::partial_view::PartialView;
+use crate::vm::raw::layout::{Slot, Table};
+use crate::vm::raw::partial_view::PartialView;
 use crate::vm::{LuaType, Stack};
 
 /// Appends a message to empty bytes. Its kind is the string at `first`, and its arguments are the values above.

@@ -10,7 +10,7 @@ pub(crate) use encode::{encode_canonical, encode_message, encode_numbers, encode
 pub use reader::{Reader, Token};
 
 use super::benc::MAX_DEPTH;
-use crate::vm::node_value::TooManyHosts;
+use crate::vm::raw::node_value::TooManyHosts;
 
 /// Most arguments of a message.
 pub const MAX_ARGUMENTS: usize = 200;

@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use splay_runtime::core::Burst;
+use splay_runtime::natives::Burst;
 
 /// Attempts of a series, about 50 µs.
 pub(super) const MAX_ATTEMPTS: u32 = 96;

@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 use std::rc::Rc;
 
 use slab::Slab;
-use splay_runtime::core::socket::guard::{self, RESTRICTED};
-use splay_runtime::core::socket::{Sock, fail, text};
-use splay_runtime::driver::{SocketId, SocketOption, WatchMode};
-use splay_runtime::scheduler::threads::ThreadId;
+use splay_drivers::driver::{SocketId, SocketOption, WatchMode};
+use splay_runtime::natives::socket::guard::{self, RESTRICTED};
+use splay_runtime::natives::socket::{Sock, fail, text};
 use splay_runtime::vm::{Ctx, DeadlineResult, NativeError, NativeResult, Request, SocketHandler, Stack};
+use splay_scheduler::threads::ThreadId;
 
 use super::busy_polling::{BusyPolling, MAX_ATTEMPTS, ReadGoal};
 use crate::nbd::protocol::{Command, Config, Event, Request as Asked, Session, Ticket};

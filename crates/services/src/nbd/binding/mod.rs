@@ -9,9 +9,9 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use std::rc::Rc;
 
-use splay_runtime::core::function_table;
-use splay_runtime::core::socket::{fail, sock_at, text};
 use splay_runtime::native;
+use splay_runtime::natives::function_table;
+use splay_runtime::natives::socket::{fail, sock_at, text};
 use splay_runtime::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, State, finalise};
 
 use crate::nbd::protocol::{Abilities, BlockSizes, Config, Errno, Export, Extent, Listed, Names, Tls};
@@ -309,10 +309,10 @@ native! {
     }
 
     /// `lua53(source) -> source, changed`: replaces Lua 5.3's operators by calls of the functions named in
-    /// [`splay_runtime::compat::lua53`].
+    /// [`splay_compat::lua53`].
     fn lua53(cx, stack) {
         let source = stack.check_bytes(1)?;
-        let prepared = splay_runtime::compat::lua53::rewrite(source, splay_runtime::compat::lua53::Scope::Bits);
+        let prepared = splay_compat::lua53::rewrite(source, splay_compat::lua53::Scope::Bits);
         stack.push_bytes(&prepared);
         stack.push_bool(matches!(prepared, std::borrow::Cow::Owned(_)));
         Ok(Return::Values(2))

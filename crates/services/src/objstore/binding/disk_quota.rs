@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use splay_runtime::core::sandbox::disk_usage::{DiskUsage, NativeFolder};
 use splay_runtime::host::InstanceMode;
+use splay_runtime::natives::sandbox::disk_usage::{DiskUsage, NativeFolder};
 use splay_runtime::vm::Ctx;
 
 use crate::objstore::objects::{Bounded, Space};

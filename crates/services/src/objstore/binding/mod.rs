@@ -13,8 +13,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
-use splay_runtime::core::function_table;
 use splay_runtime::native;
+use splay_runtime::natives::function_table;
 use splay_runtime::vm::{Ctx, NativeError, NativeModule, NativeResult, Return, Stack, State, finalise};
 
 use self::disk_quota::{StoreFolder, StoreQuota};

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::ffi::{CStr, c_int};
 
 use mlua::ffi;
-use splay_runtime::compat::lua53;
+use splay_compat::lua53;
 use splay_runtime::vm::{LuaType, NativeError, NativeResult, Return, Stack};
 
 use crate::objstore::nested::nested;

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::ffi::{CStr, c_int};
 
 use mlua::ffi;
-use splay_runtime::compat::{self, lua53};
+use splay_compat::lua53;
 use splay_runtime::vm::{NativeError, NativeResult, Return, Stack};
 
 use super::Meter;
@@ -48,12 +48,12 @@ pub struct Chunk<'a> {
 impl<'a> Chunk<'a> {
     pub fn new(source: &'a [u8]) -> Chunk<'a> {
         match lua53::rewrite(source, lua53::Scope::Numbers) {
-            Cow::Borrowed(_) => Chunk { text: compat::prepare(source), takes_operators: false },
+            Cow::Borrowed(_) => Chunk { text: splay_compat::prepare(source), takes_operators: false },
             Cow::Owned(translated) => {
                 // The operators are locals outside, so that they need no global and no environment. Line numbers stay.
                 let names = OPERATORS.map(|(name, _)| format!("__op_{name}")).join(",");
                 let head = format!("local {names}=...;return function(...) ");
-                let text = [head.as_bytes(), &compat::prepare(&translated), b"\nend"].concat();
+                let text = [head.as_bytes(), &splay_compat::prepare(&translated), b"\nend"].concat();
                 Chunk { text: text.into(), takes_operators: true }
             }
         }

@@ -9,8 +9,8 @@ use crate::traffic::engine::error::Error;
 use crate::traffic::engine::hooks::AddrInfo;
 use crate::traffic::engine::options::{Family, Options};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
-use splay_runtime::driver::Query;
-use splay_runtime::real::look_up;
+use splay_drivers::driver::Query;
+use splay_drivers::real::look_up;
 
 /// Time in which a connection must succeed.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

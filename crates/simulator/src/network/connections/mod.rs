@@ -1,4 +1,4 @@
-//! Connections of the Linux model ([`splay_transport::tcp`]) in the simulated network: their table, their events,
+//! Connections of the Linux model ([`splay_tcp_model::tcp`]) in the simulated network: their table, their events,
 //! and their effects on sockets and ports. A connection outlives its sockets until both ends are done.
 
 mod route;
@@ -6,10 +6,10 @@ mod route;
 use std::net::SocketAddr;
 
 use slab::Slab;
+use splay_drivers::driver::Owner;
 use splay_model::faults::NodeSet;
-use splay_runtime::driver::Owner;
-use splay_transport::link_queue::MTU_BYTES;
-use splay_transport::tcp::{self, Connection, Failure, Side, State};
+use splay_tcp_model::link_queue::MTU_BYTES;
+use splay_tcp_model::tcp::{self, Connection, Failure, Side, State};
 
 use super::endpoints::Endpoints;
 use super::inspect::PacketView;

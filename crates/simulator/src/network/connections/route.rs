@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use splay_runtime::driver::Owner;
-use splay_transport::fifo::{Crossing, Passage};
-use splay_transport::tcp::{Admission, DEFAULT_QUEUE_SEGMENTS, Handshake, Path, Side};
+use splay_drivers::driver::Owner;
+use splay_tcp_model::fifo::{Crossing, Passage};
+use splay_tcp_model::tcp::{Admission, DEFAULT_QUEUE_SEGMENTS, Handshake, Path, Side};
 
 use super::{Attachments, ConnectionEnd};
 use crate::model::{NetworkModel, is_modelled};

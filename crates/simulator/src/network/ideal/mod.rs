@@ -3,8 +3,8 @@
 
 mod sender;
 
-use splay_runtime::driver::{Owner, SocketId};
-use splay_transport::byte_queue::ByteQueue;
+use splay_drivers::driver::{Owner, SocketId};
+use splay_tcp_model::byte_queue::ByteQueue;
 
 use super::endpoints::Endpoints;
 use super::socket::{Carrier, SocketOptions, SocketRef, SocketState, Stream};

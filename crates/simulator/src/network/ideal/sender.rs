@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
+use splay_drivers::driver::Owner;
 use splay_model::topology::DEFAULT_QUEUE_PACKETS;
-use splay_runtime::driver::Owner;
 
 use super::IdealEnd;
 use crate::model::flow_queue::Completion;

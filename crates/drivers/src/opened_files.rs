@@ -1,0 +1,268 @@
+//! Lists the files that the instances of this process read or look for, if the host asks for that. The list has no effect on
+//! Lua states, so a simulation is the same with it. The host passes on the calls of the C library.
+
+mod listing;
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::caller;
+use crate::mirror::{self, KERNEL_FOLDERS};
+pub use listing::Listing;
+
+/// Characters that end a word of a shell command.
+const SHELL_SEPARATORS: &[u8] = b" \t\n;&|<>()=`'\"";
+
+static LIST: OnceLock<Mutex<FileList>> = OnceLock::new();
+
+thread_local! {
+    /// See [`unlisted`].
+    static IS_UNLISTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The use that a program makes of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Use {
+    Read,
+    /// It reads the file, and may change it.
+    Update,
+    /// It writes or removes the file without reading it.
+    Write,
+}
+
+/// The state of a path, which every change of its file changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Stamp {
+    Missing,
+    /// A folder, a pipe or a device.
+    Special,
+    /// The hash of a [`Listing`].
+    Listing(u64),
+    File {
+        inode: u64,
+        bytes: u64,
+        /// Seconds since 1970 and nanoseconds. No program can set this time back.
+        changed: (i64, i64),
+    },
+}
+
+impl Stamp {
+    pub fn of(path: &Path) -> Stamp {
+        match std::fs::metadata(mirror::locate(path)) {
+            Ok(file) if file.is_file() => Stamp::File {
+                inode: file.ino(),
+                bytes: file.len(),
+                changed: (file.ctime(), file.ctime_nsec()),
+            },
+            Ok(_) => Stamp::Special,
+            Err(_) => Stamp::Missing,
+        }
+    }
+}
+
+/// A file that the program has read or looked for, and has not changed.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenedFile {
+    /// As the program wrote it.
+    pub path: OsString,
+    /// At the first use.
+    pub stamp: Stamp,
+}
+
+struct FileList {
+    /// Seconds since 1970 and nanoseconds.
+    started: (i64, i64),
+    /// The program has started others, which may have written any file.
+    has_children: bool,
+    files: BTreeMap<PathBuf, Entry>,
+    /// Folders and patterns, at their first use.
+    listings: BTreeMap<PathBuf, Stamp>,
+}
+
+struct Entry {
+    /// `None`: the run has made the file.
+    first: Option<Stamp>,
+    may_write: bool,
+}
+
+impl FileList {
+    fn new() -> FileList {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let started = (now.as_secs() as i64, now.subsec_nanos().into());
+        FileList { started, has_children: false, files: BTreeMap::new(), listings: BTreeMap::new() }
+    }
+
+    fn add(&mut self, path: &Path, file_use: Use) {
+        if !self.files.contains_key(path) {
+            let is_of_child = |stamp: &Stamp| {
+                self.has_children && matches!(stamp, Stamp::File { changed, .. } if *changed >= self.started)
+            };
+            let first = (file_use != Use::Write).then(|| Stamp::of(path)).filter(|stamp| !is_of_child(stamp));
+            self.files.insert(path.to_owned(), Entry { first, may_write: false });
+        }
+        self.files.get_mut(path).expect("it was added").may_write |= file_use != Use::Read;
+    }
+
+    fn inputs(&self) -> Vec<OpenedFile> {
+        // A program can read `./a` and write `a`.
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
+        let written = self.files.iter().filter(|(_, entry)| entry.may_write);
+        let written: BTreeMap<PathBuf, bool> =
+            written.map(|(path, entry)| (absolute(path), entry.first.is_none())).collect();
+        let input = |(path, entry): (&PathBuf, &Entry)| {
+            let stamp = entry.first?;
+            let is_output = match written.get(&absolute(path)) {
+                Some(true) => true,
+                Some(false) => Stamp::of(path) != stamp,
+                None => self.has_children && Stamp::of(path) != stamp,
+            };
+            (!is_output).then(|| OpenedFile { path: path.into(), stamp })
+        };
+        let listing = |(path, &stamp): (&PathBuf, &Stamp)| {
+            let now = Listing::of(path);
+            let is_made = |entry: &PathBuf| {
+                let is_new =
+                    || matches!(Stamp::of(entry), Stamp::File { changed, .. } if changed >= self.started);
+                now.has_contents && (self.has_children || written.contains_key(&absolute(entry))) && is_new()
+            };
+            let may_write = self.has_children || !written.is_empty();
+            let is_output = may_write && now.stamp() != stamp || now.entries.iter().any(is_made);
+            (!is_output).then(|| OpenedFile { path: path.into(), stamp })
+        };
+        self.files.iter().filter_map(input).chain(self.listings.iter().filter_map(listing)).collect()
+    }
+}
+
+fn list() -> Option<MutexGuard<'static, FileList>> {
+    Some(LIST.get()?.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Begins the list.
+pub fn start() {
+    LIST.get_or_init(|| Mutex::new(FileList::new()));
+}
+
+/// Adds a file that the running instance is about to use. Has no effect outside of instances.
+pub fn note(path: &Path, file_use: Use) {
+    if LIST.get().is_some()
+        && is_of_program(path)
+        && let Some(mut list) = list()
+    {
+        list.add(path, file_use);
+    }
+}
+
+fn is_of_program(path: &Path) -> bool {
+    caller::is_instance()
+        && !IS_UNLISTED.get()
+        && !KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder))
+}
+
+/// Adds a folder that the running instance is about to list, or a pattern.
+pub fn note_listing(path: &Path) {
+    if !is_of_program(path) {
+        return;
+    }
+    if path.is_relative() {
+        // A mirror has only the files that were opened.
+        mirror::note_command(&[b"ls ", path.as_os_str().as_bytes()].concat());
+    }
+    if let Some(mut list) = list() {
+        list.listings.entry(path.to_owned()).or_insert_with(|| Listing::of(path).stamp());
+    }
+}
+
+/// The words of a shell command with a wildcard outside of quotes, without their quotes.
+fn patterns(command: &[u8]) -> Vec<PathBuf> {
+    let (mut found, mut word, mut quote, mut is_pattern) = (Vec::new(), Vec::new(), None, false);
+    for &byte in command.iter().chain(b" ") {
+        match (quote, byte) {
+            (None, b'"' | b'\'') => quote = Some(byte),
+            (Some(opening), _) if opening == byte => quote = None,
+            (None, _) if SHELL_SEPARATORS.contains(&byte) => {
+                found.extend(std::mem::take(&mut is_pattern).then(|| OsStr::from_bytes(&word).into()));
+                word.clear();
+            }
+            _ => {
+                is_pattern |= quote.is_none() && b"*?[".contains(&byte);
+                word.push(byte);
+            }
+        }
+    }
+    found
+}
+
+/// Lets the runtime read a file for itself while an instance runs, without making it an input.
+pub(crate) fn unlisted<T>(read: impl FnOnce() -> T) -> T {
+    IS_UNLISTED.set(true);
+    let result = read();
+    IS_UNLISTED.set(false);
+    result
+}
+
+/// Adds the words of a shell command that the running instance is about to start, because each can name a file.
+pub fn note_command(command: &[u8]) {
+    mirror::note_command(command);
+    if LIST.get().is_none() || !caller::is_instance() {
+        return;
+    }
+    let words = command.split(|byte| SHELL_SEPARATORS.contains(byte));
+    // A name with spaces is in quotes.
+    let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
+    for word in words.chain(quoted.into_iter().flatten()).map(|word| Path::new(OsStr::from_bytes(word))) {
+        if word.is_dir() {
+            note_listing(word);
+        } else if !word.as_os_str().is_empty() && Stamp::of(word) != Stamp::Special {
+            note(word, Use::Update);
+        }
+    }
+    patterns(command).iter().for_each(|pattern| note_listing(pattern));
+    if let Some(mut list) = list() {
+        list.has_children = true;
+    }
+}
+
+/// The files that were inputs of the instances so far.
+pub fn inputs() -> Vec<OpenedFile> {
+    list().map(|list| list.inputs()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_that_the_program_changes_are_no_inputs() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut list = FileList::new();
+        let cases: [(&str, &[Use], bool); 6] = [
+            ("read", &[Use::Read], false),
+            ("read and edited by the user", &[Use::Read], true),
+            ("read in place", &[Use::Update], false),
+            ("updated", &[Use::Update], true),
+            ("read and rewritten", &[Use::Read, Use::Write], true),
+            ("written and read", &[Use::Write, Use::Read], false),
+        ];
+        for (name, uses, changes) in cases {
+            let path = folder.path().join(name);
+            std::fs::write(&path, "1").unwrap();
+            uses.iter().for_each(|file_use| list.add(&path, *file_use));
+            if changes {
+                std::fs::write(&path, "22").unwrap();
+            }
+        }
+        list.add(&folder.path().join("missing"), Use::Read);
+        let inputs = list.inputs();
+        let names: Vec<_> = inputs.iter().map(|file| Path::new(&file.path).file_name().unwrap()).collect();
+        assert_eq!(names, ["missing", "read", "read and edited by the user", "read in place"]);
+        assert!(matches!((inputs[0].stamp, inputs[2].stamp), (Stamp::Missing, Stamp::File { bytes: 1, .. })));
+    }
+}

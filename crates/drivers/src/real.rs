@@ -1,0 +1,566 @@
+//! The machine's own clock, sockets and resolver behind [`Driver`]: one epoll per worker, no
+//! limit on the number of descriptors but the process's own. Knows no Lua and no instance
+//! beyond its [`Owner`] number.
+
+mod gate;
+mod guard;
+mod options;
+pub mod perimeter;
+mod poll;
+mod refusals;
+mod resolver;
+
+use std::ffi::OsStr;
+use std::io;
+use std::net::{Shutdown, SocketAddr};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use rustc_hash::FxHashMap;
+use rustix::event::epoll;
+use rustix::io::Errno;
+use rustix::net::{
+    self, AddressFamily, RecvFlags, SendFlags, SocketAddrAny, SocketAddrUnix, SocketFlags, SocketType,
+};
+use slab::Slab;
+
+use crate::driver::{
+    Driver, Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, UNNAMED, Wake,
+    WatchMode,
+};
+use crate::real::perimeter::Perimeter;
+use gate::Gate;
+use guard::Guard;
+use resolver::Resolver;
+
+pub use poll::Waker;
+pub use resolver::{NameService, UNKNOWN_HOST, look_up, set_name_service};
+
+/// Bytes taken from the kernel's generator at once; keys of messages take 8 or 16 of them.
+const RANDOM_POOL_BYTES: usize = 512;
+
+struct Socket {
+    descriptor: OwnedFd,
+    owner: Owner,
+    family: Family,
+    watch: Option<WatchMode>,
+    /// On a testbed, each socket that an instance opens has one.
+    guard: Option<Box<Guard>>,
+}
+
+impl Socket {
+    /// Descriptor that the worker's epoll watches.
+    fn watched(&self) -> BorrowedFd<'_> {
+        self.guard.as_deref().and_then(Guard::gate).map_or(self.descriptor.as_fd(), Gate::descriptor)
+    }
+}
+
+/// The driver of a worker that runs programs on this machine's network and clock.
+pub struct RealDriver {
+    sockets: Slab<Socket>,
+    poller: poll::Poller,
+    resolver: Resolver,
+    start: Instant,
+    random: [u8; RANDOM_POOL_BYTES],
+    random_used: usize,
+    /// Busy owners, and the end of each pause.
+    paused: FxHashMap<Owner, Duration>,
+    /// Sockets of busy owners that the kernel does not report meanwhile.
+    silenced: Vec<(Duration, u32)>,
+    perimeter: Option<Arc<Perimeter>>,
+}
+
+impl RealDriver {
+    /// Opens the worker's epoll and wake-up descriptors. Resolver threads start with the first query.
+    pub fn new() -> io::Result<RealDriver> {
+        let poller = poll::Poller::new()?;
+        let resolver = Resolver::new(poller.signal());
+        Ok(RealDriver {
+            sockets: Slab::new(),
+            poller,
+            resolver,
+            start: Instant::now(),
+            random: [0; RANDOM_POOL_BYTES],
+            random_used: RANDOM_POOL_BYTES,
+            paused: FxHashMap::default(),
+            silenced: Vec::new(),
+            perimeter: None,
+        })
+    }
+
+    /// Keeps all sockets within the perimeter of a job.
+    pub fn within(self, perimeter: Option<Arc<Perimeter>>) -> RealDriver {
+        RealDriver { perimeter, ..self }
+    }
+
+    /// Returns a handle with which any OS thread makes this driver's `poll` report [`Wake::External`].
+    pub fn waker(&self) -> Waker {
+        self.poller.waker()
+    }
+
+    /// Open sockets of all owners.
+    pub fn socket_count(&self) -> usize {
+        self.sockets.len()
+    }
+
+    fn socket(&self, socket: SocketId) -> io::Result<&Socket> {
+        self.sockets.get(socket.0 as usize).ok_or_else(|| Errno::BADF.into())
+    }
+
+    fn fd(&self, socket: SocketId) -> io::Result<BorrowedFd<'_>> {
+        Ok(self.socket(socket)?.descriptor.as_fd())
+    }
+
+    #[inline]
+    fn guarded(&mut self, socket: SocketId) -> io::Result<(BorrowedFd<'_>, Option<&mut Guard>)> {
+        let entry = self.sockets.get_mut(socket.0 as usize).ok_or(Errno::BADF)?;
+        Ok((entry.descriptor.as_fd(), entry.guard.as_deref_mut()))
+    }
+
+    /// If a guard has interrupted its work on a flood, reports the socket again in the next poll.
+    fn postpone<T>(&self, socket: SocketId, result: io::Result<T>) -> io::Result<T> {
+        if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
+            return result;
+        }
+        let entry = self.socket(socket)?;
+        if entry.watch == Some(WatchMode::Edge) {
+            self.poller.register(entry.watched(), socket.0, poll::flags(WatchMode::Edge), true)?;
+        }
+        Err(Errno::AGAIN.into())
+    }
+
+    /// Watches the sockets of owners again that are no longer busy.
+    fn unpause(&mut self) -> io::Result<()> {
+        let now = self.start.elapsed();
+        self.paused.retain(|_, until| *until > now);
+        for (until, key) in std::mem::take(&mut self.silenced) {
+            match self.sockets.get(key as usize) {
+                Some(entry) if until <= now && entry.watch == Some(WatchMode::Readable) => {
+                    self.poller.register(entry.watched(), key, epoll::EventFlags::IN, true)?;
+                }
+                Some(_) if until > now => self.silenced.push((until, key)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops watching those sockets of busy owners that the kernel would report again and again.
+    fn silence(&mut self, wakes: &[Wake]) -> io::Result<()> {
+        for wake in wakes {
+            let Wake::Socket { owner, socket: SocketId(key), .. } = wake else { continue };
+            let (Some(&until), Some(entry)) = (self.paused.get(owner), self.sockets.get(*key as usize))
+            else {
+                continue;
+            };
+            if entry.watch == Some(WatchMode::Readable) {
+                let none = epoll::EventFlags::empty();
+                self.poller.register(entry.watched(), *key, none, true)?;
+                self.silenced.push((until, *key));
+            }
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, descriptor: OwnedFd, owner: Owner, family: Family) -> SocketId {
+        let key = self.sockets.insert(Socket { descriptor, owner, family, watch: None, guard: None });
+        SocketId(u32::try_from(key).expect("descriptors are 31-bit numbers, so are their slots"))
+    }
+}
+
+/// Raises the soft limit of open descriptors to the hard one. Returns the limit in force (`None`: unlimited).
+pub fn raise_descriptor_limit() -> Option<u64> {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let limit = getrlimit(Resource::Nofile);
+    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
+    match setrlimit(Resource::Nofile, raised) {
+        Ok(()) => limit.maximum,
+        Err(_) => limit.current,
+    }
+}
+
+/// Repeats a call that a signal interrupted.
+#[inline]
+fn retry<T>(mut call: impl FnMut() -> Result<T, Errno>) -> io::Result<T> {
+    loop {
+        match call() {
+            Err(Errno::INTR) => continue,
+            Err(error) => return Err(error.into()),
+            Ok(value) => return Ok(value),
+        }
+    }
+}
+
+/// The empty path is no name. Binding to it lets Linux choose an abstract one (unix(7), "Autobind feature").
+fn unix_address(path: &Path) -> rustix::io::Result<SocketAddrUnix> {
+    if path.as_os_str().is_empty() { Ok(SocketAddrUnix::new_unnamed()) } else { SocketAddrUnix::new(path) }
+}
+
+/// Path of a socket of the file system, if it has one.
+fn path_of(address: Option<SocketAddrAny>) -> Option<PathBuf> {
+    // rustix panics for a path of 108 bytes, and leaves the zero byte in one of 107.
+    let address = address.filter(|address| address.addr_len() as usize <= size_of::<libc::sockaddr_un>())?;
+    let address = SocketAddrUnix::try_from(address).ok()?;
+    Some(OsStr::from_bytes(address.path_bytes()?.split(|byte| *byte == 0).next()?).into())
+}
+
+fn kind_of(transport: Transport) -> SocketType {
+    match transport {
+        Transport::Tcp => SocketType::STREAM,
+        Transport::Udp => SocketType::DGRAM,
+    }
+}
+
+fn inet(address: Option<SocketAddrAny>) -> io::Result<SocketAddr> {
+    match address {
+        Some(address) => SocketAddr::try_from(address).map_err(Into::into),
+        None => Err(Errno::NOTCONN.into()),
+    }
+}
+
+/// Accepts a connection from the kernel.
+fn accept(listener: BorrowedFd<'_>) -> io::Result<(OwnedFd, SocketAddr)> {
+    loop {
+        match net::acceptfrom_with(listener, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC) {
+            Ok((accepted, Some(peer))) if peer.address_family() == AddressFamily::UNIX => {
+                return Ok((accepted, UNNAMED));
+            }
+            Ok((accepted, peer)) => return Ok((accepted, inet(peer)?)),
+            // The peer closed this connection while it was queued; the next one may be there.
+            Err(Errno::CONNABORTED | Errno::INTR) => continue,
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+fn family_of(address: &SocketAddr) -> Family {
+    match address {
+        SocketAddr::V4(_) => Family::V4,
+        SocketAddr::V6(_) => Family::V6,
+    }
+}
+
+/// CPU time that the calling thread has used.
+pub fn thread_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::new(time.tv_sec.max(0) as u64, time.tv_nsec.clamp(0, 999_999_999) as u32)
+}
+
+impl Driver for RealDriver {
+    fn now(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    fn processor_time(&self) -> Duration {
+        thread_time()
+    }
+
+    fn wall(&self) -> Duration {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+
+    fn fill_random(&mut self, out: &mut [u8]) {
+        if out.len() > RANDOM_POOL_BYTES / 4 {
+            return system_random(out);
+        }
+        if self.random_used + out.len() > RANDOM_POOL_BYTES {
+            system_random(&mut self.random);
+            self.random_used = 0;
+        }
+        let taken = &mut self.random[self.random_used..self.random_used + out.len()];
+        out.copy_from_slice(taken);
+        taken.fill(0);
+        self.random_used += out.len();
+    }
+
+    fn host_name(&self, _: Owner) -> String {
+        let mut name = [0u8; 256];
+        // SAFETY: the pointer and length describe `name`, which lives through the call.
+        let status = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len()) };
+        let end = name.iter().position(|&byte| byte == 0).unwrap_or(name.len());
+        if status == 0 { String::from_utf8_lossy(&name[..end]).into_owned() } else { "localhost".into() }
+    }
+
+    fn open(&mut self, owner: Owner, transport: Transport, family: Family) -> io::Result<SocketId> {
+        let domain = match family {
+            Family::V4 => AddressFamily::INET,
+            Family::V6 => AddressFamily::INET6,
+        };
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let descriptor = retry(|| net::socket_with(domain, kind_of(transport), flags, None))?;
+        let guard = |perimeter| Box::new(Guard::new(perimeter, descriptor.as_fd(), transport, family));
+        let guard = self.perimeter.clone().map(guard);
+        let socket = self.insert(descriptor, owner, family);
+        self.sockets[socket.0 as usize].guard = guard;
+        Ok(socket)
+    }
+
+    fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.bind(fd, address),
+            (fd, None) => retry(|| net::bind(fd, &address)),
+        }
+    }
+
+    fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
+        let (fd, guard) = self.guarded(socket)?;
+        let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
+        retry(|| net::listen(fd, backlog))?;
+        if let Some(guard) = guard
+            && guard.add_gate(fd)?
+            && let Some(mode) = self.sockets[socket.0 as usize].watch.take()
+        {
+            self.watch(socket, mode)?;
+        }
+        Ok(())
+    }
+
+    fn connect(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
+        if self.socket(socket)?.family != family_of(&address) {
+            return Err(Errno::AFNOSUPPORT.into());
+        }
+        let (fd, guard) = self.guarded(socket)?;
+        let connect = || match net::connect(fd, &address) {
+            // Linux reports the failure of the previous attempt once more.
+            Err(Errno::CONNABORTED) => net::connect(fd, &address),
+            result => result,
+        };
+        let result = match guard {
+            Some(guard) => guard.connect(fd, address, connect)?,
+            None => connect(),
+        };
+        match result {
+            Ok(()) => Ok(()),
+            // An interrupted connect continues in the kernel, like one in progress.
+            Err(Errno::INPROGRESS | Errno::INTR) => Err(Errno::AGAIN.into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
+        let (fd, guard) = self.guarded(socket)?;
+        net::sockopt::socket_error(fd)??;
+        match net::getpeername(fd) {
+            Ok(_) => guard.map_or(Ok(()), |guard| guard.send_proof(fd)),
+            Err(Errno::NOTCONN) => {
+                // The attempt may have failed between the two calls.
+                net::sockopt::socket_error(fd)??;
+                Err(Errno::AGAIN.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn disconnect(&mut self, socket: SocketId) -> io::Result<()> {
+        let (fd, guard) = self.guarded(socket)?;
+        guard.into_iter().for_each(Guard::forget_peer);
+        retry(|| net::connect_unspec(fd))
+    }
+
+    fn accept(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
+        let &Socket { owner, family, .. } = self.socket(socket)?;
+        let (fd, guard) = self.guarded(socket)?;
+        let accepted = guard.and_then(Guard::gate_mut).map_or_else(|| accept(fd), |gate| gate.accept(fd));
+        let (descriptor, address) = self.postpone(socket, accepted)?;
+        Ok((self.insert(descriptor, owner, family), address))
+    }
+
+    fn open_unix(&mut self, owner: Owner, transport: Transport) -> io::Result<SocketId> {
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let descriptor = retry(|| net::socket_with(AddressFamily::UNIX, kind_of(transport), flags, None))?;
+        Ok(self.insert(descriptor, owner, Family::V4))
+    }
+
+    fn bind_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
+        net::bind(self.fd(socket)?, &unix_address(path)?).map_err(Into::into)
+    }
+
+    fn connect_unix(&mut self, socket: SocketId, path: &Path) -> io::Result<()> {
+        let fd = self.fd(socket)?;
+        retry(|| net::connect(fd, &unix_address(path)?))
+    }
+
+    fn send_to_unix(&mut self, socket: SocketId, data: &[u8], path: &Path) -> io::Result<usize> {
+        let fd = self.fd(socket)?;
+        retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &unix_address(path)?))
+    }
+
+    fn recv_from_unix(
+        &mut self,
+        socket: SocketId,
+        buffer: &mut [u8],
+    ) -> io::Result<(usize, Option<PathBuf>)> {
+        let fd = self.fd(socket)?;
+        let (length, _, address) = retry(|| net::recvfrom(fd, &mut *buffer, RecvFlags::empty()))?;
+        Ok((length, path_of(address)))
+    }
+
+    fn unix_paths(&self, socket: SocketId) -> io::Result<[Option<PathBuf>; 2]> {
+        let fd = self.fd(socket)?;
+        Ok([path_of(Some(net::getsockname(fd)?)), path_of(net::getpeername(fd).ok().flatten())])
+    }
+
+    #[inline]
+    fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.send(fd, data),
+            (fd, None) => retry(|| net::send(fd, data, SendFlags::NOSIGNAL)),
+        }
+    }
+
+    #[inline]
+    fn recv(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<usize> {
+        let (fd, guard) = self.guarded(socket)?;
+        match guard {
+            Some(guard) if guard.filters_datagrams() => return Ok(self.recv_from(socket, buffer)?.0),
+            Some(guard) => guard.send_proof(fd)?,
+            None => {}
+        }
+        retry(|| net::recv(fd, &mut *buffer, RecvFlags::empty()).map(|(length, _)| length))
+    }
+
+    #[inline]
+    fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
+        match self.guarded(socket)? {
+            (fd, Some(guard)) => guard.send_to(fd, data, address),
+            (fd, None) => retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &address)),
+        }
+    }
+
+    #[inline]
+    fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let (fd, guard) = self.guarded(socket)?;
+        if let Some(guard) = guard.filter(|guard| guard.filters_datagrams()) {
+            let received = guard.receive_admitted(fd, buffer, RecvFlags::empty());
+            return self.postpone(socket, received);
+        }
+        let (length, _, address) = retry(|| net::recvfrom(fd, &mut *buffer, RecvFlags::empty()))?;
+        Ok((length, inet(address)?))
+    }
+
+    fn take_refusal(&mut self, socket: SocketId) -> Option<SocketAddr> {
+        refusals::take(self.fd(socket).ok()?)
+    }
+
+    fn shutdown(&mut self, socket: SocketId, how: Shutdown) -> io::Result<()> {
+        let how = match how {
+            Shutdown::Read => net::Shutdown::Read,
+            Shutdown::Write => net::Shutdown::Write,
+            Shutdown::Both => net::Shutdown::Both,
+        };
+        net::shutdown(self.fd(socket)?, how).map_err(Into::into)
+    }
+
+    fn close(&mut self, socket: SocketId) {
+        // Closing the only descriptor of a socket also takes it out of the epoll set.
+        self.sockets.try_remove(socket.0 as usize);
+    }
+
+    fn close_all(&mut self, owner: Owner) {
+        self.sockets.retain(|_, socket| socket.owner != owner);
+    }
+
+    fn local_address(&self, socket: SocketId) -> io::Result<SocketAddr> {
+        inet(Some(net::getsockname(self.fd(socket)?)?))
+    }
+
+    fn peer_address(&self, socket: SocketId) -> io::Result<SocketAddr> {
+        inet(net::getpeername(self.fd(socket)?)?)
+    }
+
+    fn set_option(&mut self, socket: SocketId, option: &SocketOption) -> io::Result<()> {
+        options::set(self.fd(socket)?, option)
+    }
+
+    fn option(&mut self, socket: SocketId, name: OptionName) -> io::Result<SocketOption> {
+        let entry = self.socket(socket)?;
+        options::get(entry.descriptor.as_fd(), entry.family, name)
+    }
+
+    fn descriptor(&self, socket: SocketId) -> Option<RawFd> {
+        Some(self.sockets.get(socket.0 as usize)?.descriptor.as_raw_fd())
+    }
+
+    fn readiness(&mut self, socket: SocketId) -> io::Result<Readiness> {
+        let Some(mut ready) = poll::readiness(self.socket(socket)?.watched())? else {
+            return Ok(Readiness { readable: true, writable: true });
+        };
+        if let (fd, Some(guard)) = self.guarded(socket)? {
+            if ready.writable {
+                guard.send_proof(fd)?;
+            }
+            if ready.readable {
+                let found = guard.find_admitted(fd);
+                let found = self.postpone(socket, found);
+                ready.readable = !found.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+            }
+        }
+        Ok(ready)
+    }
+
+    fn watch(&mut self, socket: SocketId, mode: WatchMode) -> io::Result<()> {
+        let key = socket.0 as usize;
+        let entry = self.sockets.get_mut(key).ok_or(Errno::BADF)?;
+        if entry.watch == Some(mode) {
+            return Ok(());
+        }
+        self.poller.register(entry.watched(), socket.0, poll::flags(mode), entry.watch.is_some())?;
+        entry.watch = Some(mode);
+        Ok(())
+    }
+
+    fn resolve(&mut self, owner: Owner, query: u64, question: Query) {
+        self.resolver.ask(owner, query, question);
+    }
+
+    fn work(&mut self, owner: Owner, query: u64, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+        self.resolver.work(owner, query, work)
+    }
+
+    fn pause(&mut self, owner: Owner, until: Duration) {
+        self.paused.insert(owner, until);
+    }
+
+    fn poll(&mut self, until: Option<Duration>, wakes: &mut Vec<Wake>) -> io::Result<()> {
+        if !self.paused.is_empty() || !self.silenced.is_empty() {
+            self.unpause()?;
+        }
+        let before = wakes.len();
+        let timeout = until.map(|until| until.saturating_sub(self.start.elapsed()));
+        let sockets = &self.sockets;
+        let signalled = self.poller.wait(timeout, |key, readable, writable| {
+            // The socket may have been closed after the event.
+            if let Some(entry) = sockets.get(key as usize) {
+                wakes.push(Wake::Socket { owner: entry.owner, socket: SocketId(key), readable, writable });
+            }
+        })?;
+        if signalled {
+            if self.poller.take_external() {
+                wakes.push(Wake::External);
+            }
+            self.resolver.answers(wakes);
+        }
+        if !self.paused.is_empty() {
+            self.silence(&wakes[before..])?;
+        }
+        Ok(())
+    }
+}
+
+/// Fills `out` from the kernel's generator.
+fn system_random(mut out: &mut [u8]) {
+    while !out.is_empty() {
+        // SAFETY: the pointer and length describe `out`, which is writable.
+        let written = unsafe { libc::getrandom(out.as_mut_ptr().cast(), out.len(), 0) };
+        match usize::try_from(written) {
+            Ok(written) => out = &mut out[written..],
+            Err(_) => {
+                let error = io::Error::last_os_error();
+                assert!(error.kind() == io::ErrorKind::Interrupted, "getrandom failed: {error}");
+            }
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! The budget and the result of a check.
+
+use crate::{Operation, Value};
+
+/// Bound of a search, since the problem is NP-complete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Budget {
+    /// Steps of about 200 ns.
+    pub steps: u64,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Budget { steps: 50_000_000 }
+    }
+}
+
+/// The result of a search.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    /// Some order explains all results.
+    Linearizable,
+    /// No order does.
+    Violated(Violation),
+    /// The budget was too small.
+    Undecided,
+}
+
+/// The evidence that no order exists.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Violation {
+    /// The key or element, if operations touch a single one.
+    pub part: Option<Value>,
+    /// The longest order that explains its operations.
+    pub explained: Vec<Operation>,
+    /// Operations that could follow, none of which fits.
+    pub unexplained: Vec<Operation>,
+    /// Few operations that already contradict each other.
+    pub contradiction: Vec<Operation>,
+    /// For transactions: the name of the anomaly.
+    pub anomaly: Option<&'static str>,
+    /// For transactions: why, with the operations numbered from 1.
+    pub reasons: Vec<String>,
+}

@@ -1,0 +1,429 @@
+//! Walks back through the causal past of a violation. The distance of an event says how little it has to do with the
+//! violation.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::time::Duration;
+
+use splay_runtime::host::VERDICT;
+use splay_runtime::vm::inspection::data_flow::{Point, Read, ReadKind, Trigger};
+
+use super::landmarks::Past;
+use super::lines::{Item, is_single_drop, is_telling};
+use super::slice::Objection;
+use super::trace::{EventId, Message, Trace, end_of};
+use super::verdict::{Landmarks, Verdict};
+use crate::monitor::FoundViolation;
+
+/// The walk ends at this distance, or after this number of events.
+const MAX_DISTANCE: u32 = 10;
+const MAX_VISITS: usize = 400;
+
+/// From a message to the event that sent it.
+const TO_SENDER: u32 = 1;
+
+/// To an earlier message of the same kind whose write was read, as among the votes of a quorum.
+const TO_PEER: u32 = 1;
+
+/// To a message that carries a value of the violation.
+const TO_CARRIER: u32 = 1;
+
+/// To the writer of a field. Its key was chosen by the reader, so both concern the same slot, name or request.
+const TO_FIELD: u32 = 2;
+
+/// To the writer of a variable, or of any part of a table. Counters and the like connect everything.
+const TO_VARIABLE: u32 = 3;
+
+/// A field is nearer if its first key is among those of the violation, as in `votes[4]` and `log[4]`, and else further away.
+const TO_SAME_KEY: u32 = 1;
+const TO_OTHER_KEY: u32 = 5;
+
+/// From the violation to the event that a crash or pause has interrupted, to the first lost message of each kind, and to the
+/// first message of each kind that carries one of its values.
+const TO_VICTIM: u32 = 2;
+const TO_ORIGIN: u32 = 2;
+
+/// From the violation to a duplicate, and to the messages of `landmarks.rs`.
+const TO_LANDMARK: u32 = 1;
+
+/// The earliest kinds that carry a value are nearer still, because the conflict begins there.
+const FIRST_KINDS: usize = 2;
+const TO_FIRST_ORIGIN: u32 = 1;
+
+/// From a missed deadline to the last message that its instance has received.
+const TO_LAST_RECEIPT: u32 = 5;
+
+/// From a verdict to its own event, to the answer that the judge has read before the last one, and to the landmarks.
+const TO_JUDGE: u32 = 1;
+const TO_EARLIER_ANSWER: u32 = 1;
+const TO_SUSPECT: u32 = 1;
+const TO_PHASE: u32 = 2;
+
+/// From an answer to a part of it that the judge has not read, and further for a temporary variable.
+const TO_UNREAD: u32 = 7;
+const TO_TEMPORARY: u32 = 1;
+
+/// A fault has interrupted an event if it begins within this time.
+const INTERRUPTION: Duration = Duration::from_millis(10);
+
+/// Kinds of lost messages that are candidates, at most.
+const MAX_LOST_KINDS: usize = 3;
+
+/// An event or a lost message that may get a line.
+pub struct Candidate {
+    pub item: Item,
+    pub distance: u32,
+    /// Its writes that were read on the way, as indices of the flow's writes.
+    pub writes: Vec<u32>,
+    /// It has a line even without them.
+    pub is_mentioned: bool,
+}
+
+/// The words of the fields and operations to which a check objects. For `log[4] = "a1"` these are `log`, `4` and `a1`.
+#[derive(Default)]
+struct Subject {
+    tables: BTreeSet<String>,
+    keys: BTreeSet<String>,
+    values: BTreeSet<String>,
+    /// The events that have changed only other entries of these tables, such as other slots of a log.
+    strangers: BTreeSet<EventId>,
+}
+
+/// The keys in the brackets of a name such as `log[4].votes[2]`.
+fn keys_in(name: &str) -> impl Iterator<Item = &str> {
+    name.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0))
+}
+
+/// The part of a name before its first bracket.
+fn table_in(name: &str) -> &str {
+    name.split('[').next().unwrap_or_default()
+}
+
+/// The strings and numbers in a text of values.
+fn values_in(text: &str) -> impl Iterator<Item = &str> {
+    let strings = text.split('"').skip(1).step_by(2).filter(|string| !string.is_empty());
+    let parts = text.split('"').step_by(2).flat_map(|between| between.split([',', '(', ')', '{', '}']));
+    let others = parts.map(|part| part.rsplit(['=', '>']).next().unwrap_or(part).trim());
+    strings.chain(others.filter(|value| is_telling(value)))
+}
+
+impl Subject {
+    fn of(trace: &Trace, objections: &[Objection]) -> Subject {
+        let mut subject = Subject::default();
+        for text in objections.iter().flat_map(|objection| &objection.texts) {
+            let (name, values) = text.split_once(" = ").or_else(|| text.split_once('(')).unwrap_or_default();
+            subject.tables.insert(table_in(name).to_owned());
+            subject.keys.extend(keys_in(name).map(str::to_owned));
+            subject.values.extend(values_in(values).map(str::to_owned));
+            // Messages carry the key of `seen.m1` as a string.
+            subject.values.extend(name.split('.').skip(1).map(str::to_owned));
+        }
+        let has_key = |name: &str| keys_in(name).next().map(|key| subject.keys.contains(key));
+        // `executed[4]` was made from `log[4]`, so the log has the same slots.
+        let points = objections.iter().flat_map(|objection| &objection.points);
+        let read = points
+            .flat_map(|point| &trace.event(point.activation as usize).reads)
+            .map(|read| trace.variable(read));
+        subject
+            .tables
+            .extend(read.filter(|name| has_key(name) == Some(true)).map(|name| table_in(name).to_owned()));
+        let mut has_own_entry = BTreeMap::<EventId, bool>::new();
+        for write in trace.flow.writes.iter().filter(|_| !subject.keys.is_empty()) {
+            let name = write.variable.as_deref().filter(|name| subject.tables.contains(table_in(name)));
+            if let Some(is_own) = name.and_then(has_key) {
+                *has_own_entry.entry(write.point.activation as usize).or_default() |= is_own;
+            }
+        }
+        subject.strangers =
+            has_own_entry.into_iter().filter(|(_, is_own)| !is_own).map(|(event, _)| event).collect();
+        subject
+    }
+
+    fn is_stranger(&self, item: Item) -> bool {
+        matches!(item, Item::Event(event) if self.strangers.contains(&event))
+    }
+
+    fn values_of<'a>(&self, message: &'a Message) -> impl Iterator<Item = &'a str> {
+        values_in(&message.content.text).filter(|value| self.values.contains(*value))
+    }
+}
+
+struct Walk<'a> {
+    trace: &'a Trace,
+    subject: &'a Subject,
+    verdict: Option<&'a Verdict<'a>>,
+    /// The events that have answered the judge, and its own.
+    reporters: BTreeSet<EventId>,
+    /// The nearest first, and of these the latest. An event counts up to an instruction.
+    queue: BinaryHeap<(Reverse<u32>, Duration, Item, u32)>,
+    writes: BTreeMap<EventId, Vec<u32>>,
+    mentioned: BTreeSet<EventId>,
+    /// Each with its distance.
+    landmarks: Vec<(EventId, u32)>,
+}
+
+/// Returns the candidates, in the order in which the walk finds them.
+pub fn candidates(
+    trace: &Trace,
+    found: &FoundViolation,
+    objections: &[Objection],
+    verdict: Option<&Verdict<'_>>,
+) -> Vec<Candidate> {
+    let subject = &Subject::of(trace, objections);
+    let mut walk = Walk {
+        trace,
+        subject,
+        verdict,
+        reporters: BTreeSet::new(),
+        queue: BinaryHeap::new(),
+        writes: BTreeMap::new(),
+        mentioned: BTreeSet::new(),
+        landmarks: Vec::new(),
+    };
+    match verdict {
+        Some(verdict) => walk.add_verdict(verdict),
+        None => objections
+            .iter()
+            .flat_map(|objection| &objection.points)
+            .for_each(|&point| walk.add_point(0, point)),
+    }
+    walk.add_interrupted(found.at);
+    walk.add_lost(found.at);
+    if let Some(node) = found.instance.filter(|_| found.within.is_some() && found.name != VERDICT) {
+        trace
+            .last_receipt(node, found.at)
+            .into_iter()
+            .for_each(|event| walk.add_point(TO_LAST_RECEIPT, end_of(event)));
+    }
+    let (mut visited, mut reached) = (BTreeMap::new(), Vec::new());
+    while let Some((Reverse(distance), _, item, until)) =
+        walk.queue.pop().filter(|_| reached.len() < MAX_VISITS)
+    {
+        let before = visited.get(&item).copied();
+        if before < Some(until) {
+            reached.extend(before.is_none().then_some((item, distance)));
+            visited.insert(item, until);
+            walk.add_causes(distance, item, until);
+        }
+    }
+    let own_items = |reached: &[(Item, u32)]| -> Vec<Item> {
+        reached.iter().map(|(item, _)| *item).filter(|item| !subject.is_stranger(*item)).collect()
+    };
+    if verdict.is_none() {
+        walk.add_landmarks(found, objections, &own_items(&reached));
+    }
+    for &(event, distance) in walk.landmarks.iter().rev() {
+        let landmark = Item::Event(event);
+        let before =
+            reached.iter().position(|(item, _)| *item == landmark).map(|index| reached.remove(index).1);
+        reached.insert(0, (landmark, distance.min(before.unwrap_or(distance))));
+    }
+    let origins = origins(trace, subject, own_items(&reached));
+    let candidate = |(item, distance): (Item, u32)| {
+        let event = if let Item::Event(event) = item { Some(event) } else { None };
+        Candidate {
+            item,
+            distance: origins.get(&item).map_or(distance, |origin| distance.min(*origin)),
+            writes: event.and_then(|event| walk.writes.remove(&event)).unwrap_or_default(),
+            is_mentioned: event.is_some_and(|event| walk.mentioned.contains(&event)),
+        }
+    };
+    reached.into_iter().map(candidate).collect()
+}
+
+/// For each value of the violation, the first of these items of each kind that carries it, with its distance.
+fn origins(trace: &Trace, subject: &Subject, mut items: Vec<Item>) -> BTreeMap<Item, u32> {
+    items.sort_by_key(|item| item.at(trace));
+    let (mut kinds, mut origins) = (BTreeMap::<&str, BTreeSet<_>>::new(), BTreeMap::new());
+    for (item, message) in items.into_iter().filter_map(|item| Some((item, item.message(trace)?))) {
+        for value in subject.values_of(message) {
+            let kinds = kinds.entry(value).or_default();
+            if kinds.insert(message.kind()) {
+                origins.entry(item).or_insert(if kinds.len() <= FIRST_KINDS {
+                    TO_FIRST_ORIGIN
+                } else {
+                    TO_ORIGIN
+                });
+            }
+        }
+    }
+    origins
+}
+
+impl Walk<'_> {
+    fn add(&mut self, distance: u32, item: Item, until: u32) {
+        if distance <= MAX_DISTANCE {
+            self.queue.push((Reverse(distance), item.at(self.trace), item, until));
+        }
+    }
+
+    fn add_point(&mut self, distance: u32, point: Point) {
+        self.add(distance, Item::Event(point.activation as usize), point.instruction);
+    }
+
+    /// `reached`: the items to which the data lead, the nearest first.
+    fn add_landmarks(&mut self, found: &FoundViolation, objections: &[Objection], reached: &[Item]) {
+        let trace = self.trace;
+        let events: Vec<EventId> = reached
+            .iter()
+            .filter_map(|item| if let Item::Event(event) = *item { Some(event) } else { None })
+            .collect();
+        let points = objections.iter().flat_map(|objection| &objection.points);
+        let past = Past::of(trace, points.map(|point| point.activation as usize));
+        // The operations of a history have lines of their own.
+        let carriers = if found.operations.is_empty() { past.carriers(&found.message) } else { Vec::new() };
+        let duplicate = events.iter().copied().find(|&event| trace.is_duplicate(event));
+        let all = past.rare_kinds(&events).into_iter().chain(duplicate).chain(carriers);
+        self.landmarks.extend(
+            all.filter(|event| !self.subject.strangers.contains(event)).map(|event| (event, TO_LANDMARK)),
+        );
+    }
+
+    fn add_verdict(&mut self, verdict: &Verdict<'_>) {
+        let trace = self.trace;
+        for (&answer, earlier) in verdict.answers.iter().zip(0..) {
+            let event = answer.activation as usize;
+            let senders = trace.received(event).into_iter().flat_map(|message| trace.senders(message));
+            self.reporters.extend(senders.map(|sender| sender.activation as usize));
+            self.mentioned.insert(event);
+            self.add_point(earlier * TO_EARLIER_ANSWER, answer);
+        }
+        self.reporters.insert(verdict.point.activation as usize);
+        self.add_reads(TO_JUDGE, verdict.point.activation as usize, verdict.point.instruction);
+        if verdict.answers.is_empty() {
+            self.add_point(TO_JUDGE, verdict.point);
+        }
+        let Landmarks { suspects, phases } = verdict.landmarks();
+        let suspects = suspects.into_iter().map(|event| (event, TO_SUSPECT));
+        for (event, distance) in suspects.chain(phases.into_iter().map(|event| (event, TO_PHASE))) {
+            self.mentioned.insert(event);
+            let is_own = |write: &u32| trace.flow.writes[*write as usize].point.activation as usize == event;
+            (0..trace.flow.writes.len() as u32).filter(is_own).for_each(|write| self.add_write(write));
+            // Its causes are no nearer to the verdict than other events.
+            self.landmarks.push((event, distance));
+        }
+    }
+
+    /// Adds the events that faults of nodes have interrupted. Shrinking has left only faults that matter.
+    fn add_interrupted(&mut self, until: Duration) {
+        let trace = self.trace;
+        for fault in trace.faults.iter().filter(|fault| fault.is_of_nodes && fault.from <= until) {
+            let last = fault.nodes.iter().filter_map(|&node| {
+                // A restart is itself an event of that instant.
+                let is_earlier = |event: &EventId| matches!(trace.event(*event).trigger, Trigger::Step(_));
+                let last = |until| trace.last_events(node, until).into_iter().find(is_earlier);
+                last(fault.from).or_else(|| last(fault.from.saturating_sub(Duration::from_micros(1))))
+            });
+            for event in last.filter(|&event| fault.from - trace.event(event).at <= INTERRUPTION) {
+                self.mentioned.insert(event);
+                self.add_point(TO_VICTIM, end_of(event));
+            }
+        }
+    }
+
+    /// Adds messages that faults have lost. The drop of a single message has its line in any case.
+    fn add_lost(&mut self, until: Duration) {
+        let trace = self.trace;
+        let has_line = |message: &Message| {
+            trace.faults.iter().any(|fault| is_single_drop(fault) && message.is_lost_in(fault))
+        };
+        let lost = trace.messages.iter().filter(|message| message.is_faulted && message.arrives.is_none());
+        let mut lost: Vec<&Message> = lost
+            .filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
+            .collect();
+        lost.sort_by_key(|message| self.subject.values_of(message).next().is_none());
+        let mut kinds = BTreeSet::new();
+        for message in lost {
+            if kinds.len() < MAX_LOST_KINDS && kinds.insert(message.kind()) {
+                self.add(TO_VICTIM, Item::Lost(message.packet), 0);
+            }
+        }
+    }
+
+    fn add_write(&mut self, write: u32) {
+        let writes =
+            self.writes.entry(self.trace.flow.writes[write as usize].point.activation as usize).or_default();
+        writes.extend((!writes.contains(&write)).then_some(write));
+    }
+
+    fn add_causes(&mut self, distance: u32, item: Item, until: u32) {
+        let trace = self.trace;
+        for sender in item.message(trace).into_iter().flat_map(|message| trace.senders(message)) {
+            let is_stranger = self.subject.strangers.contains(&(sender.activation as usize));
+            self.add_point(distance + if is_stranger { TO_OTHER_KEY } else { TO_SENDER }, sender);
+            // The timer that has sent the fatal message is a part of the story, even if no one here has read its writes.
+            if distance == 0 && trace.is_timer(sender.activation as usize) {
+                let is_before = |point: Point| {
+                    point.activation == sender.activation && point.instruction <= sender.instruction
+                };
+                let writes = trace.flow.writes.iter().zip(0..).filter(|(write, _)| is_before(write.point));
+                writes.for_each(|(_, write)| self.add_write(write));
+            }
+        }
+        if let Item::Event(reader) = item {
+            if let Some(failed) = trace.failed_call(reader) {
+                self.add_point(distance + TO_SENDER, failed.call.point);
+            }
+            self.add_reads(distance, reader, until);
+        }
+    }
+
+    fn add_reads(&mut self, distance: u32, reader: EventId, until: u32) {
+        let trace = self.trace;
+        // The start has the reads of all code that no step has caused.
+        if matches!(trace.event(reader).trigger, Trigger::Start(_)) {
+            return;
+        }
+        let reads = trace.event(reader).reads.iter().filter(|read| read.instruction <= until);
+        let write = |read: &Read| &trace.flow.writes[read.write as usize];
+        let is_judged = |read: &Read| self.verdict.is_some_and(|verdict| verdict.has_read(write(read)));
+        let is_report = self.reporters.contains(&reader) && reads.clone().any(is_judged);
+        let further = |read: &Read| match is_report {
+            true if is_judged(read) => Some(0),
+            true => Some(TO_UNREAD),
+            false if self.verdict.is_some() && !write(read).is_state => {
+                Some(self.distance(reader, read)? + TO_TEMPORARY)
+            }
+            false => self.distance(reader, read),
+        };
+        for (read, further) in reads.map(|read| (read, further(read))).collect::<Vec<_>>() {
+            if let Some(further) = further {
+                self.add_write(read.write);
+                self.add_point(distance + further, trace.writer(read));
+            }
+        }
+    }
+
+    /// Whether the first key of a field is one of the violation; `None`: one of them has no key.
+    fn has_same_key(&self, read: &Read) -> Option<bool> {
+        let key = keys_in(self.trace.variable(read)).next().filter(|_| !self.subject.keys.is_empty());
+        key.map(|key| self.subject.keys.contains(key))
+    }
+
+    /// `None`: the read is about another entry of a table that also has the entry of the violation, such as another slot.
+    fn distance(&self, reader: EventId, read: &Read) -> Option<u32> {
+        let trace = self.trace;
+        let table = table_in(trace.variable(read));
+        let is_of_table =
+            |other: &Read| table_in(trace.variable(other)) == table && self.has_same_key(other) == Some(true);
+        let earlier = trace.received(trace.writer(read).activation as usize);
+        let is_peer = trace.received(reader).zip(earlier).is_some_and(|(later, earlier)| {
+            let is_about_the_same =
+                read.kind != ReadKind::Variable || later.content.text == earlier.content.text;
+            later.kind() == earlier.kind() && later.from != earlier.from && is_about_the_same
+        });
+        let is_carrier = earlier.is_some_and(|message| self.subject.values_of(message).next().is_some());
+        Some(match (self.has_same_key(read), read.kind) {
+            // The values that a condition reads are the violation itself.
+            (_, kind) if trace.event(reader).trigger == Trigger::Check => u32::from(kind == ReadKind::Table),
+            (Some(false), _) if self.subject.tables.contains(table) => return None,
+            _ if is_peer => TO_PEER,
+            (Some(true), _) => TO_SAME_KEY,
+            _ if is_carrier => TO_CARRIER,
+            (Some(false), _) if trace.event(reader).reads.iter().any(is_of_table) => return None,
+            (Some(false), _) => TO_OTHER_KEY,
+            (None, ReadKind::Field) => TO_FIELD,
+            (None, ReadKind::Variable | ReadKind::Table) => TO_VARIABLE,
+        })
+    }
+}

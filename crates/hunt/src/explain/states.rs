@@ -1,0 +1,232 @@
+//! Finds the changes of exposed states to which a global check objects. A check reads all states, so its reads say nothing.
+//! Instead each node is set back to earlier states, for as long as the check still fails with the same message.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use splay_engines::failure::Failure;
+use splay_runtime::vm::inspection::data_flow::{Exposure, Trigger, Write};
+use splay_simulator::Simulation;
+use splay_simulator::recording::Recorder;
+
+use super::exposed::{FieldChange, Tree};
+use super::lines::value_text;
+use super::slice::Objection;
+use super::trace::{Rerun, Trace, end_of};
+use crate::monitor::FoundViolation;
+
+/// Each trial forks the process, which takes about two milliseconds.
+const MAX_TRIALS: u32 = 2_000;
+
+/// A check may object to all nodes, such as one that counts them. The latest changes stand for the others.
+const MAX_CHANGES: usize = 5;
+
+/// The states of a live node since its start, and the one that it has in a trial.
+struct History<'a> {
+    states: Vec<&'a Exposure>,
+    tried: usize,
+}
+
+/// A simulation just before the violation, whose check is asked about other states.
+struct Trials<'a> {
+    simulation: Simulation,
+    found: &'a FoundViolation,
+    histories: BTreeMap<u32, History<'a>>,
+    count: u32,
+}
+
+/// Returns the changes without which the check would hold, the latest first.
+pub fn objected_changes(
+    rerun: &Rerun<'_>,
+    trace: &Trace,
+    found: &FoundViolation,
+) -> Result<Vec<Objection>, Failure> {
+    if let Some(objections) = disagreement(trace, found).filter(|objections| !objections.is_empty()) {
+        return Ok(objections);
+    }
+    let (config, _files) = rerun.configure(None)?;
+    let mut simulation = Simulation::new(config, Recorder::new(), |_| ())?;
+    simulation.run(found.at.saturating_sub(Duration::from_micros(1))).map_err(Failure::Worker)?;
+    let mut trials = Trials { simulation, found, histories: histories(trace, found.at), count: 0 };
+    let mut nodes: Vec<u32> = trials.histories.keys().copied().collect();
+    // The latest change has surely mattered. The others are set back while it still stands.
+    nodes.sort_by_key(|node| trials.histories[node].states.last().map(|state| state.at));
+    let is_repeated = trials.verdict(None).is_some_and(|message| message == found.message);
+    let mut objected: Vec<(&Exposure, Vec<FieldChange>)> = Vec::new();
+    let with_all_changes = |exposure| (exposure, changes_of(trace, exposure));
+    if is_repeated {
+        for node in nodes {
+            let needed = trials.set_back(node).map(with_all_changes);
+            objected.extend(needed.map(|(exposure, changes)| (exposure, trials.needed(exposure, changes))));
+        }
+    } else {
+        let last = nodes.last().and_then(|node| trials.histories[node].states.last().copied());
+        objected.extend(last.map(with_all_changes));
+    }
+    objected.extend(remembered_changes(trace, found).map(with_all_changes));
+    objected.sort_by_key(|(exposure, _)| (std::cmp::Reverse(exposure.at), exposure.instance));
+    objected.dedup_by_key(|(exposure, _)| (exposure.at, exposure.instance));
+    Ok(objected
+        .iter()
+        .take(MAX_CHANGES)
+        .flat_map(|(exposure, changes)| objections(trace, exposure, changes))
+        .collect())
+}
+
+/// The message of `check.converges` names a field and two nodes. Returns the last change of that field at each of them. Trials
+/// cannot find these, because any earlier state of a node disagrees too.
+fn disagreement(trace: &Trace, found: &FoundViolation) -> Option<Vec<Objection>> {
+    let (field, values) = found.within.and(found.message.split_once(" is "))?;
+    let nodes = values.split(" at node ").skip(1).filter_map(|rest| rest.split(',').next()?.parse().ok());
+    let contains = |outer: &str, inner: &str| {
+        inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    };
+    let is_of_field = |change: &FieldChange| {
+        let path = change.keys().concat();
+        contains(&format!("state{path}"), field) || contains(&path, &format!(".{field}"))
+    };
+    let histories = histories(trace, found.at);
+    let last_change = |node: u32| {
+        histories.get(&node)?.states.iter().rev().find_map(|exposure| {
+            let change = changes_of(trace, exposure).into_iter().find(is_of_field)?;
+            Some(objections(trace, exposure, &[change]))
+        })
+    };
+    Some(nodes.filter_map(last_change).flatten().collect())
+}
+
+fn histories(trace: &Trace, until: Duration) -> BTreeMap<u32, History<'_>> {
+    let mut histories = BTreeMap::new();
+    for exposure in trace.flow.exposures.iter().filter(|exposure| exposure.at <= until) {
+        let history = histories.entry(exposure.instance).or_insert(History { states: Vec::new(), tried: 0 });
+        history.states.push(exposure);
+        history.tried = history.states.len() - 1;
+    }
+    let crashes = trace.faults.iter().filter(|fault| fault.is_crash && fault.from <= until);
+    for node in crashes.filter(|fault| fault.to.is_none_or(|to| to > until)).flat_map(|fault| &fault.nodes) {
+        histories.remove(node);
+    }
+    histories
+}
+
+impl<'a> Trials<'a> {
+    /// The message of the check on the states that are tried, or with another state of one node; `None`: it holds, or cannot
+    /// be asked.
+    fn verdict(&mut self, other: Option<(u32, &Tree)>) -> Option<String> {
+        self.count += 1;
+        let judge = self.found.instance.filter(|_| self.count <= MAX_TRIALS)?;
+        let state = |(&node, history): (&u32, &History<'_>)| match other {
+            Some((changed, state)) if changed == node => (node, Some(state.bytes())),
+            _ => (node, history.states[history.tried].state.clone()),
+        };
+        let states: Vec<_> = self.histories.iter().map(state).collect();
+        self.simulation.worker().try_global_check(judge, &self.found.name, &states).ok()?
+    }
+
+    fn try_state(&mut self, node: u32, index: usize) -> Option<String> {
+        self.histories.entry(node).and_modify(|history| history.tried = index);
+        self.verdict(None)
+    }
+
+    /// Of the changes that lead to a state, those without which the check would hold, or else would have another message.
+    fn needed(&mut self, exposure: &Exposure, changes: Vec<FieldChange>) -> Vec<FieldChange> {
+        let message = &self.found.message;
+        let needed = self.needed_for(exposure, &changes, |_| true);
+        needed
+            .or_else(|| self.needed_for(exposure, &changes, |verdict| verdict == message))
+            .unwrap_or(changes)
+    }
+
+    fn needed_for(
+        &mut self,
+        exposure: &Exposure,
+        changes: &[FieldChange],
+        accepts: impl Fn(&str) -> bool,
+    ) -> Option<Vec<FieldChange>> {
+        let (mut state, mut needed) = (tree_of(exposure), Vec::<FieldChange>::new());
+        for change in changes.iter().rev() {
+            let fewer = state.without(change);
+            if self.verdict(Some((exposure.instance, &fewer))).is_some_and(|verdict| accepts(&verdict)) {
+                state = fewer;
+            } else if !needed.iter().any(|later| change.leads_to(later)) {
+                needed.insert(0, change.clone());
+            }
+        }
+        (!needed.is_empty()).then_some(needed)
+    }
+
+    /// Sets a node back as far as the violation stays. Returns the change at which that ends; `None`: the node has no part in it.
+    fn set_back(&mut self, node: u32) -> Option<&'a Exposure> {
+        let (last, message) = (self.histories[&node].tried, &self.found.message);
+        let same = self.earliest(node, last, |verdict| verdict == message);
+        // The message may mention values that do not matter, such as the length of a log.
+        let any = if same == 0 { 0 } else { self.earliest(node, same, |_| true) };
+        let index = if any == 0 { same } else { any };
+        let history = self.histories.get_mut(&node)?;
+        history.tried = same;
+        (index > 0).then(|| history.states[index])
+    }
+
+    /// The earliest state before `last` from which on the violation is accepted. The steps back double, and then halve.
+    fn earliest(&mut self, node: u32, last: usize, accepts: impl Fn(&str) -> bool) -> usize {
+        let mut fails = |index| self.try_state(node, index).is_some_and(|verdict| accepts(&verdict));
+        if last == 0 || fails(0) {
+            return 0;
+        }
+        let (mut failing, mut step) = (last, 1);
+        while step < failing && fails(failing - step) {
+            (failing, step) = (failing - step, 2 * step);
+        }
+        let mut passing = failing.saturating_sub(step);
+        while failing - passing > 1 {
+            let middle = passing.midpoint(failing);
+            *(if fails(middle) { &mut failing } else { &mut passing }) = middle;
+        }
+        failing
+    }
+}
+
+/// A check may remember earlier states. The last thing that it has looked up leads to the changes that it saw then.
+fn remembered_changes<'a>(trace: &'a Trace, found: &FoundViolation) -> impl Iterator<Item = &'a Exposure> {
+    let reads = trace
+        .check_of(found)
+        .into_iter()
+        .flat_map(|check| &trace.event(check.point.activation as usize).reads);
+    let mut writers = reads.map(|read| trace.event(trace.writer(read).activation as usize));
+    let at = writers.rfind(|writer| writer.trigger == Trigger::Check).map(|writer| writer.at);
+    trace.flow.exposures.iter().filter(move |exposure| Some(exposure.at) == at)
+}
+
+/// The changes that lead to an exposed state from the one before.
+fn changes_of(trace: &Trace, exposure: &Exposure) -> Vec<FieldChange> {
+    let is_earlier = |other: &&Exposure| other.instance == exposure.instance && other.at < exposure.at;
+    let before = trace.flow.exposures.iter().rfind(is_earlier).map_or(Tree::Table(BTreeMap::new()), tree_of);
+    tree_of(exposure).changes(&before)
+}
+
+fn tree_of(exposure: &Exposure) -> Tree {
+    exposure.state.as_deref().map_or(Tree::Table(BTreeMap::new()), Tree::read)
+}
+
+/// Finds the writes behind changes of an exposed state. Several messages can arrive at one instant, and one can write much.
+fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Vec<Objection> {
+    let events = trace.last_events(exposure.instance, exposure.at);
+    let reads = exposure.point.map_or(&[][..], |end| &trace.event(end.activation as usize).reads);
+    let writes = reads.iter().map(|read| &trace.flow.writes[read.write as usize]);
+    let writes: Vec<&Write> =
+        writes.filter(|write| events.contains(&(write.point.activation as usize))).collect();
+    // The program may expose a value under another name than that of its variable.
+    let likeness = |write: &&&Write, change: &FieldChange| {
+        let name = format!(".{}", write.variable.as_deref().unwrap_or_default());
+        let keys = change.keys().into_iter().filter(|key| name.contains(key)).count();
+        let is_same_value = value_text(&write.value).is_some_and(|value| value == change.value());
+        (keys + usize::from(is_same_value), write.point.instruction)
+    };
+    let of_change = |change: &FieldChange| {
+        let best = writes.iter().max_by_key(|write| likeness(write, change));
+        let points =
+            best.map_or_else(|| events.iter().copied().map(end_of).collect(), |write| vec![write.point]);
+        Objection { points, texts: vec![change.to_string()] }
+    };
+    changes.iter().map(of_change).collect()
+}

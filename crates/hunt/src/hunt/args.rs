@@ -1,0 +1,151 @@
+//! The arguments of `splay hunt`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueHint};
+use splay_engines::sim::args::{SimArgs, WorldArgs};
+use splay_machines::MachineArgs;
+use splay_model::quantity::positive_duration;
+
+use super::kind::FaultKind;
+use super::limits::{MostNodes, Spare};
+
+/// Runs of a hunt without `--seeds` and `--budget`.
+pub const DEFAULT_RUNS: u64 = 1000;
+
+const SHORT_EXAMPLES: &str = "\
+Examples:
+  splay hunt raft -n 5";
+
+const EXAMPLES: &str = "\
+Examples:
+  splay hunt raft -n 5
+      try a thousand runs of a minute, each with another seed and other faults
+  splay hunt raft -n 3 --seeds 5 --sandbox -- files=raft
+      try five runs, in which restarted instances find their files
+  splay hunt chord -n 5 --seeds 5 --kinds loss,duplicate,delay
+      inject only these kinds of faults
+  splay hunt chord -n 5 --seeds 5 --spare crash:1 --at-most pause:1
+      never crash instance 1, and pause at most one instance in a run
+  splay hunt pbft -n 4 --twins 1 --seeds 5
+      make one of four replicas Byzantine
+  echo 'at 5s crash node 2 for 3s' > crash.faults
+  splay hunt chord -n 5 --seeds 5 --faults crash.faults
+      inject the faults of a script, and vary the order of packets
+  splay hunt raft -n 5 --budget 10m --corpus found --failures
+      hunt for ten minutes, starting from the runs of earlier hunts; count errors as violations
+
+Each run is a simulation, as in `splay sim`. The application needs checks (splay doc splay.check) or
+a verdict (splay doc proof.judge), which counts after the last fault. Faults begin at random times,
+or at injection points that earlier runs have shown, such as between a message and a write. Later
+runs have dense faults, such as a new partition every second. Without --latency, --jitter and
+--topology, most runs have random latencies, so that messages overtake each other.
+
+The first violation ends the search. The hunt then shrinks that run: it removes instances, faults,
+lost messages and time while the same check is violated. The result is the same on any number of
+cores and machines.
+
+Results in runs/<app>/<time>-<id>/:
+  found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
+  found.html         the trace viewer of that run, which opens on its explanation
+  found.svg          the messages from which the violation follows, as a space-time diagram
+  hunt.json          statistics of the search, and the violation
+  coverage.html      what the runs reached, and in which run first
+
+Kinds of faults:
+  partition drop loss delay duplicate reorder pause crash restart reset clock    (the default)
+  wipe        an instance restarts with an empty disk (with --sandbox)
+  corrupt     a byte of a datagram changes
+  disk        reading and writing files fails (with --sandbox)
+Without --kinds, a hunt leaves out the faults that the application names in check.assume_no.
+
+Exit status:
+  0    no violation was found
+  1    a violation was found
+  2    the command line is wrong
+  3    the application's file, a script or a topology is missing or unreadable
+  4    one of them is wrong
+  5    no violation, but nothing was checked, or no operation of a history ever succeeded
+  6    results or output cannot be written
+  14   all machines of --on failed
+  70   a worker crashed (a bug in splay)
+  130  interrupted before anything was found";
+
+/// Search many simulated runs of an application for a violated check.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
+pub struct HuntArgs {
+    #[command(flatten)]
+    pub world: WorldArgs,
+    /// Simulate this much virtual time in each run.
+    ///
+    /// Faults act in the first three fifths. A run continues beyond this time until its verdict.
+    #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, default_value = "60s")]
+    #[arg(help_heading = "Run")]
+    pub time_limit: Duration,
+    /// Stop after this many runs [default: 1000; with --budget no limit].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = "Search")]
+    pub seeds: Option<u64>,
+    /// Start no run after this much real time, such as 10m.
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = "Search")]
+    pub budget: Option<Duration>,
+    /// Inject only these kinds of faults, such as crash,partition.
+    ///
+    /// [default: see below; with --faults only the order of packets changes]
+    #[arg(long, value_name = "KINDS", value_enum, value_delimiter = ',', help_heading = "Faults")]
+    pub kinds: Vec<FaultKind>,
+    /// Leave crashes and cuts in place, and demand progress of a connected majority.
+    ///
+    /// Half of the runs have such faults. Progress is what check.eventually and check.converges state.
+    #[arg(long, conflicts_with_all = ["churn", "faults", "twins"], help_heading = "Faults")]
+    #[arg(hide_short_help = true)]
+    pub permanent: bool,
+    /// Make N instances Byzantine: each has a twin with its address and keys.
+    ///
+    /// The twins are the instances after the last one. Checks leave out both of a pair, and no verdict is taken.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "churn")]
+    #[arg(help_heading = "Faults", hide_short_help = true)]
+    pub twins: Option<u32>,
+    /// Exclude instances (1-3) or a group (clients) from all faults, or from one kind (crash:1); repeatable.
+    #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
+    #[arg(hide_short_help = true)]
+    pub spare: Vec<Spare>,
+    /// Limit a kind of fault to N instances in a run (disk:1); repeatable.
+    #[arg(long, value_name = "KIND:N", help_heading = "Faults")]
+    #[arg(hide_short_help = true)]
+    pub at_most: Vec<MostNodes>,
+    /// Keep runs that reach new states in this folder, and start from them.
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, help_heading = "Search")]
+    #[arg(hide_short_help = true)]
+    pub corpus: Option<PathBuf>,
+    /// Count a failed instance or an uncaught error as a violation.
+    #[arg(long, help_heading = "Search")]
+    pub failures: bool,
+    /// Run N simulations in parallel on each machine [default: one for each core].
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(help_heading = "Search")]
+    #[arg(hide_short_help = true)]
+    pub jobs: Option<u16>,
+    #[command(flatten)]
+    pub machines: MachineArgs,
+    /// Do nothing; for compatibility. A hunt simulates every run from its start.
+    #[arg(long, help_heading = "Search", hide_short_help = true)]
+    pub from_start: bool,
+    /// Print the result as JSON.
+    #[arg(long, help_heading = "Output")]
+    pub json: bool,
+    /// Read requests for runs from standard input: this process is a runner of a hunt.
+    #[arg(long = "worker", hide = true)]
+    pub runner: bool,
+}
+
+impl HuntArgs {
+    /// The arguments of one run without faults.
+    pub fn simulation(&self) -> SimArgs {
+        let mut world = self.world.clone();
+        world.scenario.faults = None;
+        SimArgs::quiet(world, self.time_limit)
+    }
+}

@@ -1,0 +1,65 @@
+//! Writes coverage.html: what the runs of a hunt have reached, and when they last reached something new.
+
+use std::fmt::Write;
+
+use splay_chart::{Chart, Point};
+use splay_overlay_svg::svg::escape;
+
+use super::search::SearchStats;
+
+pub const FILE: &str = "coverage.html";
+
+const STYLE: &str = "<style>body{font:15px system-ui,sans-serif;max-width:60em;margin:2em auto;padding:0 1em}\
+    td,th{text-align:left;padding:.15em 1em .15em 0;vertical-align:top}td:first-child{font-family:monospace}</style>";
+
+/// Says in one sentence what the runs had in them.
+pub fn summary(stats: &SearchStats) -> String {
+    let (fewest, most) = (stats.sizes.first().unwrap_or(&0), stats.sizes.last().unwrap_or(&0));
+    let sizes = if fewest == most { most.to_string() } else { format!("{fewest} to {most}") };
+    let faults: Vec<String> = stats.faults.iter().map(|(kind, runs)| format!("{kind} {runs}")).collect();
+    let faults =
+        if faults.is_empty() { "no faults".to_owned() } else { format!("runs with {}", faults.join(", ")) };
+    let last = stats.growth.last().map_or(0, |(run, _)| *run);
+    let growth = if last > 0 { format!("; the last new state after {last} runs") } else { String::new() };
+    format!("{sizes} instances; {faults}{growth}")
+}
+
+/// The page of a finished search.
+pub fn page(name: &str, stats: &SearchStats) -> String {
+    let points = stats.growth.iter().map(|&(run, states)| Point::new(run as f64, states as f64));
+    let chart = Chart::curve("Different states that were reached", ["runs", "states"], points.collect());
+    let mut text = format!(
+        "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
+         <h1>What {} runs of {name} reached</h1>\n<p>If the curve still rises, more runs may find more.</p>\n{}\n",
+        stats.runs,
+        chart.draw().svg(),
+        name = escape(name),
+    );
+    let mut table = |title: &str, rows: Vec<(String, String)>| {
+        if rows.is_empty() {
+            return;
+        }
+        // Writing into memory cannot fail.
+        let _ = writeln!(text, "<h2>{title}</h2>\n<table>");
+        for (what, when) in rows {
+            let _ = writeln!(text, "<tr><td>{}</td><td>{}</td></tr>", escape(&what), escape(&when));
+        }
+        text.push_str("</table>\n");
+    };
+    let reached = |reached: bool| if reached { "reached" } else { "never reached" }.to_owned();
+    table("Declared states", stats.goals.iter().map(|(name, done)| (name.clone(), reached(*done))).collect());
+    for (kind, title) in [
+        ("call", "Remote calls"),
+        ("lost", "Remote calls that were lost"),
+        ("line", "Lines that instances wrote"),
+        ("died", "Errors that ended threads"),
+        ("end", "Ends of instances"),
+    ] {
+        let of_kind = stats
+            .seen
+            .iter()
+            .filter_map(|(label, run)| Some((label.strip_prefix(kind)?.strip_prefix(' ')?, run)));
+        table(title, of_kind.map(|(what, run)| (what.to_owned(), format!("first in run {run}"))).collect());
+    }
+    text
+}

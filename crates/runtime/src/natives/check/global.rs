@@ -1,0 +1,161 @@
+//! The conditions of `check.global` in one instance, and the nodes that they get. The worker decides when they run.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::{call_installed, text};
+use crate::codec::benc;
+use crate::host::InstanceNumber;
+use crate::native;
+use crate::vm::raw::fingerprint::{Contents, inputs_of};
+use crate::vm::raw::layout::Slot;
+use crate::vm::{Instance, Return, Stack};
+
+/// The state that an instance exposes, in bencode; `None`: nothing.
+pub type ExposedState = Option<Rc<[u8]>>;
+
+#[derive(Default)]
+struct GlobalChecks {
+    /// Registry reference of the function of `splay.check` that calls a condition.
+    judge: Cell<i32>,
+    /// Names and functions. The registry keeps the functions.
+    conditions: RefCell<Vec<(Rc<str>, Slot)>>,
+    /// By index of a condition: the hash of its inputs, if that cannot change.
+    constant_inputs: RefCell<BTreeMap<usize, u64>>,
+    /// Registry reference of a table that keeps the decoded nodes alive.
+    anchors: Cell<i32>,
+    /// The nodes of the last evaluation, in ascending order.
+    decoded: RefCell<Vec<DecodedNode>>,
+}
+
+struct DecodedNode {
+    number: InstanceNumber,
+    state: ExposedState,
+    table: Slot,
+    /// Shows whether a condition has changed the table.
+    contents: Contents,
+}
+
+impl DecodedNode {
+    /// Decodes a node, and keeps it in the table at `anchors`.
+    fn new(stack: Stack, anchors: i32, number: InstanceNumber, state: &ExposedState) -> DecodedNode {
+        stack.new_table(0, 2);
+        let node = stack.top();
+        stack.push_int(number.into());
+        stack.set_field(node, c"position");
+        // SAFETY: the state is alive.
+        if state.as_ref().is_some_and(|bytes| unsafe { benc::decode(stack.raw(), bytes) }.is_ok()) {
+            stack.set_field(node, c"state");
+        }
+        stack.set_top(node);
+        let table = stack.slot(node).expect("it is on top");
+        stack.raw_set_index(anchors, number as i32);
+        // SAFETY: the table is anchored, and decoded data have no cycle.
+        DecodedNode { number, state: state.clone(), table, contents: unsafe { Contents::of(table) } }
+    }
+
+    fn shows(&self, state: &ExposedState) -> bool {
+        let address = |state: &ExposedState| state.as_ref().map(|bytes| bytes.as_ptr());
+        // SAFETY: the table is anchored.
+        address(&self.state) == address(state) && unsafe { self.contents.are_in(self.table) }
+    }
+}
+
+impl GlobalChecks {
+    /// Pushes a new array of nodes. Only those that have changed are decoded.
+    fn push_nodes(&self, stack: Stack, states: &[(InstanceNumber, ExposedState)]) {
+        stack.new_table(states.len() as i32, 0);
+        stack.stored(self.anchors.get());
+        let (anchors, mut decoded) = (stack.top(), self.decoded.take());
+        for (index, (number, state)) in states.iter().enumerate() {
+            let gone = decoded[index..].iter().take_while(|node| node.number < *number).count();
+            if gone > 0 {
+                for node in decoded.drain(index..index + gone) {
+                    stack.push_nil();
+                    stack.raw_set_index(anchors, node.number as i32);
+                }
+            }
+            match decoded.get_mut(index).filter(|node| node.number == *number) {
+                Some(node) if node.shows(state) => {}
+                Some(node) => *node = DecodedNode::new(stack, anchors, *number, state),
+                None => decoded.insert(index, DecodedNode::new(stack, anchors, *number, state)),
+            }
+            stack.push_slot(decoded[index].table);
+            stack.raw_set_index(anchors - 1, index as i32 + 1);
+        }
+        stack.pop(1);
+        self.decoded.replace(decoded);
+    }
+}
+
+impl Instance {
+    /// Number of its calls of `check.global`.
+    pub(crate) fn global_conditions(&self) -> usize {
+        self.context()
+            .existing_extension::<GlobalChecks>()
+            .map_or(0, |checks| checks.conditions.borrow().len())
+    }
+
+    fn global_condition(&self, index: usize) -> (Rc<str>, Slot) {
+        self.context().extension::<GlobalChecks>().conditions.borrow()[index].clone()
+    }
+
+    pub(crate) fn name_of_condition(&self, index: usize) -> Rc<str> {
+        self.global_condition(index).0
+    }
+
+    /// See [`inputs_of`].
+    pub(crate) fn inputs_of_condition(&self, index: usize) -> Option<u64> {
+        let checks = self.context().extension::<GlobalChecks>();
+        if let Some(hash) = checks.constant_inputs.borrow().get(&index) {
+            return Some(*hash);
+        }
+        let (name, function) = self.global_condition(index);
+        let _running = self.context().enter();
+        // SAFETY: the registry keeps the function.
+        let inputs = unsafe { inputs_of(self.context(), &name, function) }?;
+        checks.constant_inputs.borrow_mut().extend((!inputs.can_change).then_some((index, inputs.hash)));
+        Some(inputs.hash)
+    }
+
+    /// Evaluates a condition. `is_past`: its result does not count.
+    pub(crate) fn evaluate_condition(
+        &self,
+        index: usize,
+        states: &[(InstanceNumber, ExposedState)],
+        is_past: bool,
+    ) {
+        let (cx, (name, function)) = (self.context(), self.global_condition(index));
+        let (_running, checks) = (cx.enter(), cx.extension::<GlobalChecks>());
+        let push = |stack: Stack| {
+            stack.reserve(16);
+            stack.push_str(&name);
+            stack.push_slot(function);
+            checks.push_nodes(stack, states);
+            stack.push_bool(is_past);
+            4
+        };
+        call_installed(cx, checks.judge.get(), push, |_| ());
+    }
+}
+
+native! {
+    /// `look(judge, name, condition)`: adds a condition over the states of all instances.
+    pub(super) fn look(cx, stack) {
+        let checks = cx.extension::<GlobalChecks>();
+        stack.check_function(3)?;
+        stack.set_top(3);
+        let condition = (text(stack, 2)?.into(), stack.slot(3).expect("it is a function"));
+        stack.store();
+        if checks.judge.get() == 0 {
+            stack.new_table(0, 0);
+            checks.anchors.set(stack.store());
+            stack.push_value(1);
+            checks.judge.set(stack.store());
+        }
+        checks.conditions.borrow_mut().push(condition);
+        cx.totals.collects_states.set(true);
+        Ok(Return::Values(0))
+    }
+}

@@ -1,0 +1,269 @@
+//! `job.nodes` and `job.get_live_nodes`. An entry takes 120 bytes, so 10,000 instances with complete lists would take 12 GB.
+//!
+//! A long list gets its entries when the program uses them. `ipairs` and `#` ignore metamethods of tables, so a program must never
+//! have an incomplete table. Instead it gets a *view*, but only where its bytecode shows that the value goes straight into an index,
+//! `#` or `misc.random_pick`. Any other use completes the table.
+
+use std::borrow::Cow;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
+
+use splay_model::list::NodeList;
+use splay_model::{Job, ListType};
+
+use super::{changed_lists, push_me, push_node};
+use crate::native;
+use crate::natives::function_table;
+use crate::vm::raw::layout::{FieldUse, use_of_field};
+use crate::vm::{Ctx, LuaType, Return, Stack, WorkerTotals};
+
+/// Longest list that is always complete.
+const MAX_EAGER_NODES: u32 = 64;
+
+/// The entries in a worker from which on the user gets a warning: 240 MB.
+const MANY_ENTRIES: u64 = 2_000_000;
+
+/// A node list, and its table in Lua.
+struct LuaList {
+    job: Job,
+    /// The positions of a random list, which take long to draw.
+    drawn: Option<Vec<u32>>,
+    /// Registry reference.
+    table: i32,
+    entries: Cell<u64>,
+    /// The table has all entries, and the program may have changed it.
+    is_complete: Cell<bool>,
+    totals: Rc<WorkerTotals>,
+}
+
+#[derive(Default)]
+struct Lists {
+    initial: OnceCell<Rc<LuaList>>,
+    /// The live nodes that the program read last, if they are not the initial ones.
+    live: RefCell<Option<Rc<LuaList>>>,
+    /// Registry references of the two views.
+    views: [OnceCell<i32>; 2],
+    /// The job table has, or had, the field `nodes`.
+    has_field: Cell<bool>,
+}
+
+impl Drop for LuaList {
+    fn drop(&mut self) {
+        self.totals.listed_nodes.update(|all| all - self.entries.get());
+    }
+}
+
+impl LuaList {
+    /// `is_needed_whole`: the table gets room for all entries.
+    fn new(cx: &Ctx, stack: Stack, job: Job, is_needed_whole: bool) -> Rc<LuaList> {
+        let list = job.list();
+        stack.new_table(if is_needed_whole { list.len() as i32 } else { 0 }, 0);
+        Rc::new(LuaList {
+            drawn: (job.list_type() == ListType::Random).then(|| list.iter().collect()),
+            job,
+            table: stack.store(),
+            entries: Cell::new(0),
+            is_complete: Cell::new(false),
+            totals: cx.totals.clone(),
+        })
+    }
+
+    fn positions(&self) -> NodeList<'_> {
+        self.drawn.as_deref().map_or_else(|| self.job.list(), |drawn| NodeList::Listed(Cow::Borrowed(drawn)))
+    }
+
+    /// Gives the table on top its entry at an index from 1, if it lacks it.
+    fn make_entry(&self, cx: &Ctx, stack: Stack, index: u32) {
+        stack.raw_get_index(-1, index as i32);
+        let is_missing = stack.is_nil(-1);
+        stack.pop(1);
+        if !is_missing {
+            return;
+        }
+        match self.positions().get(index - 1) {
+            own if own == self.job.position => push_me(cx, stack, &self.job),
+            other => push_node(stack, &self.job, other),
+        }
+        stack.raw_set_index(-2, index as i32);
+        self.entries.update(|entries| entries + 1);
+        self.totals.listed_nodes.update(|all| all + 1);
+        if self.entries.get() > MAX_EAGER_NODES.into() && self.totals.listed_nodes.get() >= MANY_ENTRIES {
+            cx.warn("node lists", || self.advice(stack));
+        }
+    }
+
+    fn advice(&self, stack: Stack) -> String {
+        let bytes = u64::from(self.positions().len()) * u64::from(self.job.total()) * 120;
+        format!(
+            "{}each instance keeps the entries of job.nodes that it has used, up to {} in this job. `job.nodes[i]` and \
+             `#job.nodes` need no whole list, `nodes.random(k)` and `messages.nodes(k)` keep nothing, and --list-size shortens the lists",
+            stack.line_of_program().map_or(String::new(), |line| format!("{line}: ")),
+            splay_model::quantity::size_text(bytes),
+        )
+    }
+}
+
+/// Stands for a list in an expression.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::natives) enum ListView {
+    Initial,
+    Live,
+}
+
+impl ListView {
+    /// The view at an index of the stack.
+    pub fn at(cx: &Ctx, stack: Stack, index: i32) -> Option<ListView> {
+        let lists = (stack.kind(index) == LuaType::Userdata).then(|| cx.existing_extension::<Lists>())??;
+        let is_there = |reference: &i32| {
+            stack.stored(*reference);
+            let is_equal = stack.raw_equal(index, -1);
+            stack.pop(1);
+            is_equal
+        };
+        [ListView::Initial, ListView::Live]
+            .into_iter()
+            .find(|view| lists.views[*view as usize].get().is_some_and(is_there))
+    }
+
+    fn push(self, cx: &Ctx, stack: Stack) {
+        let lists = cx.extension::<Lists>();
+        let view = &lists.views[self as usize];
+        if view.get().is_none() {
+            let name = ["view of the initial nodes", "view of the live nodes"][self as usize];
+            let _ = view.set(cx.common(stack, name, || {
+                stack.new_userdata(0);
+                function_table(stack, &[(c"__index", entry_of_view), (c"__len", length_of_view)]);
+                stack.set_metatable(-2);
+            }));
+        }
+        stack.stored(*view.get().expect("it was set above"));
+    }
+
+    fn list(self, cx: &Ctx, stack: Stack, is_needed_whole: bool) -> Rc<LuaList> {
+        let (job, lists) = (cx.job.as_ref().expect("only a job has lists"), cx.extension::<Lists>());
+        let Some(changed) = changed_lists(cx).filter(|_| self == ListView::Live) else {
+            if lists.initial.get().is_none() {
+                let list = LuaList::new(cx, stack, job.clone(), is_needed_whole);
+                // The list can also be called: both forms are in use.
+                stack.stored(list.table);
+                function_table(stack, &[(c"__call", live_nodes)]);
+                stack.set_metatable(-2);
+                stack.pop(1);
+                let _ = lists.initial.set(list);
+            }
+            return lists.initial.get().expect("it was set above").clone();
+        };
+        let known = lists.live.borrow().clone().filter(|list| list.job.lists.is_same(&changed));
+        known.unwrap_or_else(|| {
+            let list =
+                LuaList::new(cx, stack, Job { lists: changed, position: job.position }, is_needed_whole);
+            lists
+                .live
+                .replace(Some(list.clone()))
+                .into_iter()
+                .for_each(|earlier| stack.forget(earlier.table));
+            list
+        })
+    }
+
+    pub fn len(self, cx: &Ctx, stack: Stack) -> usize {
+        let list = self.list(cx, stack, false);
+        stack.stored(list.table);
+        let length = if list.is_complete.get() { stack.raw_len(-1) } else { list.positions().len() as usize };
+        stack.pop(1);
+        length
+    }
+
+    /// Pushes the table with at least the entries at these indices from 1. The program must not get it.
+    pub fn push_part(self, cx: &Ctx, stack: Stack, indices: impl IntoIterator<Item = u32>) {
+        let list = self.list(cx, stack, false);
+        stack.stored(list.table);
+        let missing = 1..=if list.is_complete.get() { 0 } else { list.positions().len() };
+        indices
+            .into_iter()
+            .filter(|index| missing.contains(index))
+            .for_each(|index| list.make_entry(cx, stack, index));
+    }
+
+    fn push_whole(self, cx: &Ctx, stack: Stack) {
+        let list = self.list(cx, stack, true);
+        self.push_part(cx, stack, 1..=if list.is_complete.get() { 0 } else { list.positions().len() });
+        list.is_complete.set(true);
+    }
+}
+
+/// Gives the job table on top its list of `length` nodes. `is_only_read`: the program cannot see whether the table has the fields
+/// before their first use.
+pub(super) fn install(cx: &Ctx, stack: Stack, length: u32, is_only_read: bool) {
+    if length <= MAX_EAGER_NODES && !is_only_read {
+        ListView::Initial.push_whole(cx, stack);
+        stack.set_field(-2, c"nodes");
+        stack.add_function(c"get_live_nodes", live_nodes);
+    } else {
+        function_table(stack, &[(c"__index", missing_field)]);
+        stack.set_metatable(-2);
+    }
+}
+
+/// For an `__index` of the job table: pushes a value that serves the caller as well as the field, without the whole list. Returns
+/// false if there is none.
+pub(crate) fn push_cheap_list(cx: &Ctx, stack: Stack) -> bool {
+    let Some(name @ (b"nodes" | b"get_live_nodes")) = stack.bytes(2) else { return false };
+    // SAFETY: a native function runs on this stack.
+    match unsafe { use_of_field(stack.raw()) } {
+        FieldUse::Element if name == b"nodes" => ListView::Initial.push(cx, stack),
+        FieldUse::ElementOfResult => stack.push_native(view_of_live_nodes),
+        FieldUse::Call => stack.push_native(live_nodes),
+        FieldUse::Element | FieldUse::Other => return false,
+    }
+    true
+}
+
+native! {
+    /// `__index` of a job table without its list.
+    fn missing_field(cx, stack) {
+        stack.check_table(1)?;
+        stack.set_top(2);
+        let has_field = || cx.extension::<Lists>().has_field.get();
+        match stack.bytes(2) {
+            Some(b"nodes") if has_field() => stack.push_nil(),
+            _ if push_cheap_list(cx, stack) => {}
+            Some(b"nodes") => {
+                ListView::Initial.push_whole(cx, stack);
+                cx.extension::<Lists>().has_field.set(true);
+                stack.push_value(2);
+                stack.push_value(3);
+                stack.raw_set(1);
+            }
+            Some(b"get_live_nodes") => stack.push_native(live_nodes),
+            _ => stack.push_nil(),
+        }
+        Ok(Return::Values(1))
+    }
+
+    /// `job.nodes()` and `job.get_live_nodes()`: the list of the start, or the live nodes if they have changed.
+    fn live_nodes(cx, stack) {
+        ListView::Live.push_whole(cx, stack);
+        Ok(Return::Values(1))
+    }
+
+    fn view_of_live_nodes(cx, stack) {
+        ListView::Live.push(cx, stack);
+        Ok(Return::Values(1))
+    }
+
+    fn entry_of_view(cx, stack) {
+        stack.set_top(2);
+        let view = ListView::at(cx, stack, 1).ok_or("node list expected")?;
+        view.push_part(cx, stack, stack.number(2).map(|index| index as u32));
+        stack.push_value(2);
+        stack.get(-2);
+        Ok(Return::Values(1))
+    }
+
+    fn length_of_view(cx, stack) {
+        let view = ListView::at(cx, stack, 1).ok_or("node list expected")?;
+        stack.push_int(view.len(cx, stack) as i64);
+        Ok(Return::Values(1))
+    }
+}

@@ -1,0 +1,432 @@
+//! `splay.messages_core`: one-way messages in datagrams, periodic functions, and the parts of reliable links that encode, count
+//! and deliver. `splay.messages_links` has their connections.
+
+mod mailbox;
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use mlua::ffi;
+use splay_drivers::driver::SocketId;
+use splay_model::Job;
+
+pub(crate) use mailbox::receive;
+
+use super::events::deadline_from;
+use super::rpc::{Host, host_at, link, spans};
+use super::{function_table, job, lists};
+use crate::codec::llenc;
+use crate::codec::message::{EncodeError, Reader, Token, encode_message};
+use crate::host::OutputStream;
+use crate::native;
+use crate::vm::raw::layout::Thread;
+use crate::vm::raw::node_value::{self, Origin};
+use crate::vm::reporting::kinds::Kind;
+use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, thread_named};
+
+pub const MODULE: NativeModule = NativeModule {
+    name: "splay.messages_core",
+    open: |_, stack| {
+        node_value::install(stack);
+        function_table(
+            stack,
+            &[
+                (c"send", send),
+                (c"broadcast", broadcast),
+                (c"handlers", handlers),
+                (c"every", every),
+                (c"me", me),
+                (c"nodes", nodes),
+                (c"node", node),
+                (c"counts", counts),
+                (c"close", close),
+                (c"frame", frame),
+                (c"count_frame", count_frame),
+                (c"deliver", deliver),
+                (c"sender", sender),
+                (c"values", values),
+                (c"warn", warn),
+                (c"linger", linger),
+                (c"peers_may_start", peers_may_start),
+            ],
+        );
+        stack.push_int(MAX_FRAME_BYTES as i64);
+        stack.set_field(-2, c"max_frame_bytes");
+    },
+};
+
+/// Largest payload of a datagram over IPv4.
+const MAX_DATAGRAM_BYTES: usize = 65_507;
+
+/// Largest message on a reliable link.
+const MAX_FRAME_BYTES: usize = 16 << 20;
+
+/// Shortest period in seconds. Without one, virtual time could stand still.
+const MIN_PERIOD_SECONDS: f64 = 1e-6;
+
+/// On real sockets the instances of a job start one after another, within these times on a busy machine.
+const START_SKEW: Duration = Duration::from_secs(1);
+const START_SKEW_PER_INSTANCE: Duration = Duration::from_millis(10);
+
+thread_local! {
+    /// The buffer for the message that is being sent.
+    static OUTGOING: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// Reads a node value, or a table with `ip` and `port`.
+#[inline]
+fn address_at(stack: Stack, index: i32) -> Result<SocketAddr, String> {
+    if let Some(address) = stack.node(index) {
+        return Ok(address);
+    }
+    if stack.kind(index) != LuaType::Table {
+        return Err(format!("node expected, got {}", stack.type_name(index)));
+    }
+    match host_at(stack, stack.absolute(index))
+        .map_err(|_| "a node needs `ip`, and a `port` from 0 to 65535")?
+    {
+        (Host::Address(ip), port, _) => Ok(SocketAddr::new(ip, port)),
+        (Host::Name(name), ..) => {
+            Err(format!("`{}` is no IP address; socket.dns.toip looks it up", name.escape_ascii()))
+        }
+    }
+}
+
+pub(super) fn check_address(stack: Stack, index: i32) -> Result<SocketAddr, NativeError> {
+    address_at(stack, index).map_err(|error| NativeError::Argument(index, error))
+}
+
+/// Reads an array of nodes.
+fn addresses_at(stack: Stack, index: i32) -> Result<Vec<SocketAddr>, String> {
+    let read = |number| {
+        stack.raw_get_index(index, number);
+        let address = address_at(stack, -1).map_err(|error| format!("element {number}: {error}"));
+        stack.pop(1);
+        address
+    };
+    (1..=stack.raw_len(index) as i32).map(read).collect()
+}
+
+/// Reads an argument that is an array of nodes.
+pub(super) fn check_nodes(stack: Stack, index: i32) -> Result<Vec<SocketAddr>, NativeError> {
+    stack.check_table(index)?;
+    if stack.raw_len(index) == 0 {
+        stack.push_nil();
+        if stack.next(index) {
+            return Err(NativeError::Argument(
+                index,
+                "array of nodes expected, got a table with other keys".to_owned(),
+            ));
+        }
+    }
+    addresses_at(stack, index).map_err(|error| NativeError::Argument(index, error))
+}
+
+fn address_in_job(job: &Job, position: u32) -> Result<SocketAddr, String> {
+    job.lists.address(position).ok_or_else(|| {
+        format!("node {position} has no IP address, but the name {}", job.lists.node(position).ip)
+    })
+}
+
+/// Pushes a field of the global `job`, for programs that make their own.
+fn push_job_field(cx: &Ctx, stack: Stack, name: &std::ffi::CStr) -> Result<(), String> {
+    cx.push_globals(stack);
+    stack.field(-1, c"job");
+    if stack.kind(-1) != LuaType::Table {
+        return Err(
+            "splay.messages needs a job: start the program with `splay run` or `splay sim`".to_owned()
+        );
+    }
+    stack.field(-1, name);
+    stack.replace(-3);
+    stack.pop(1);
+    Ok(())
+}
+
+pub(super) fn own_address(cx: &Ctx, stack: Stack) -> Result<SocketAddr, String> {
+    if let Some(job) = &cx.job {
+        return address_in_job(job, job.position);
+    }
+    push_job_field(cx, stack, c"me")?;
+    let address = address_at(stack, -1).map_err(|error| format!("job.me: {error}"));
+    stack.pop(1);
+    address
+}
+
+#[inline]
+fn open_socket(cx: &Ctx, stack: Stack) -> Result<SocketId, String> {
+    cx.mailbox.socket().map_or_else(|| cx.mailbox.open(cx, own_address(cx, stack)?), Ok)
+}
+
+#[inline]
+fn check_kind(cx: &Ctx, stack: Stack, index: i32) -> Result<Kind, NativeError> {
+    let name = stack.bytes(index).filter(|_| stack.kind(index) == LuaType::String);
+    let name = name.ok_or_else(|| stack.wrong_type(index, "kind"))?;
+    cx.totals.kinds.borrow_mut().of_program(name).map_err(|error| NativeError::Argument(index, error))
+}
+
+/// Encodes the kind at an index and the values above it, and calls `use_bytes`.
+#[inline]
+fn with_message(
+    cx: &Ctx,
+    (stack, index): (Stack, i32),
+    max_bytes: usize,
+    use_bytes: impl FnOnce(Kind, &[u8]),
+) -> Result<(), NativeError> {
+    let (kind, mut bytes) = (check_kind(cx, stack, index)?, OUTGOING.take());
+    bytes.clear();
+    encode_message(stack, index, max_bytes, &mut bytes).map_err(|error| {
+        let advice = if error == EncodeError::TooLarge(MAX_DATAGRAM_BYTES) {
+            " do not fit into a datagram; use a reliable link"
+        } else {
+            ""
+        };
+        format!("message {}: {error}{advice}", cx.totals.kinds.borrow().name(kind))
+    })?;
+    use_bytes(kind, &bytes);
+    if bytes.capacity() <= 2 * MAX_DATAGRAM_BYTES {
+        OUTGOING.set(bytes);
+    }
+    Ok(())
+}
+
+#[inline]
+fn send_datagram(cx: &Ctx, socket: SocketId, to: SocketAddr, kind: Kind, bytes: &[u8]) {
+    match link::check_peer(cx, &to).and_then(|()| link::try_send_to(cx, socket, bytes, to)) {
+        Ok(()) => {
+            cx.count_kind(kind, bytes.len());
+            spans::message_sent(cx, to, bytes);
+        }
+        Err(error) => mailbox::warn_of_drop(cx, kind, format_args!("to {to}: {error}")),
+    }
+}
+
+fn push_nodes(
+    stack: Stack,
+    addresses: impl ExactSizeIterator<Item = Result<SocketAddr, String>>,
+) -> Result<Return, NativeError> {
+    lists::push_room(stack, addresses.len())?;
+    for (index, address) in (1..).zip(addresses) {
+        stack.push_node(address?, Origin::Program)?;
+        stack.raw_set_index(-2, index);
+    }
+    Ok(Return::Values(1))
+}
+
+fn seconds_at(stack: Stack, index: i32, least: f64) -> Result<Duration, NativeError> {
+    let seconds = stack.check_number(index)?;
+    if seconds >= least {
+        return Ok(deadline_from(Duration::ZERO, seconds));
+    }
+    Err(NativeError::Argument(index, format!("at least {least} seconds expected, got {seconds}")))
+}
+
+/// `send(node, kind, ...)`
+#[inline]
+pub(super) fn send_to_one(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
+    let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+        send_datagram(cx, socket, to, kind, bytes)
+    })?;
+    Ok(Return::Values(0))
+}
+
+/// `broadcast(nodes, kind, ...)`
+pub(super) fn send_to_all(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
+    let (all, socket) = (check_nodes(stack, 1)?, open_socket(cx, stack)?);
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+        all.into_iter().for_each(|to| send_datagram(cx, socket, to, kind, bytes));
+    })?;
+    Ok(Return::Values(0))
+}
+
+native! {
+    fn send(cx, stack) { send_to_one(cx, stack) }
+
+    fn broadcast(cx, stack) { send_to_all(cx, stack) }
+
+    /// `handlers() -> on`
+    fn handlers(cx, stack) {
+        if cx.mailbox.handlers().is_nil() {
+            stack.new_table(0, 2);
+            stack.stored(cx.common(stack, "handlers of messages", || {
+                function_table(stack, &[(c"__newindex", add_handler)]);
+                stack.push_bool(false);
+                stack.set_field(-2, c"__metatable");
+            }));
+            stack.set_metatable(-2);
+            cx.mailbox.set_handlers(stack);
+        }
+        stack.push_slot(cx.mailbox.handlers());
+        Ok(Return::Values(1))
+    }
+
+    /// `__newindex` of the handlers.
+    fn add_handler(cx, stack) {
+        stack.set_top(3);
+        if stack.kind(2) != LuaType::String || !matches!(stack.kind(3), LuaType::Function | LuaType::Nil) {
+            return Err(format!("`on` takes kinds and functions, not a {} and a {}", stack.type_name(2), stack.type_name(3)).into());
+        }
+        let kind = cx.totals.kinds.borrow_mut().of_program(stack.bytes(2).unwrap_or_default())?;
+        cx.totals.kinds.borrow_mut().handlers(kind).add(stack, 3);
+        open_socket(cx, stack)?;
+        cx.mailbox.serve(cx);
+        stack.raw_set(1);
+        Ok(Return::Values(0))
+    }
+
+    /// `every(period, f, delay, fraction) -> stop`. Without a delay, the first call comes after that fraction of the period, or a
+    /// random one.
+    fn every(cx, stack) {
+        let period = seconds_at(stack, 1, MIN_PERIOD_SECONDS)?;
+        stack.check_function(2)?;
+        let fraction = || stack.number(4).unwrap_or_else(|| lists::random_fraction(cx, stack));
+        let delay = if stack.is_nil(3) { period.mul_f64(fraction().clamp(0.0, 1.0)) } else { seconds_at(stack, 3, 0.0)? };
+        stack.push_value(2);
+        stack.push_int(cx.start_periodic(stack, cx.now() + delay, period).into());
+        // SAFETY: this function runs.
+        if Thread::of(stack.raw()).is_some_and(|thread| !unsafe { (*thread).wants_results() }) {
+            return Ok(Return::Values(0));
+        }
+        stack.push_closure(stop, 1);
+        Ok(Return::Values(1))
+    }
+
+    /// Ends the periodic function whose number is the upvalue.
+    fn stop(cx, stack) {
+        if let Some(number) = stack.number(ffi::lua_upvalueindex(1)) {
+            cx.stop_periodic(stack, number as i32);
+            stack.push_nil();
+            stack.replace(ffi::lua_upvalueindex(1));
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `me() -> node`
+    fn me(cx, stack) {
+        stack.push_node(own_address(cx, stack)?, Origin::Program)?;
+        Ok(Return::Values(1))
+    }
+
+    /// `node(node) -> node`
+    fn node(_cx, stack) {
+        stack.push_node(check_address(stack, 1)?, Origin::Program)?;
+        Ok(Return::Values(1))
+    }
+
+    /// `nodes(count, random) -> array`: all live nodes of the list, or random others.
+    fn nodes(cx, stack) {
+        let count = if stack.is_nil(1) { None } else { Some(stack.check_number(1)? as u32) };
+        if let Some(job) = job::live_job(cx) {
+            let address = |position| address_in_job(&job, position);
+            return match count {
+                None => push_nodes(stack, job.list().iter().map(address)),
+                Some(count) => push_nodes(stack, job.list().draw_others(job.position, count, lists::drawing(stack, 2))?.into_iter().map(address)),
+            };
+        }
+        let me = own_address(cx, stack)?;
+        push_job_field(cx, stack, c"nodes")?;
+        let mut all = addresses_at(stack, Some(stack.top()).filter(|top| stack.kind(*top) == LuaType::Table).ok_or("job.nodes is no array")?)?;
+        if let Some(count) = count {
+            all.retain(|address| *address != me);
+            let drawn = splay_model::seed::draw(all.len() as u32, count, lists::drawing(stack, 2))?;
+            all = drawn.into_iter().map(|index| all[index as usize]).collect();
+        }
+        push_nodes(stack, all.into_iter().map(Ok))
+    }
+
+    /// `values(nodes) -> array` of node values.
+    fn values(_cx, stack) {
+        push_nodes(stack, check_nodes(stack, 1)?.into_iter().map(Ok))
+    }
+
+    /// `warn(text)` of a broken link, once in a worker.
+    fn warn(cx, stack) {
+        if cx.totals.kinds.borrow_mut().should_warn_of_link() {
+            cx.write(OutputStream::Err, &[b"[splay.messages] W: ", stack.check_bytes(1)?, b"\n"].concat());
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `linger(hook)`: see [`Ctx::set_end_hook`]. `linger(thread)`: see [`Ctx::let_outlive_program`].
+    fn linger(cx, stack) {
+        match stack.bytes(1).and_then(thread_named) {
+            Some(id) => cx.let_outlive_program(id),
+            None => cx.set_end_hook(stack),
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `peers_may_start() -> boolean`: whether other instances of the job's start may not have run yet.
+    fn peers_may_start(cx, stack) {
+        let end_of_start = |job: &Job| Duration::from_micros(job.started_us()) + START_SKEW + START_SKEW_PER_INSTANCE * job.total();
+        let is_real = !cx.driver().is_virtual();
+        stack.push_bool(is_real && cx.job.as_ref().is_some_and(|job| cx.wall() < end_of_start(job)));
+        Ok(Return::Values(1))
+    }
+
+    /// `counts() -> table` by kind.
+    fn counts(cx, stack) {
+        stack.new_table(0, 4);
+        cx.kinds.for_each(|kind, counts| {
+            let name = cx.totals.kinds.borrow().name(kind).to_owned();
+            stack.push_str(&name);
+            stack.new_table(0, 4);
+            for (name, count) in [(c"sent", counts.sent), (c"received", counts.received), (c"bytes", counts.bytes), (c"dropped", counts.dropped)] {
+                stack.push_number(count as f64);
+                stack.set_field(-2, name);
+            }
+            stack.raw_set(-3);
+        });
+        Ok(Return::Values(1))
+    }
+
+    /// `close()`
+    fn close(cx, _stack) {
+        cx.mailbox.close(cx);
+        Ok(Return::Values(0))
+    }
+
+    /// `frame(node, kind, ...) -> string`: a message with its length, for a stream.
+    fn frame(cx, stack) {
+        let mut frame = Vec::new();
+        with_message(cx, (stack, 2), MAX_FRAME_BYTES, |_, bytes| llenc::write_frame(&mut frame, bytes))?;
+        stack.push_bytes(&frame);
+        Ok(Return::Values(1))
+    }
+
+    /// `count_frame(node, frame[, is_written])`: counts it as it enters the queue of a link, or as it leaves that.
+    fn count_frame(cx, stack) {
+        let (to, message) = (check_address(stack, 1)?, llenc::unframed(stack.check_bytes(2)?));
+        let (name, _) = Reader::new(message).header().map_err(|error| error.to_string())?;
+        let kind = cx.totals.kinds.borrow_mut().of_program(name)?;
+        if stack.is_nil(3) {
+            cx.count_queued(kind, message.len());
+            cx.totals.kinds.borrow_mut().count_on_link(kind);
+            spans::message_sent(cx, to, message);
+        } else {
+            cx.count_dequeued(kind, message.len(), stack.truth(3));
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `deliver(node, message)`: starts a thread with the handler of a message from that node.
+    fn deliver(cx, stack) {
+        let (from, message) = (check_address(stack, 1)?, stack.check_bytes(2)?);
+        if let Some(arguments) = mailbox::push_call(cx, stack, from, message) {
+            cx.spawn_call(stack, arguments);
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `sender(message) -> node`: the only argument of the first message on a link.
+    fn sender(_cx, stack) {
+        let mut reader = Reader::new(stack.check_bytes(1)?);
+        let is_node = match (reader.header(), reader.token()) {
+            (Ok((b"_link", 1)), Ok(Token::Node(address))) => stack.push_node(address, Origin::Peer).is_ok(),
+            _ => false,
+        };
+        Ok(Return::Values(is_node.into()))
+    }
+}

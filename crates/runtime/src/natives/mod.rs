@@ -1,0 +1,134 @@
+//! Native library modules, and the native part of the globals every instance has.
+
+mod base;
+mod base64;
+mod benc;
+pub(crate) mod check;
+mod cpu;
+mod crypto;
+mod data_bits;
+mod dht;
+mod disk;
+mod errno;
+mod events;
+mod graph;
+mod groups;
+mod http;
+pub(crate) mod job;
+mod json;
+mod layer;
+mod lists;
+pub(crate) mod measure;
+pub(crate) mod messages;
+mod mime;
+mod misc;
+mod native_library;
+mod partial_view;
+pub(crate) mod rpc;
+pub mod sandbox;
+mod shared_state;
+mod signatures;
+pub mod socket;
+
+use mlua::ffi;
+use splay_model::seed::SplitMix64;
+
+use crate::host::InstanceConfig;
+use crate::vm::{Builtins, Ctx, NativeModule, Stack};
+pub use rpc::Burst;
+
+pub(crate) const BUILTINS: Builtins = Builtins {
+    modules: MODULES,
+    common_modules: &COMMON_MODULES,
+    install,
+    install_own: base::install_own,
+    seed_random,
+    drawn_numbers: lists::drawn_numbers,
+    close_marks: measure::close_marks,
+    push_arguments: base::push_arguments,
+    push_job: job::push,
+    push_job_field: job::push_cheap_field,
+    position_at: job::position_at,
+    receive: messages::receive,
+    denied_by: sandbox::denied_by,
+};
+
+/// The native modules of the runtime.
+const MODULES: &[NativeModule] = &[
+    events::MODULE,
+    mime::MODULE,
+    misc::MODULE,
+    base::MODULE,
+    base64::MODULE,
+    benc::MODULE,
+    check::MODULE,
+    cpu::MODULE,
+    crypto::MODULE,
+    crypto::MD5_MODULE,
+    data_bits::MODULE,
+    dht::MODULE,
+    disk::MODULE,
+    errno::MODULE,
+    graph::MODULE,
+    http::MODULE,
+    groups::MODULE,
+    job::MODULE,
+    json::MODULE,
+    layer::MODULE,
+    lists::MODULE,
+    measure::MODULE,
+    messages::MODULE,
+    partial_view::MODULE,
+    rpc::RPC,
+    rpc::URPC,
+    rpc::RPCQ,
+    rpc::OBSERVER,
+    sandbox::MODULE,
+    shared_state::MODULE,
+    signatures::MODULE,
+    socket::MODULE,
+    socket::tls::MODULE,
+];
+
+/// Modules of functions alone, whose tables stay in the libraries that require them. The instances of a shared state
+/// have the same tables.
+pub const COMMON_MODULES: [&str; 18] = [
+    "splay.base_core",
+    "splay.benc_core",
+    "splay.dht_core",
+    "splay.disk_core",
+    "splay.events_core",
+    "splay.groups_core",
+    "splay.layer_core",
+    "splay.lists_core",
+    "splay.measure_core",
+    "splay.messages_core",
+    "splay.misc_core",
+    "splay.nodes_core",
+    "splay.partial_view_core",
+    "splay.rpc_core",
+    "splay.rpcq_core",
+    "splay.shared_state_core",
+    "splay.socket_core",
+    "splay.urpc_core",
+];
+
+/// Sets the native globals.
+fn install(cx: &Ctx, stack: Stack, config: &InstanceConfig) {
+    lists::remember_random(stack);
+    base::install(cx, stack);
+    disk::install(stack);
+    sandbox::install(cx, config);
+}
+
+/// Seeds `math.random`. LuaJIT's first numbers are alike for similar seeds, so the seed is mixed first.
+fn seed_random(cx: &Ctx, stack: Stack, seed: u64) {
+    // A double holds 53 bits exactly.
+    lists::seed_random(cx, stack, (SplitMix64::new(seed).next_u64() >> 11) as f64);
+}
+
+/// Pushes a table of native functions.
+pub fn function_table(stack: Stack, functions: &[(&std::ffi::CStr, ffi::lua_CFunction)]) {
+    stack.new_table(0, functions.len() as i32);
+    stack.add_functions(functions);
+}

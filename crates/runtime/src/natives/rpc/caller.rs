@@ -1,0 +1,61 @@
+//! Tells calls within a job on a testbed from those of outsiders. A caller adds the field `job` with a proof of the job's
+//! [`Perimeter`], and the server checks it. Outside of a testbed there are no proofs, and all callers are members.
+
+use std::net::SocketAddr;
+
+use splay_drivers::driver::SocketId;
+use splay_drivers::real::perimeter::Perimeter;
+
+use crate::codec::{benc, llenc};
+use crate::host::InstanceMode;
+use crate::vm::Ctx;
+
+/// Name of the field with the proof.
+pub(super) const PROOF_FIELD: &[u8] = b"job";
+
+/// Origin of a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Origin {
+    /// An instance of the same job.
+    Member,
+    #[default]
+    Outsider,
+}
+
+#[inline]
+fn perimeter(cx: &Ctx) -> Option<&Perimeter> {
+    match cx.limited.get().then(|| cx.mode())? {
+        InstanceMode::Sandboxed(sandbox) => sandbox.perimeter.as_deref(),
+        _ => None,
+    }
+}
+
+impl Origin {
+    /// Judges a call that has arrived at a socket.
+    #[inline]
+    pub fn of(cx: &Ctx, socket: SocketId, proof: Option<&[u8]>) -> Origin {
+        let Some(perimeter) = perimeter(cx) else { return Origin::Member };
+        let port = || cx.driver().local_address(socket).map(|address| address.port());
+        let is_proven = proof.is_some_and(|proof| port().is_ok_and(|port| perimeter.is_proof(proof, port)));
+        if is_proven || perimeter.has_unproven_members() { Origin::Member } else { Origin::Outsider }
+    }
+
+    /// Whether the caller gets no answer at all.
+    #[inline]
+    pub fn is_ignored(self, cx: &Ctx) -> bool {
+        self == Origin::Outsider && perimeter(cx).is_some_and(Perimeter::is_private)
+    }
+}
+
+/// Adds the proof to an encoded dictionary, with or without a frame, if it goes to a machine of the job.
+#[inline]
+pub(super) fn add_proof(cx: &Ctx, to: SocketAddr, message: &mut Vec<u8>) {
+    let Some(proof) = perimeter(cx).and_then(|perimeter| perimeter.proof_for_host(to)) else { return };
+    let payload_bytes = llenc::unframed(message).len();
+    let header_bytes = message.len() - payload_bytes;
+    let mut field = Vec::new();
+    benc::write_string(&mut field, PROOF_FIELD);
+    benc::write_string(&mut field, &proof);
+    let header = if header_bytes == 0 { String::new() } else { format!("{}\n", payload_bytes + field.len()) };
+    message.splice(..=header_bytes, [header.as_bytes(), b"d", &field].concat());
+}

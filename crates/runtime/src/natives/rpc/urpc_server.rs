@@ -1,0 +1,256 @@
+//! The server's side of urpc. A call runs at most once, however often its datagram arrives: its key is remembered
+//! while it runs, with the answer until the caller acknowledges it or `cleaning_after` has passed, and after the
+//! acknowledgement for as long as a duplicate may be in flight.
+
+use std::cell::{Cell, RefCell};
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+use splay_drivers::driver::{SocketId, Transport};
+
+use super::caller::Origin;
+use super::link;
+use super::serve::{Listen, Serve, Served, outcome, serve};
+use super::small_map::SmallMap;
+use super::urpc::{MAX_BYTES, Message, Urpc};
+use crate::codec::benc;
+use crate::vm::reporting::kinds::Kind;
+use crate::vm::{Ctx, ThreadEnd, ThreadOutcome};
+
+/// Shortest time for which an acknowledged call is remembered. IP gives up a datagram that is in pieces after as
+/// long; few are in flight for more than some seconds.
+const DUPLICATE_LIFETIME: Duration = Duration::from_secs(30);
+/// Most acknowledged calls that one generation remembers, in 1.2 MB. With more than 3,800 calls a second they are
+/// remembered for a shorter time.
+const GENERATION_CALLS: usize = 7 << 14;
+
+/// Expired answers are looked for at most this often.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The hash of a call's key, by which the call is remembered.
+type Digest = u64;
+
+enum Received {
+    Running,
+    Answered { reply: Vec<u8>, until: Duration },
+}
+
+/// The calls that must not run again.
+#[derive(Default)]
+pub(super) struct ReceivedCalls {
+    calls: RefCell<SmallMap<Digest, Received>>,
+    /// Time of the next search for expired answers.
+    sweep_at: Cell<Duration>,
+    acknowledged: RefCell<Acknowledged>,
+}
+
+/// Acknowledged calls, in two generations: the older one is dropped as a whole.
+#[derive(Default)]
+struct Acknowledged {
+    young: SmallMap<Digest, ()>,
+    old: SmallMap<Digest, ()>,
+    /// When the young generation becomes the old one.
+    until: Duration,
+}
+
+fn digest(key: &[u8]) -> Digest {
+    xxhash_rust::xxh3::xxh3_64(key)
+}
+
+impl Acknowledged {
+    fn insert(&mut self, call: Digest, now: Duration) {
+        if now >= self.until || self.young.len() >= GENERATION_CALLS {
+            self.old = std::mem::take(&mut self.young);
+            self.until = now + DUPLICATE_LIFETIME;
+        }
+        self.young.add(call, ());
+    }
+
+    fn contains(&mut self, call: Digest) -> bool {
+        self.young.get_mut(call).is_some() || self.old.get_mut(call).is_some()
+    }
+}
+
+impl ReceivedCalls {
+    /// The caller has the answer.
+    pub(super) fn acknowledge(&self, key: &[u8], now: Duration) {
+        let (mut calls, call) = (self.calls.borrow_mut(), digest(key));
+        if matches!(calls.get_mut(call), Some(Received::Answered { .. })) {
+            calls.remove(call);
+            self.acknowledged.borrow_mut().insert(call, now);
+        }
+    }
+
+    /// Keeps the answer of a call for N seconds.
+    fn keep_answer(&self, now: Duration, seconds: f64, key: &[u8], reply: Vec<u8>) {
+        let mut calls = self.calls.borrow_mut();
+        if now >= self.sweep_at.get() {
+            self.sweep_at.set(now + SWEEP_INTERVAL);
+            calls.retain(|_, call| !matches!(call, Received::Answered { until, .. } if *until <= now));
+        }
+        if let Some(call) = calls.get_mut(digest(key)) {
+            *call = Received::Answered { reply, until: now + Duration::from_secs(seconds.ceil() as u64) };
+        }
+    }
+
+    pub(super) fn prefetch(&self) {
+        self.calls.borrow().prefetch();
+        self.acknowledged.borrow().young.prefetch();
+        self.acknowledged.borrow().old.prefetch();
+    }
+}
+
+impl Serve for Urpc {
+    fn start(self: Rc<Self>, cx: &Ctx, listen: &Listen) -> Result<(), String> {
+        let port = listen.address.port();
+        if self.for_layers.get() == Some((port, false)) {
+            self.for_layers.set(Some((port, true)));
+            return Ok(());
+        }
+        let shared = cx.mailbox.socket_on(port).filter(|_| self.server(port).is_none());
+        let socket = shared.map_or_else(
+            || self.open(cx, listen.address),
+            |socket| self.watch(cx, socket).map(|()| socket),
+        )?;
+        self.servers.borrow_mut().push((port, socket));
+        cx.begin_activity();
+        Ok(())
+    }
+
+    fn stop(&self, cx: &Ctx, port: u16) {
+        if self.for_layers.get().is_some_and(|(needed, _)| needed == port) {
+            return self.for_layers.set(Some((port, false)));
+        }
+        let Some(socket) = self.server(port) else { return };
+        self.servers.borrow_mut().retain(|(_, other)| *other != socket);
+        if cx.mailbox.socket() != Some(socket) {
+            link::close(cx, Transport::Udp, socket);
+        }
+        cx.end_activity();
+    }
+}
+
+/// Keeps a server on the instance's port. The program can still start and stop one there.
+pub(in crate::natives) fn serve_layers(cx: &Ctx, me: SocketAddr) -> Result<(), String> {
+    let urpc = cx.extension::<Urpc>();
+    if urpc.for_layers.get().is_none() {
+        let is_of_program = urpc.server(me.port()).is_some();
+        if !is_of_program {
+            let any: IpAddr = if me.is_ipv4() { [0_u8; 4].into() } else { [0_u8; 16].into() };
+            urpc.clone().start(
+                cx,
+                &Listen { address: SocketAddr::new(any, me.port()), max: usize::MAX, backlog: 0 },
+            )?;
+        }
+        urpc.for_layers.set(Some((me.port(), is_of_program)));
+    }
+    Ok(())
+}
+
+pub(in crate::natives) fn stop_serving_layers(cx: &Ctx) {
+    if let Some(urpc) = cx.existing_extension::<Urpc>()
+        && let Some((port, false)) = urpc.for_layers.take()
+    {
+        urpc.stop(cx, port);
+    }
+}
+
+/// Answers a call or a ping, at once or when it has run.
+pub(super) fn answer(urpc: &Rc<Urpc>, cx: &Ctx, socket: SocketId, message: &Message<'_>, to: SocketAddr) {
+    let origin = Origin::of(cx, socket, message.proof);
+    if origin.is_ignored(cx) {
+        return;
+    }
+    if message.ping {
+        let mut reply = b"d4:type4:ping3:key".to_vec();
+        benc::write_string(&mut reply, message.key);
+        reply.extend_from_slice(b"5:replyte");
+        cx.kinds.count_received(Kind::URPC_CALL);
+        link::send_to(cx, socket, Kind::URPC_REPLY, &reply, to);
+        return;
+    }
+    let Some(call) = message.call else { return };
+    let (received, digest) = (urpc.received(origin), digest(message.key));
+    let is_new = match received.calls.borrow_mut().get_mut(digest) {
+        Some(Received::Running) => false,
+        Some(Received::Answered { reply, .. }) => {
+            link::send_to(cx, socket, Kind::URPC_RETRANSMISSION, reply, to);
+            false
+        }
+        None => !received.acknowledged.borrow_mut().contains(digest),
+    };
+    let [of_call, kind] = cx.totals.kinds.borrow().of_call(call);
+    cx.kinds.count_received(if is_new { of_call } else { Kind::URPC_RETRANSMISSION });
+    if !is_new {
+        return;
+    }
+    received.calls.borrow_mut().add(digest, Received::Running);
+    let answer =
+        || Answer { urpc: urpc.clone(), socket, to, origin, kind, key: SmallVec::from_slice(message.key) };
+    match serve(cx, call, origin, || Some(to.ip()), || Box::new(answer())) {
+        Served::Running => {}
+        Served::Results(results) => answer().send(cx, |out| {
+            out.extend_from_slice(&results);
+            Ok(())
+        }),
+        Served::Error(error) => answer().send(cx, |_| Err(error)),
+    }
+}
+
+/// Sends the outcome of a call to its caller.
+struct Answer {
+    urpc: Rc<Urpc>,
+    socket: SocketId,
+    to: SocketAddr,
+    origin: Origin,
+    kind: Kind,
+    key: SmallVec<[u8; 48]>,
+}
+
+impl Answer {
+    /// `write` appends the results or gives the error's text.
+    fn send(self, cx: &Ctx, write: impl FnOnce(&mut Vec<u8>) -> Result<(), String>) {
+        let mut reply = Vec::with_capacity(112);
+        reply.extend_from_slice(b"d4:call");
+        match write(&mut reply) {
+            Ok(()) => self.finish(&mut reply),
+            Err(error) => {
+                reply.clear();
+                self.error(&mut reply, &error);
+            }
+        }
+        if reply.len() > MAX_BYTES {
+            let error = format!("reply length ({})", reply.len());
+            reply.clear();
+            self.error(&mut reply, &error);
+        }
+        if self.urpc.has(self.socket) {
+            link::send_to(cx, self.socket, self.kind, &reply, self.to);
+        }
+        let keep = self.urpc.cleaning_after(cx.main_stack());
+        self.urpc.received(self.origin).keep_answer(cx.pass_start(), keep, &self.key, reply);
+    }
+
+    fn error(&self, reply: &mut Vec<u8>, error: &str) {
+        let mut error = error.as_bytes();
+        // Room for the rest of the message.
+        error = &error[..error.len().min(MAX_BYTES - 512)];
+        reply.extend_from_slice(b"d5:error");
+        benc::write_string(reply, error);
+        self.finish(reply);
+    }
+
+    fn finish(&self, reply: &mut Vec<u8>) {
+        reply.extend_from_slice(b"4:type4:call3:key");
+        benc::write_string(reply, &self.key);
+        reply.extend_from_slice(b"5:replyte");
+    }
+}
+
+impl ThreadEnd for Answer {
+    fn ended(self: Box<Self>, cx: &Ctx, ended: ThreadOutcome<'_>) {
+        self.send(cx, |out| outcome(&ended, out));
+    }
+}

@@ -1,8 +1,0 @@
-//! The pure parts of the scheduler: threads, timers, events, CPU shares. No Lua, no I/O, no clock;
-//! [`crate::vm`] drives them.
-
-pub mod calendar;
-pub mod events;
-pub mod share;
-pub mod threads;
-pub mod timers;

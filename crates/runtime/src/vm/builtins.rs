@@ -1,0 +1,37 @@
+//! All that the VM needs from the native modules. They are built on the VM, so it imports none of them. The root of the crate
+//! binds this interface as a constant, which makes its calls direct ones.
+
+use std::net::SocketAddr;
+
+use splay_drivers::driver::SocketId;
+
+use crate::host::InstanceConfig;
+use crate::vm::{Ctx, NativeModule, Stack};
+
+pub(crate) struct Builtins {
+    pub modules: &'static [NativeModule],
+    /// Names of the modules whose tables the instances of a shared state have in common.
+    pub common_modules: &'static [&'static str],
+    /// Sets the native globals that instances can share.
+    pub install: fn(&Ctx, Stack, config: &InstanceConfig),
+    /// Sets `arg` and `job`.
+    pub install_own: fn(&Ctx, Stack),
+    /// Seeds `math.random`.
+    pub seed_random: fn(&Ctx, Stack, seed: u64),
+    /// A digest of the random numbers that the instance has drawn.
+    pub drawn_numbers: fn(&Ctx) -> u64,
+    /// Ends the measured periods of a program that has ended by itself.
+    pub close_marks: fn(&Ctx),
+    /// Pushes the table `arg`.
+    pub push_arguments: fn(&Ctx, Stack),
+    /// Pushes the table `job`.
+    pub push_job: fn(&Ctx, Stack, is_only_read: bool),
+    /// For an `__index` of `job`: pushes the field, if that needs no table.
+    pub push_job_field: fn(&Ctx, Stack) -> bool,
+    /// The position of a node in the job.
+    pub position_at: fn(&Ctx, address: SocketAddr) -> Option<u32>,
+    /// Handles the datagrams at the socket of the mailbox.
+    pub receive: fn(&Ctx, socket: SocketId),
+    /// The function that the sandbox lacks, if that explains an error.
+    pub denied_by: fn(message: &str) -> Option<&'static str>,
+}

@@ -1,0 +1,6 @@
+//! Compiles programs, and finds the libraries and modules that they require.
+
+pub(super) mod compiler;
+pub(super) mod libraries;
+pub(super) mod package;
+pub mod registry;

@@ -1,0 +1,269 @@
+//! Decodes the instruction that a Lua function is about to execute: the registers, variables and fields that it uses.
+
+use std::ffi::c_void;
+use std::ops::Range;
+use std::slice;
+
+use super::functions::{FNEW, GGET, GSET, Prototype, TGETS};
+use super::{CALL, Function, Slot, TAG_SHIFT, Table, Thread, Upvalue};
+use crate::vm::raw::stack::State;
+
+unsafe extern "C" {
+    fn lj_tab_get(state: State, table: *const c_void, key: *const Slot) -> *const Slot;
+    fn lj_tab_len(table: *const c_void) -> u32;
+}
+
+// Operations of LuaJIT 2.1 (`lj_bc.h`). Ranges between two of them have operands of one form.
+const ISLT: u8 = 0;
+const ISNEV: u8 = 5;
+const ISEQS: u8 = 6;
+const ISNEP: u8 = 11;
+const ISTC: u8 = 12;
+const ISFC: u8 = 13;
+const ISF: u8 = 15;
+const MOV: u8 = 18;
+pub(super) const LEN: u8 = 21;
+const ADDVN: u8 = 22;
+const MODNV: u8 = 31;
+const ADDVV: u8 = 32;
+const POW: u8 = 37;
+const KSTR: u8 = 39;
+const KPRI: u8 = 43;
+const KNIL: u8 = 44;
+const UGET: u8 = 45;
+const USETV: u8 = 46;
+const USETS: u8 = 47;
+const USETN: u8 = 48;
+const USETP: u8 = 49;
+const TNEW: u8 = 52;
+const TDUP: u8 = 53;
+pub(super) const TGETV: u8 = 56;
+pub(super) const TGETB: u8 = 58;
+const TGETR: u8 = 59;
+const TSETV: u8 = 60;
+const TSETS: u8 = 61;
+const TSETB: u8 = 62;
+const TSETR: u8 = 64;
+pub(super) const CALLM: u8 = 65;
+pub(super) const CALLMT: u8 = 67;
+pub(super) const CALLT: u8 = 68;
+pub(super) const ITERC: u8 = 69;
+const VARG: u8 = 71;
+const RET1: u8 = 76;
+const FORI: u8 = 77;
+const FORL: u8 = 79;
+const IFORL: u8 = 80;
+const BNOT: u8 = 89;
+const BAND: u8 = 90;
+const BSAR: u8 = 95;
+
+/// The variable of a numeric loop follows its three hidden ones.
+const LOOP_VARIABLE: usize = 3;
+
+/// The arguments of a call follow the function and the link of its frame.
+pub(super) const FIRST_ARGUMENT: usize = 2;
+
+/// A Lua function before one of its instructions.
+#[derive(Clone, Copy)]
+pub(in crate::vm) struct Frame<'a> {
+    state: State,
+    thread: &'a Thread,
+    function: &'a Function,
+    instruction: *const [u8; 4],
+}
+
+/// The use that an instruction makes of memory outside its frame.
+pub(in crate::vm) enum Access<'a> {
+    ReadUpvalue(usize, &'a Upvalue),
+    WriteUpvalue(&'a Upvalue, Slot),
+    /// Table and key.
+    ReadField(Slot, Slot),
+    /// Table, key and value.
+    WriteField(Slot, Slot, Slot),
+    Length(Slot),
+    Return(Slot),
+    /// A function and its arguments. Of the results of another call there is the first, which is stale if it has none.
+    Call(Slot, &'a [Slot]),
+}
+
+impl<'a> Frame<'a> {
+    /// # Safety
+    /// LuaJIT calls the instruction hook with these arguments, and the frame is used only during that call.
+    pub unsafe fn of(state: State, next: *const [u8; 4]) -> Option<Frame<'a>> {
+        // SAFETY: as promised by the caller. The function lies before the link of its frame.
+        unsafe {
+            let thread = &*Thread::of(state)?;
+            Some(Frame {
+                state,
+                thread,
+                function: &*(*thread.base.sub(2)).function()?,
+                instruction: next.sub(1),
+            })
+        }
+    }
+
+    pub fn function(&self) -> &'a Function {
+        self.function
+    }
+
+    fn prototype(&self) -> &'a Prototype {
+        self.function.prototype()
+    }
+
+    /// Position of its first register in the stack of its coroutine.
+    pub fn offset(&self) -> usize {
+        // SAFETY: both pointers are within the stack.
+        unsafe { self.thread.base.offset_from_unsigned(self.thread.first) }
+    }
+
+    pub fn register(&self, number: usize) -> Slot {
+        // SAFETY: instructions name registers of their frame.
+        unsafe { *self.thread.base.add(number) }
+    }
+
+    /// Number of the instruction in its function; 0 is the header, which no hook sees.
+    fn position(&self) -> usize {
+        (self.instruction.addr() - self.function.code()) / size_of::<[u8; 4]>()
+    }
+
+    /// Address of the instruction.
+    pub fn address(&self) -> usize {
+        self.instruction.addr()
+    }
+
+    /// The operation, and its operands A, B, C and D.
+    fn decode(&self, back: usize) -> (u8, [usize; 4]) {
+        // SAFETY: the header of the function precedes its first instruction.
+        let [operation, a, c, b] = unsafe { *self.instruction.sub(back) };
+        (operation, [a.into(), b.into(), c.into(), u16::from_le_bytes([c, b]).into()])
+    }
+
+    /// Name of the local variable in a register.
+    pub fn name_of(&self, register: usize) -> Option<&'a [u8]> {
+        self.prototype().local_name(self.position(), register)
+    }
+
+    /// The registers that got their values before this instruction, without an instruction that names them: arguments, and
+    /// results of a call.
+    pub fn arrived(&self) -> Range<usize> {
+        let size = self.prototype().frame_size();
+        match self.decode(1) {
+            _ if self.position() == 1 => 0..size,
+            (CALLM | CALL | ITERC..=VARG, [first, ..]) => first..size,
+            _ => 0..0,
+        }
+    }
+
+    /// The table or function that the instruction before this one has made, if it was executed.
+    pub fn made(&self) -> Option<Slot> {
+        let (operation, [register, ..]) = self.decode(1);
+        matches!(operation, FNEW | TNEW | TDUP).then(|| self.register(register))
+    }
+
+    /// The registers that the instruction reads and that can be local variables.
+    pub fn reads(&self) -> [Option<usize>; 3] {
+        let (operation, [a, b, c, d]) = self.decode(0);
+        match operation {
+            ISLT..=ISNEV => [Some(a), Some(d), None],
+            ISEQS..=ISNEP | GSET | RET1 => [Some(a), None, None],
+            ISTC..=ISF | MOV..=LEN | USETV | BNOT => [Some(d), None, None],
+            ADDVN..=MODNV | TGETS | TGETB => [Some(b), None, None],
+            ADDVV..=POW | BAND..=BSAR | TGETV | TGETR => [Some(b), Some(c), None],
+            TSETS | TSETB => [Some(a), Some(b), None],
+            TSETV | TSETR => [Some(a), Some(b), Some(c)],
+            _ => [None; 3],
+        }
+    }
+
+    /// The registers that the instruction writes.
+    pub fn writes(&self) -> Range<usize> {
+        let (operation, [a, _, _, d]) = self.decode(0);
+        match operation {
+            ISTC | ISFC | MOV..=KPRI | UGET | FNEW..=GGET | TGETV..=TGETR | BNOT..=BSAR => a..a + 1,
+            KNIL => a..d + 1,
+            _ => 0..0,
+        }
+    }
+
+    /// The register of a loop's variable, if the instruction counts it.
+    pub fn counter(&self) -> Option<usize> {
+        let (operation, [a, ..]) = self.decode(0);
+        matches!(operation, FORI | FORL | IFORL).then_some(a + LOOP_VARIABLE)
+    }
+
+    /// The text that the instruction loads, or the name of the global that it reads.
+    pub fn text(&self) -> Option<&'a [u8]> {
+        let (operation, [.., d]) = self.decode(0);
+        // SAFETY: the function keeps its constants alive.
+        matches!(operation, KSTR | GGET).then(|| unsafe { self.prototype().string(d).bytes() })?
+    }
+
+    /// Whether the instruction is a call whose last arguments are the results of another one.
+    pub fn has_open_arguments(&self) -> bool {
+        matches!(self.decode(0).0, CALLM | CALLMT)
+    }
+
+    pub fn access(&self) -> Option<Access<'a>> {
+        let (operation, [a, b, c, d]) = self.decode(0);
+        let (prototype, upvalues) = (self.prototype(), self.function.upvalues()?);
+        let key = || match operation {
+            TGETS | TSETS => prototype.string(c),
+            TGETB | TSETB => Slot::of_index(c as u32),
+            _ => self.register(c),
+        };
+        let call = |count| {
+            // SAFETY: the caller has put the arguments there.
+            let arguments = unsafe { slice::from_raw_parts(self.thread.base.add(a + FIRST_ARGUMENT), count) };
+            Access::Call(self.register(a), arguments)
+        };
+        Some(match operation {
+            UGET => Access::ReadUpvalue(d, upvalues[d]),
+            USETV => Access::WriteUpvalue(upvalues[a], self.register(d)),
+            USETS => Access::WriteUpvalue(upvalues[a], prototype.string(d)),
+            USETN => Access::WriteUpvalue(upvalues[a], prototype.number(d)),
+            // nil, false and true have the first three tags.
+            USETP => Access::WriteUpvalue(upvalues[a], Slot(!((d as u64) << TAG_SHIFT))),
+            GGET => Access::ReadField(self.function.globals_table(), prototype.string(d)),
+            GSET => Access::WriteField(self.function.globals_table(), prototype.string(d), self.register(a)),
+            TGETV..=TGETR => Access::ReadField(self.register(b), key()),
+            TSETV..=TSETB | TSETR => Access::WriteField(self.register(b), key(), self.register(a)),
+            RET1 => Access::Return(self.register(a)),
+            LEN => Access::Length(self.register(d)),
+            CALL | CALLT => call(c - 1),
+            CALLM | CALLMT => call(c + 1),
+            _ => return None,
+        })
+    }
+
+    /// The value of a field, without metamethods.
+    ///
+    /// # Safety
+    /// The table is alive, and so is the key unless it is a number.
+    pub unsafe fn field(&self, table: *const Table, key: Slot) -> Slot {
+        // SAFETY: as promised by the caller. The function changes nothing.
+        unsafe { *lj_tab_get(self.state, table.cast(), &raw const key) }
+    }
+}
+
+impl Table {
+    /// As the operator `#`.
+    pub(in crate::vm) fn length(&self) -> u32 {
+        // SAFETY: the table is alive, and the function changes nothing.
+        unsafe { lj_tab_len((&raw const *self).cast()) }
+    }
+
+    /// Its keys with their values.
+    pub(in crate::vm) fn entries(&self) -> impl Iterator<Item = (Slot, Slot)> {
+        // SAFETY: the table is alive, and borrowed meanwhile.
+        let (array, nodes) = unsafe { (self.array_part(), self.nodes()) };
+        let array = array.iter().zip(0..).map(|(value, index)| (Slot::of_index(index), *value));
+        array.chain(nodes.iter().map(|node| (node.key, node.value))).filter(|(_, value)| !value.is_nil())
+    }
+}
+
+impl Slot {
+    /// A number that equal values have in common, whatever their representation.
+    pub(in crate::vm) fn identity(self) -> u64 {
+        self.number().map_or(self.0, f64::to_bits)
+    }
+}

@@ -1,0 +1,108 @@
+//! Userdata in LuaJIT's memory: files, and objects with finalisers.
+
+use super::{Node, Slot, Table, Thread};
+use crate::vm::raw::stack::State;
+
+/// `GCudata`; its memory follows.
+#[repr(C)]
+pub(in crate::vm) struct Userdata {
+    next: *mut Userdata,
+    /// Flags of the collector.
+    marks: u8,
+    object_type: u8,
+    kind: u8,
+    environment: u64,
+    pub(super) length: u32,
+    metatable: *const Table,
+    padding: u64,
+}
+
+/// `UDTYPE_IO_FILE`: the kind of userdata that has a [`LuaFile`].
+const FILE_USERDATA: u8 = 1;
+
+/// Our kind of userdata for partial views, which no program can forge. LuaJIT's own are below 4. Its compiler takes the metatable of
+/// each kind as constant.
+const PARTIAL_VIEW_USERDATA: u8 = 64;
+
+/// `LJ_GC_FINALIZED`: the collector calls no finaliser for an object with this mark.
+const FINALISED: u8 = 8;
+
+/// Visits the userdata of a state, except for garbage whose finaliser is already due.
+///
+/// # Safety
+/// `main` is the main coroutine of an open state, in which no code runs meanwhile.
+pub(in crate::vm) unsafe fn for_each_userdata(main: State, mut visit: impl FnMut(&mut Userdata)) {
+    let Some(main) = Thread::of(main) else { return };
+    // SAFETY: the collector's list has only userdata after the main coroutine.
+    unsafe {
+        let mut next: *mut Userdata = std::ptr::with_exposed_provenance_mut((*main).next as usize);
+        while let Some(userdata) = next.as_mut() {
+            visit(userdata);
+            next = userdata.next;
+        }
+    }
+}
+
+impl Userdata {
+    pub fn file(&self) -> Option<&LuaFile> {
+        // SAFETY: the memory follows the header.
+        (self.kind == FILE_USERDATA).then(|| unsafe { &*(&raw const *self).add(1).cast() })
+    }
+
+    /// Whether its `__gc` is a function in Lua.
+    ///
+    /// # Safety
+    /// No code runs in its state meanwhile.
+    pub unsafe fn has_lua_finaliser(&self) -> bool {
+        // SAFETY: the collector keeps the metatable of each userdata that it has not finalised.
+        unsafe {
+            let is_lua_finaliser = |node: &Node| {
+                node.value.function().is_some_and(|function| (*function).native == 0)
+                    && node.key.bytes() == Some(b"__gc")
+            };
+            self.marks & FINALISED == 0
+                && self.metatable.as_ref().is_some_and(|table| table.nodes().iter().any(is_lua_finaliser))
+        }
+    }
+
+    pub fn cancel_finaliser(&mut self) {
+        self.marks |= FINALISED;
+    }
+}
+
+/// `IOFileUD`: the memory of a file.
+#[repr(C)]
+pub(crate) struct LuaFile {
+    /// Null: closed.
+    pub stream: *mut libc::FILE,
+    kind: u32,
+}
+
+/// `IOFILE_TYPE_STDF`.
+const STANDARD_FILE: u32 = 2;
+
+impl LuaFile {
+    pub fn is_standard(&self) -> bool {
+        self.kind == STANDARD_FILE
+    }
+}
+
+impl Slot {
+    /// # Safety
+    /// The value is a live userdata with the memory of a partial view.
+    #[inline]
+    pub(in crate::vm) unsafe fn mark_as_partial_view(self) {
+        // SAFETY: as promised by the caller.
+        unsafe { (*self.object::<Userdata>()).kind = PARTIAL_VIEW_USERDATA };
+    }
+
+    /// As [`Slot::memory`], for a partial view only.
+    ///
+    /// # Safety
+    /// The value is alive.
+    #[inline]
+    pub(in crate::vm) unsafe fn partial_view_memory(self) -> Option<(*mut u8, usize)> {
+        // SAFETY: as promised by the caller; only a userdata has memory.
+        unsafe { self.memory().filter(|_| (*self.object::<Userdata>()).kind == PARTIAL_VIEW_USERDATA) }
+    }
+}

@@ -1,0 +1,7 @@
+//! The lines and counters that an instance reports to its host.
+
+pub(super) mod counters;
+pub(crate) mod handler_files;
+pub(crate) mod kinds;
+pub(super) mod output;
+pub(super) mod traffic;

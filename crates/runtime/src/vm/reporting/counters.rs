@@ -1,0 +1,112 @@
+//! Counters of an instance, and of all instances of a worker.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use splay_model::NodeLists;
+
+use super::traffic::TrafficTable;
+use crate::host::{Report, Sample};
+use crate::vm::WorkerActivity;
+use crate::vm::inspection::observation::Observation;
+use crate::vm::raw::node_value::HostTable;
+use crate::vm::reporting::kinds::KindTable;
+
+#[derive(Debug, Default)]
+pub struct InstanceCounters {
+    /// Coroutines resumed since the worker last asked.
+    pub resumes: Cell<u64>,
+    /// Payload bytes sent on all sockets.
+    pub sent_bytes: Cell<u64>,
+    /// Payload bytes received.
+    pub received_bytes: Cell<u64>,
+    /// Open TCP sockets, also those of libraries.
+    pub tcp_sockets: Cell<u32>,
+    /// Open UDP sockets.
+    pub udp_sockets: Cell<u32>,
+    /// Threads that have returned.
+    pub ended: Cell<u64>,
+    /// Passes of the scheduler.
+    pub passes: Cell<u64>,
+}
+
+/// Counters, flags and data that all instances of a worker share.
+#[derive(Debug, Default)]
+pub struct WorkerTotals {
+    /// Each wait of a thread brings a full collection. Tests find objects that nothing keeps alive in this way.
+    pub collects_at_waits: bool,
+    /// Tables that the instances have for the entries of their node lists.
+    pub listed_nodes: Cell<u64>,
+    /// Topics of the warnings so far.
+    pub warned: RefCell<Vec<&'static str>>,
+    /// The worker collects the states that instances expose, for global checks or for an exploration.
+    pub collects_states: Cell<bool>,
+    /// The host stores no views, so their links need not be read.
+    pub discards_views: Cell<bool>,
+    /// Some instance has checks (`splay.check`).
+    pub has_checks: Cell<bool>,
+    /// One of these checks has no deadline.
+    pub has_invariants: Cell<bool>,
+    /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
+    pub judge_after: Cell<Option<Duration>>,
+    /// `None`: all nodes have to keep their deadlines.
+    pub core: RefCell<Option<splay_model::script::Core>>,
+    /// By name of `check.converges`: the driver's time from which the nodes have to agree.
+    pub agreement_due: RefCell<std::collections::BTreeMap<String, Duration>>,
+    /// Some instance has had work for its processor.
+    pub spends: Cell<bool>,
+    /// Instances announce their steps to the driver.
+    pub follows_steps: Cell<bool>,
+    /// Traffic and calls, which other OS threads read.
+    pub activity: Arc<WorkerActivity>,
+    /// Main chunks that have begun.
+    pub begun: Cell<u64>,
+    /// Samples of `splay.measure` that have not been reported.
+    pub samples: RefCell<Vec<Sample>>,
+    /// Ends of calls that were traced; `None`: calls are not traced.
+    pub traced_calls: Cell<Option<u64>>,
+    /// Lists with the nodes of the job that are live; `None`: those of the start.
+    pub live_lists: RefCell<Option<NodeLists>>,
+    /// Calls of observers (`splay.observer`) that the worker has not made.
+    pub observations: RefCell<Vec<Observation>>,
+    /// Number of changes of `live_lists`.
+    pub live_changes: Cell<u32>,
+    /// The kinds of messages, with the counts of the instances that have ended.
+    pub(crate) kinds: RefCell<KindTable>,
+    pub(crate) traffic: RefCell<TrafficTable>,
+    /// The hosts of node values.
+    pub(crate) hosts: RefCell<HostTable>,
+    /// Microseconds to add to the machine's clock for programs.
+    pub clock_offset_us: Cell<i64>,
+}
+
+impl WorkerTotals {
+    /// Reports the messages of the instances that have ended since the last call.
+    pub(in crate::vm) fn report_counts(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
+        self.report_traffic(at, sink);
+        let kinds = self.kinds.borrow_mut().take_counts();
+        if !kinds.is_empty() {
+            sink(Report::Counted { at, kinds });
+        }
+    }
+
+    pub(crate) fn report_traffic(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
+        let rows = self.traffic.borrow_mut().take(&self.kinds.borrow());
+        if !rows.is_empty() {
+            sink(Report::Sent { at, rows });
+        }
+    }
+
+    pub fn report_samples(&self, sink: &mut dyn FnMut(Report)) {
+        let samples = self.samples.take();
+        if !samples.is_empty() {
+            sink(Report::Measured { samples });
+        }
+    }
+}
+
+/// Adds to a counter.
+pub fn add(counter: &Cell<u64>, n: u64) {
+    counter.set(counter.get().wrapping_add(n));
+}

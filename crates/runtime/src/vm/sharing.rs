@@ -1,0 +1,11 @@
+//! One Lua state for many simulated instances. `shared` switches between them. The other modules save memory: instances
+//! share functions, tables and strings for as long as no program can tell.
+
+pub(super) mod common_functions;
+pub(super) mod late_globals;
+pub(super) mod library_tables;
+pub(super) mod loans;
+pub(super) mod lua_state;
+pub(super) mod shared;
+pub(super) mod standard_globals;
+pub(super) mod string_cache;

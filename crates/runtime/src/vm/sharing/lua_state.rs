@@ -1,0 +1,148 @@
+//! The Lua state in which an instance runs, of its own or shared, and the way from finalisers to the
+//! instance.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use mlua::ffi;
+
+use super::shared::SharedInstance;
+use crate::vm::ctx::Ctx;
+use crate::vm::raw::memory::Heap;
+use crate::vm::raw::native::NativeError;
+use crate::vm::raw::stack::Stack;
+use crate::vm::running::watchdog::{SliceWatch, Watchdog};
+
+pub(in crate::vm) enum LuaState {
+    Own(Heap),
+    /// A part of a state that many instances share.
+    Shared(SharedInstance),
+}
+
+impl LuaState {
+    /// Makes the watch that the watchdog needs for this state.
+    pub fn watch(&self, watchdog: &Watchdog) -> Arc<SliceWatch> {
+        match self {
+            LuaState::Own(heap) => watchdog.watch(heap.state()),
+            LuaState::Shared(member) => member.watch(watchdog),
+        }
+    }
+}
+
+/// Points to the instance for which a finaliser acts, because garbage is collected while any instance runs,
+/// or none.
+#[derive(Debug)]
+pub(crate) struct InstanceCell(pub(in crate::vm) Cell<*const Ctx>);
+
+impl InstanceCell {
+    /// Runs the body of a finaliser as the instance that had the object, if that has not ended.
+    ///
+    /// # Safety
+    /// `instance_cell` is [`Ctx::instance_cell`] of an instance of the state that runs the finaliser.
+    pub unsafe fn enter(instance_cell: *const InstanceCell, body: impl FnOnce(Option<&Ctx>)) {
+        // SAFETY: the cell lives as long as the state; it points to an instance until that is closed.
+        let owner = unsafe { (*instance_cell).0.get().as_ref() };
+        let _entered = owner.map(Ctx::enter_nested);
+        body(owner);
+    }
+}
+
+impl Ctx {
+    /// The heap of its Lua state.
+    #[inline]
+    pub(in crate::vm) fn lua_heap(&self) -> &Heap {
+        match &self.member {
+            Some(member) => member.heap(),
+            None => self.heap.as_ref().expect("an open instance has a state"),
+        }
+    }
+
+    /// Hides the context from finalisers, because the instance has ended.
+    pub(in crate::vm) fn unregister(&self) {
+        if let Some(cell) = self.rare.get().and_then(|rare| rare.instance_cell.get()) {
+            cell.0.set(std::ptr::null());
+        }
+    }
+
+    /// Pushes a finaliser (see [`crate::vm::finalise`]) for objects of this instance.
+    pub fn push_finaliser(&self, stack: Stack, function: ffi::lua_CFunction) {
+        // A number, exact up to 53 bits. Light userdata take memory of Lua's heap that depends on addresses,
+        // and a simulation would not repeat itself.
+        stack.push_number(self.instance_cell().expose_provenance() as f64);
+        stack.push_closure(function, 1);
+    }
+
+    /// Pointer by which finalisers of shared functions find the instance: see [`InstanceCell::enter`].
+    pub(crate) fn instance_cell(&self) -> *const InstanceCell {
+        Rc::as_ptr(self.rare().instance_cell.get_or_init(|| {
+            let cell = Rc::new(InstanceCell(Cell::new(self)));
+            self.member.iter().for_each(|member| member.keep_instance_cell(cell.clone()));
+            cell
+        }))
+    }
+
+    /// The running instance's part of the state that a stack belongs to, if that state is shared.
+    #[inline]
+    pub(crate) fn shared_instance_of<'a>(stack: Stack) -> Option<&'a SharedInstance> {
+        let member = Ctx::running()?.member.as_ref()?;
+        member.owns(stack).then_some(member)
+    }
+
+    /// Stores the value that `make` pushes in the registry. A shared state makes it once for all instances:
+    /// programs must not reach it, or must gain nothing by changing it.
+    pub(crate) fn common(&self, stack: Stack, name: &'static str, make: impl FnOnce()) -> i32 {
+        match &self.member {
+            Some(member) => member.common(stack, name, make),
+            None => {
+                make();
+                stack.store()
+            }
+        }
+    }
+
+    /// Pushes the table that the function at 2 makes. A shared state makes it once for each name, which is at 1.
+    pub(crate) fn push_common(&self, stack: Stack) -> Result<(), NativeError> {
+        let Some(member) = &self.member else {
+            stack.push_value(2);
+            stack.call(0, 1);
+            return Ok(());
+        };
+        stack.stored(member.library_tables(stack));
+        stack.push_value(1);
+        stack.raw_get(3);
+        if !stack.is_nil(-1) {
+            return Ok(());
+        }
+        stack.push_value(2);
+        stack.call(0, 1);
+        member.adopt(stack)?;
+        stack.push_value(1);
+        stack.push_value(-2);
+        stack.raw_set(3);
+        Ok(())
+    }
+
+    #[inline]
+    pub(crate) fn shares_state(&self) -> bool {
+        self.member.is_some()
+    }
+
+    /// Bytes of its own heap, or its part of a shared one.
+    pub(in crate::vm) fn memory_bytes(&self) -> usize {
+        match (&self.heap, &self.member) {
+            (Some(heap), _) => heap.used(),
+            (None, Some(member)) => member.used(),
+            (None, None) => 0,
+        }
+    }
+
+    /// Collects garbage at the program's request.
+    pub fn collect(&self) {
+        match (&self.heap, &self.member) {
+            (Some(heap), _) => heap.collect(),
+            (None, Some(member)) => member.collect(),
+            (None, None) => {}
+        }
+    }
+}

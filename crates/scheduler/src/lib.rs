@@ -1,0 +1,8 @@
+//! The pure parts of the scheduler: threads, timers, events, CPU shares. No Lua, no I/O, no clock;
+//! the runtime drives them.
+
+pub mod calendar;
+pub mod events;
+pub mod share;
+pub mod threads;
+pub mod timers;

@@ -1,0 +1,67 @@
+//! The disks of the instances of a simulation.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use splay_drivers::disk::{FileUse, OwnFolder, SimulatedDisk};
+use splay_model::seed::{Purpose, Seed};
+
+/// A disk exists from its first use on.
+pub(crate) struct InstanceDisks {
+    seed: Seed,
+    /// See [`super::SimulationConfig::own_folders`].
+    own_folders: Option<PathBuf>,
+    /// Disks by position of the instance, and the number of their power failures.
+    disks: BTreeMap<u32, (Rc<SimulatedDisk>, u64)>,
+}
+
+impl InstanceDisks {
+    pub(crate) fn new(seed: Seed, own_folders: Option<PathBuf>) -> InstanceDisks {
+        InstanceDisks { seed, own_folders, disks: BTreeMap::new() }
+    }
+
+    /// Returns the disk of an instance.
+    pub(crate) fn of(&mut self, position: u32) -> Rc<SimulatedDisk> {
+        let folder =
+            || self.own_folders.as_ref().map(|folder| OwnFolder::new(folder.join(position.to_string())));
+        let make = || (Rc::new(SimulatedDisk::new(position, folder())), 0);
+        self.disks.entry(position).or_insert_with(make).0.clone()
+    }
+
+    /// The same, if it has been used.
+    pub(crate) fn get(&self, position: u32) -> Option<Rc<SimulatedDisk>> {
+        self.disks.get(&position).map(|(disk, _)| disk.clone())
+    }
+
+    /// Whether all written files are in a folder.
+    pub(crate) fn stay_within(&self, folder: &Path) -> bool {
+        self.disks.values().all(|(disk, _)| disk.stays_within(folder))
+    }
+
+    /// Returns the results in the instances' own folders, each with its use: files that
+    /// one instance wrote and none read.
+    pub(crate) fn results(&self) -> Vec<(PathBuf, FileUse)> {
+        let mut users: BTreeMap<PathBuf, Vec<(PathBuf, FileUse)>> = BTreeMap::new();
+        for folder in self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref()) {
+            for (path, file_use) in folder.uses() {
+                users.entry(path.clone()).or_default().push((folder.path_within(&path), file_use));
+            }
+        }
+        let single = users.into_values().filter_map(|mut users| users.pop().filter(|_| users.is_empty()));
+        let is_result = |(path, file_use): &(PathBuf, FileUse)| {
+            file_use.writes && !file_use.reads && file_use.name.is_relative() && path.is_file()
+        };
+        single.filter(is_result).collect()
+    }
+
+    /// Loses a part of what the killed instance has not synced.
+    pub(crate) fn fail_power(&mut self, position: u32) {
+        let Some((disk, failures)) = self.disks.get_mut(&position) else { return };
+        let mut random = self.seed.stream(Purpose::PowerFailure { position, earlier_failures: *failures });
+        *failures += 1;
+        // The files are in a folder of the run. If they cannot be changed, the program finds more data than
+        // after a real failure, which is no error of the program.
+        let _ = disk.fail_power(&mut random);
+    }
+}
