@@ -1,0 +1,81 @@
+//! The targets of `scripts/fuzz`: each takes bytes as a peer or a file could have them, and panics at a fault.
+//! Add the input of a finding to the examples of its target. The tests try them, and some seeded mutations.
+
+mod instance;
+mod nbd;
+mod recording;
+
+use splay_lualib as _;
+
+pub struct Target {
+    pub name: &'static str,
+    pub feed: fn(&[u8]),
+    /// The inputs with which a search begins.
+    pub examples: &'static [&'static [u8]],
+}
+
+pub const TARGETS: [Target; 6] = [
+    Target {
+        name: "messages",
+        feed: |bytes| instance::feed("messages", bytes),
+        examples: &[
+            b"\x95\xa1m\x07\x82\xa1a\xc3\x01\x92\xc0\xff\xcb\x3f\xf8\0\0\0\0\0\0\xc4\x02ab",
+            b"\x92\xa1m\xc7\x06\x01\x0a\0\0\x01\x4e\x20",
+        ],
+    },
+    Target {
+        name: "benc",
+        feed: |bytes| instance::feed("benc", bytes),
+        examples: &[b"d1:ali1ei-2.5etfe1:bdi7e0:ee"],
+    },
+    Target {
+        name: "json",
+        feed: |bytes| instance::feed("json", bytes),
+        examples: &[br#"{"a": [1, -2.5e3, true, null], "\u00e4\n": "\ud83d\ude00"}"#],
+    },
+    Target {
+        name: "calls",
+        feed: |bytes| instance::feed("calls", bytes),
+        examples: &[
+            b"d4:calll4:echoi1ee4:type4:call3:key1:k1:ni1ee",
+            b"d4:calldi1e6:t.a[1]i3ete4:type4:call3:key1:le",
+            b"d3:key1:k4:type4:pinge",
+            b"d4:freet3:key1:ke",
+            b"d5:replyli1ee1:ni1ee",
+            b"d5:error1:x1:ni1ee",
+            b"5\nli1ee",
+        ],
+    },
+    Target { name: "nbd", feed: nbd::feed, examples: &[nbd::EXAMPLE] },
+    Target {
+        name: "recording",
+        feed: recording::feed,
+        examples: &[
+            b"\x02{}\x05\x02\x01\x02\x01x\0\x0d\x01\x04\x01\x02\x03\x04\0\x05\x01\x04\x92\xa1m\x07",
+            b"\0\0\x06\x01\x0dd4:calll1:fee",
+        ],
+    },
+];
+
+#[cfg(test)]
+mod tests {
+    use splay_model::seed::SplitMix64;
+
+    use super::TARGETS;
+
+    #[test]
+    fn examples_and_their_mutations_break_no_decoder() {
+        let mut random = SplitMix64::new(1);
+        let mut below = |bound: usize| random.next_u64() as usize % bound;
+        for target in &TARGETS {
+            for example in target.examples {
+                (0..=example.len()).for_each(|length| (target.feed)(&example[..length]));
+                for _ in 0..100 {
+                    let mut bytes = example.to_vec();
+                    bytes[below(example.len())] = [below(256) as u8, example[below(example.len())]][below(2)];
+                    (target.feed)(&bytes);
+                }
+            }
+        }
+    }
+}
