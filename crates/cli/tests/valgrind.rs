@@ -1,4 +1,4 @@
-//! Tests that `splay sim` runs under valgrind, whose tools count instructions and cache misses.
+//! Runs `splay` under valgrind, whose tools count instructions and find invalid accesses to memory.
 
 use std::time::Duration;
 
@@ -20,12 +20,23 @@ events.run(function()
 end)
 "#;
 
-fn simulate(tool: &str, words: &[&str]) {
-    let workspace = Workspace::with(PROGRAM);
+const STATUS_FINDING: i32 = 99;
+
+const USE_AFTER_FREE: &str = r#"
+local bytes = require("ffi").cast("const char *", ("x"):rep(40 + job.position))
+if arg[1] and job.position == 1 then collectgarbage() collectgarbage() end
+if job.position == 1 then print(bytes[3]) end
+"#;
+
+fn under(tool: &str, program: &str, words: &str) -> Outcome {
+    let workspace = Workspace::with(program);
     let mut command = Command::new("valgrind");
-    command.args(["--quiet", tool]).arg(assert_cmd::cargo::cargo_bin("splay")).args(["sim", "app.lua"]);
-    command.args(words).current_dir(workspace.path()).timeout(Duration::from_secs(300));
-    assert_eq!(Outcome::of(command).ended(0).lines(), ["true"]);
+    command.args(["--quiet", &format!("--tool={tool}"), &format!("--error-exitcode={STATUS_FINDING}")]);
+    // LuaJIT compares strings by words, and so reads their padding.
+    command.args((tool == "memcheck").then_some("--undef-value-errors=no"));
+    command.arg(assert_cmd::cargo::cargo_bin("splay")).args(words.split(' '));
+    command.current_dir(workspace.path()).timeout(Duration::from_secs(300));
+    Outcome::of(command)
 }
 
 #[test]
@@ -34,7 +45,27 @@ fn a_simulation_runs_under_valgrind() {
         return;
     }
     // More than 64 instances share a Lua state.
-    simulate("--tool=callgrind", &["-n", "65", "--record", "app.rec"]);
+    assert_eq!(under("callgrind", PROGRAM, "sim app.lua -n65 --record=app.rec").ended(0).lines(), ["true"]);
     // Last, because it fills the machine's memory if the process maps too much.
-    simulate("--tool=memcheck", &["-n", "2"]);
+    assert_eq!(under("memcheck", PROGRAM, "sim app.lua -n2").ended(0).lines(), ["true"]);
+}
+
+#[test]
+fn memcheck_finds_nothing_in_applications() {
+    if is_installed("valgrind") {
+        under("memcheck", "", "sim plumtree -n65 --for=5s").ended(0);
+        under("memcheck", "", "sim raft -n3 --for=5s --sandbox").ended(0);
+    }
+}
+
+#[test]
+fn memcheck_finds_a_use_of_a_collected_string() {
+    if is_installed("valgrind") {
+        under("memcheck", USE_AFTER_FREE, "sim app.lua -n1").ended(0);
+        let outcome = under("memcheck", USE_AFTER_FREE, "sim app.lua -n1 -- collect").ended(STATUS_FINDING);
+        assert!(
+            outcome.err.contains("Invalid read of size 1") && outcome.err.contains("free'd"),
+            "{outcome:?}"
+        );
+    }
 }

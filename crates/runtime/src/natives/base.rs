@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::host::{EndReason, InstanceMode, OutputStream};
 use crate::native;
 use crate::vm::{
-    Ctx, LuaType, NativeModule, Return, Stack, known_module, load_file, load_source, name_of, own_modules,
-    push_package, request_mark, search_embedded, search_shipped,
+    Ctx, GLOBALS, LuaType, NativeModule, Return, Stack, known_module, load_file, load_source, name_of,
+    own_modules, push_package, request_mark, search_embedded, search_shipped, upvalue,
 };
 
 use super::function_table;
@@ -48,7 +48,7 @@ pub const MODULE: NativeModule = NativeModule {
 
 /// Sets the native globals that are the same for all instances of a simulation.
 pub(super) fn install(cx: &Ctx, stack: Stack) {
-    stack.push_value(mlua::ffi::LUA_GLOBALSINDEX);
+    stack.push_value(GLOBALS);
     if !matches!(cx.mode(), InstanceMode::Interpreter) {
         stack.add_function(c"print", print);
     }
@@ -89,8 +89,7 @@ pub(crate) fn install_own(cx: &Ctx, stack: Stack) {
 }
 
 fn push_any_thread(stack: Stack) {
-    // SAFETY: pushes the main thread object of a live state.
-    unsafe { mlua::ffi::lua_pushthread(stack.raw()) };
+    stack.push_thread();
 }
 
 /// Pushes `arg`: the command line, with the program's name at 0. A sandboxed program has `arg` only if it has
@@ -161,7 +160,7 @@ native! {
     /// `debug.sethook`, the upvalue, of `splay lua`: what waits inside a hook blocks.
     fn sethook(cx, stack) {
         cx.hooked.set(true);
-        stack.push_value(mlua::ffi::lua_upvalueindex(1));
+        stack.push_value(upvalue(1));
         stack.insert(1);
         stack.call(stack.top() - 1, 0);
         Ok(Return::Values(0))

@@ -27,8 +27,7 @@ native! {
             return Err(NativeError::Argument(1, "value expected".to_owned()));
         }
         let mut buffer = BUFFER.take();
-        // SAFETY: the state is live and there is a value at 1.
-        let result = unsafe { benc::encode(stack.raw(), 1, &mut buffer) };
+        let result = benc::encode(stack, 1, &mut buffer);
         stack.push_bytes(&buffer);
         if buffer.capacity() <= MAX_KEPT_BUFFER_BYTES {
             buffer.clear();
@@ -43,8 +42,7 @@ native! {
     /// `decode(bytes) -> value, length`; raises an error for invalid bytes.
     fn decode(cx, stack) {
         let data = stack.check_bytes(1)?;
-        // SAFETY: the state is live; the bytes stay at 1.
-        let used = unsafe { benc::decode(stack.raw(), data) };
+        let used = benc::decode(stack, data);
         let used = used.map_err(|error| NativeError::Message(format!("corrupted data: {error}")))?;
         stack.push_int(used as i64);
         Ok(Return::Values(2))

@@ -144,8 +144,7 @@ fn value(stack: Stack, index: i32) -> Result<Value, NativeError> {
     match stack.kind(index) {
         LuaType::Nil => {}
         LuaType::Boolean | LuaType::Number | LuaType::String | LuaType::Table | LuaType::LightUserdata => {
-            // SAFETY: the index is a value on a live stack.
-            unsafe { benc::encode(stack.raw(), index, &mut out) }.map_err(|error| error.to_string())?;
+            benc::encode(stack, index, &mut out).map_err(|error| error.to_string())?;
         }
         _ => return Err(format!("a {} cannot be kept in a history", stack.type_name(index)).into()),
     }

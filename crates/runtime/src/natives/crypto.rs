@@ -4,13 +4,12 @@ use std::ffi::CStr;
 
 use hmac::{Hmac, KeyInit, Mac as _};
 use md5::Md5;
-use mlua::ffi;
 use ripemd::Ripemd160;
 use sha1::{Digest as _, Sha1};
 use sha2::{Sha224, Sha256, Sha384, Sha512};
 
 use crate::native;
-use crate::vm::{Ctx, NativeError, NativeModule, NativeResult, Return, Stack};
+use crate::vm::{Ctx, NativeError, NativeFunction, NativeModule, NativeResult, Return, Stack};
 
 use super::function_table;
 
@@ -134,14 +133,12 @@ fn align<H>(memory: *mut std::ffi::c_void) -> *mut HashObject<H> {
     memory.wrapping_byte_add(memory.align_offset(align_of::<HashObject<H>>())).cast()
 }
 
-fn push_object<H: Hash>(stack: Stack, object: HashObject<H>, methods: &[(&CStr, ffi::lua_CFunction)]) {
+fn push_object<H: Hash>(stack: Stack, object: HashObject<H>, methods: &[(&CStr, NativeFunction)]) {
     let memory = align::<H>(stack.new_userdata(size_of::<HashObject<H>>() + ALIGNMENT_SLACK_BYTES));
     // SAFETY: the memory is aligned and large enough; Lua may free a value that owns no memory without a
-    // drop. `luaL_newmetatable` pushes the registry's table of that name.
-    let new = unsafe {
-        memory.write(object);
-        ffi::luaL_newmetatable_(stack.raw(), H::TYPE.as_ptr()) != 0
-    };
+    // drop.
+    unsafe { memory.write(object) };
+    let new = stack.named_metatable(H::TYPE);
     if new {
         stack.push_value(-1);
         stack.set_field(-2, c"__index");
@@ -154,10 +151,10 @@ fn push_object<H: Hash>(stack: Stack, object: HashObject<H>, methods: &[(&CStr, 
 }
 
 /// Returns the object at 1; raises an error for anything else.
-fn object<'a, H: Hash>(stack: Stack) -> &'a mut HashObject<H> {
+fn object<'a, H: Hash>(stack: Stack<'a>) -> &'a mut HashObject<H> {
     // SAFETY: checked to be an object made by `push_object` for this type, which Lua keeps alive
     // and unmoved while it is on the stack; only one native function uses it at a time.
-    unsafe { &mut *align::<H>(ffi::luaL_checkudata(stack.raw(), 1, H::TYPE.as_ptr())) }
+    unsafe { &mut *align::<H>(stack.check_userdata(1, H::TYPE)) }
 }
 
 fn algorithm(stack: Stack, index: i32) -> Result<Vec<u8>, NativeError> {
@@ -198,7 +195,7 @@ fn reset<H: Hash>(stack: Stack) -> NativeResult {
     Ok(Return::Values(0))
 }
 
-const EVP: &[(&CStr, ffi::lua_CFunction)] = &[
+const EVP: &[(&CStr, NativeFunction)] = &[
     (c"update", evp_update),
     (c"digest", evp_object_digest),
     (c"clone", evp_clone),
@@ -206,7 +203,7 @@ const EVP: &[(&CStr, ffi::lua_CFunction)] = &[
     (c"__tostring", evp_tostring),
 ];
 
-const HMAC: &[(&CStr, ffi::lua_CFunction)] = &[
+const HMAC: &[(&CStr, NativeFunction)] = &[
     (c"update", hmac_update),
     (c"digest", hmac_object_digest),
     (c"clone", hmac_clone),

@@ -8,7 +8,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use mlua::ffi;
 use splay_drivers::disk::{Access, Buffering, Movement, SimulatedDisk};
 use splay_drivers::driver::{FileChange, Step};
 
@@ -16,7 +15,7 @@ use super::function_table;
 use super::socket::text;
 use crate::native;
 use crate::vm::raw::layout::LuaFile;
-use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack};
+use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack, upvalue};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.disk_core",
@@ -60,7 +59,7 @@ pub(super) fn install(stack: Stack) {
     stack.pop(2);
 }
 
-fn path_at<'a>(stack: Stack, index: i32) -> Result<&'a Path, NativeError> {
+fn path_at<'a>(stack: Stack<'a>, index: i32) -> Result<&'a Path, NativeError> {
     stack.check_bytes(index).map(|name| Path::new(OsStr::from_bytes(name)))
 }
 
@@ -113,7 +112,7 @@ fn sync_file_and_name(path: &Path) -> io::Result<()> {
 native! {
     /// `file:sync()`; the metatable of files is the upvalue.
     fn sync(cx, stack) {
-        let is_file = stack.metatable(1) && stack.raw_equal(-1, ffi::lua_upvalueindex(1));
+        let is_file = stack.metatable(1) && stack.raw_equal(-1, upvalue(1));
         let file = stack.object::<LuaFile>(1).filter(|_| is_file);
         let file = file.ok_or_else(|| stack.wrong_type(1, "file"))?;
         // SAFETY: only files of `io` have this metatable.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use splay_scheduler::events::EventKey;
 
 use crate::native;
-use crate::vm::raw::layout::Thread;
 use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, push_name, thread_named};
 
 use super::function_table;
@@ -75,8 +74,7 @@ native! {
         if may_be_first {
             cx.note_created(id);
         }
-        // SAFETY: this function runs.
-        if Thread::of(stack.raw()).is_some_and(|thread| !unsafe { (*thread).wants_results() }) {
+if !stack.wants_results() {
             return Ok(Return::Values(0));
         }
         push_name(stack, id);

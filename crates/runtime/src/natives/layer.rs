@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
-use mlua::ffi;
 use splay_drivers::mirror;
 use splay_model::message_kind;
 
 use super::rpc::urpc;
 use super::{function_table, messages};
 use crate::host::InstanceMode;
-use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, push_package};
+use crate::vm::{
+    Ctx, LuaType, NativeError, NativeFunction, NativeModule, Return, Stack, push_package, upvalue,
+};
 use crate::{native, registry};
 
 pub const MODULE: NativeModule = NativeModule {
@@ -37,15 +38,13 @@ fn add_prefix(stack: Stack) -> Result<(), NativeError> {
         return Err(stack.wrong_type(2, "kind"));
     }
     stack.push_value(2);
-    stack.raw_get(ffi::lua_upvalueindex(2));
+    stack.raw_get(upvalue(2));
     if stack.is_nil(-1) {
         stack.pop(1);
-        stack.push_bytes(
-            &[stack.bytes(ffi::lua_upvalueindex(1)).unwrap_or_default(), stack.check_bytes(2)?].concat(),
-        );
+        stack.push_bytes(&[stack.bytes(upvalue(1)).unwrap_or_default(), stack.check_bytes(2)?].concat());
         stack.push_value(2);
         stack.push_value(-2);
-        stack.raw_set(ffi::lua_upvalueindex(2));
+        stack.raw_set(upvalue(2));
     }
     stack.replace(2);
     Ok(())
@@ -68,7 +67,7 @@ native! {
     fn senders(_cx, stack) {
         stack.set_top(1);
         stack.new_table(0, 4);
-        for function in [send as ffi::lua_CFunction, multicast] {
+        for function in [send as NativeFunction, multicast] {
             stack.push_value(1);
             stack.push_value(2);
             stack.push_closure(function, 2);

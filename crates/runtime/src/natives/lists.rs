@@ -33,7 +33,7 @@ pub const MODULE: NativeModule = NativeModule {
 
 /// The elements of a table that LuaJIT has as a plain array. To be asked for again after anything that may collect
 /// garbage: finalisers are code of the program, which may change the table.
-fn array<'a>(stack: Stack, index: i32) -> Option<&'a [Slot]> {
+fn array<'a>(stack: Stack<'a>, index: i32) -> Option<&'a [Slot]> {
     let table = stack.pointer(index).cast::<Table>();
     // SAFETY: the value is a table and stays on the stack.
     (stack.kind(index) == LuaType::Table).then(|| unsafe { elements(table) }).flatten()

@@ -53,7 +53,7 @@ fn check_marker(chunk: &[u8], marker: &[u8]) -> Result<(), NativeError> {
 }
 
 /// An optional string argument.
-fn optional<'a>(stack: Stack, index: i32) -> Result<Option<&'a [u8]>, NativeError> {
+fn optional<'a>(stack: Stack<'a>, index: i32) -> Result<Option<&'a [u8]>, NativeError> {
     if stack.is_nil(index) { Ok(None) } else { stack.check_bytes(index).map(Some) }
 }
 

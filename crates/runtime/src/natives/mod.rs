@@ -30,11 +30,10 @@ mod shared_state;
 mod signatures;
 pub mod socket;
 
-use mlua::ffi;
 use splay_model::seed::SplitMix64;
 
 use crate::host::InstanceConfig;
-use crate::vm::{Builtins, Ctx, NativeModule, Stack};
+use crate::vm::{Builtins, Ctx, NativeFunction, NativeModule, Stack};
 pub use rpc::Burst;
 
 pub(crate) const BUILTINS: Builtins = Builtins {
@@ -128,7 +127,7 @@ fn seed_random(cx: &Ctx, stack: Stack, seed: u64) {
 }
 
 /// Pushes a table of native functions.
-pub fn function_table(stack: Stack, functions: &[(&std::ffi::CStr, ffi::lua_CFunction)]) {
+pub fn function_table(stack: Stack, functions: &[(&std::ffi::CStr, NativeFunction)]) {
     stack.new_table(0, functions.len() as i32);
     stack.add_functions(functions);
 }

@@ -4,13 +4,13 @@
 use std::ffi::{CStr, CString};
 use std::path::Path;
 
-use mlua::ffi::lua_State;
 use sha2::{Digest as _, Sha256};
 
 use crate::host::NativeLibrary;
+use crate::vm::NativeFunction;
 
 /// A library's opening function, as Lua calls it.
-pub type Opener = unsafe extern "C-unwind" fn(*mut lua_State) -> std::ffi::c_int;
+pub type Opener = NativeFunction;
 
 /// ELF's number of this machine's architecture.
 const MACHINE: u16 = if cfg!(target_arch = "x86_64") {

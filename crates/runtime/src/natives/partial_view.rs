@@ -56,7 +56,7 @@ fn snapshot(view: PartialView<'_>) -> Entries {
 }
 
 #[inline(always)]
-fn check_view(stack: &Stack, index: i32) -> Result<PartialView<'_>, NativeError> {
+fn check_view(stack: Stack<'_>, index: i32) -> Result<PartialView<'_>, NativeError> {
     PartialView::at(stack, index).ok_or_else(|| stack.wrong_type(index, "partial view"))
 }
 
@@ -137,7 +137,7 @@ native! {
     fn new(_cx, stack) {
         let capacity = check_capacity(stack, 1)?;
         let addresses = if stack.is_nil(2) { Vec::new() } else { messages::check_nodes(stack, 2)? };
-        let view = PartialView::push_new(&stack, capacity);
+        let view = PartialView::push_new(stack, capacity);
         for address in addresses {
             let node = NodeBits::of(address, Origin::Program)?;
             if view.find(node).is_none() && !view.append(Entry::new(node, 0)) {
@@ -148,20 +148,20 @@ native! {
     }
 
     fn length(_cx, stack) {
-        stack.push_int(check_view(&stack, 1)?.entries().len() as i64);
+        stack.push_int(check_view(stack, 1)?.entries().len() as i64);
         Ok(Return::Values(1))
     }
 
     fn text(_cx, stack) {
         let show = |entry: &Entry| Some(format!("{} age {}", entry.node().address()?, entry.age()));
-        let entries: Vec<String> = snapshot(check_view(&stack, 1)?).iter().filter_map(show).collect();
+        let entries: Vec<String> = snapshot(check_view(stack, 1)?).iter().filter_map(show).collect();
         stack.push_str(&format!("view{{{}}}", entries.join(", ")));
         Ok(Return::Values(1))
     }
 
     fn add(_cx, stack) {
         stack.set_top(4);
-        let (view, node) = (check_view(&stack, 1)?, check_node(stack, 2)?);
+        let (view, node) = (check_view(stack, 1)?, check_node(stack, 2)?);
         let entry = Entry::new(node, check_age(stack, 3)?);
         let is_in = view.find(node).map(|place| view.entries()[place].set(entry)).is_some() || view.append(entry);
         if is_in {
@@ -172,36 +172,36 @@ native! {
     }
 
     fn remove(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         stack.push_bool(view.find(check_node(stack, 2)?).map(|place| view.remove(place)).is_some());
         Ok(Return::Values(1))
     }
 
     fn get(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let Some(place) = view.find(check_node(stack, 2)?) else { return Ok(push_nothing(stack)) };
         push_entry(stack, view, view.entries()[place].get());
         Ok(Return::Values(2))
     }
 
     fn at(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let entry = view.entries().get(check_count(stack, 2)?.wrapping_sub(1));
         Ok(entry.map_or_else(|| push_nothing(stack), |entry| push_entry(stack, view, entry.get())))
     }
 
     /// The loop has a copy, so that its body may change the view.
     fn entries(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let all = snapshot(view);
         stack.push_native(next_entry);
-        append_all(PartialView::push_new(&stack, all.len()), view, &all);
+        append_all(PartialView::push_new(stack, all.len()), view, &all);
         stack.push_int(0);
         Ok(Return::Values(3))
     }
 
     fn next_entry(_cx, stack) {
-        let (view, place) = (check_view(&stack, 1)?, check_count(stack, 2)?);
+        let (view, place) = (check_view(stack, 1)?, check_count(stack, 2)?);
         let Some(entry) = view.entries().get(place) else { return Ok(push_nothing(stack)) };
         stack.push_int(place as i64 + 1);
         push_entry(stack, view, entry.get());
@@ -209,7 +209,7 @@ native! {
     }
 
     fn nodes(cx, stack) {
-        let mut chosen = snapshot(check_view(&stack, 1)?);
+        let mut chosen = snapshot(check_view(stack, 1)?);
         if !stack.is_nil(2) {
             keep_random(cx, stack, &mut chosen, check_count(stack, 2)?)?;
         }
@@ -222,13 +222,13 @@ native! {
     }
 
     fn oldest(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let oldest = view.entries().iter().map(Cell::get).rev().max_by_key(|entry| entry.age());
         Ok(oldest.map_or_else(|| push_nothing(stack), |entry| push_entry(stack, view, entry)))
     }
 
     fn grow_older(_cx, stack) {
-        for entry in check_view(&stack, 1)?.entries() {
+        for entry in check_view(stack, 1)?.entries() {
             entry.update(|entry| Entry::new(entry.node(), entry.age() + 1));
         }
         Ok(Return::Values(0))
@@ -236,14 +236,14 @@ native! {
 
     fn sample(cx, stack) {
         stack.set_top(4);
-        let (view, count) = (check_view(&stack, 1)?, check_count(stack, 2)?);
+        let (view, count) = (check_view(stack, 1)?, check_count(stack, 2)?);
         let first = (!stack.is_nil(3)).then(|| check_node(stack, 3)).transpose()?;
         let (mut chosen, added) = (snapshot(view), usize::from(first.is_some()));
         if let Some(place) = first.and_then(|node| view.find(node)) {
             chosen.remove(place);
         }
         keep_random(cx, stack, &mut chosen, count.min(MAX_ENTRIES - added))?;
-        let sample = PartialView::push_new(&stack, chosen.len() + added);
+        let sample = PartialView::push_new(stack, chosen.len() + added);
         if let Some(node) = first {
             sample.append(Entry::new(node, 0));
             stack.push_value(4);
@@ -254,15 +254,15 @@ native! {
     }
 
     fn copy(_cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let capacity = if stack.is_nil(2) { view.capacity() } else { check_capacity(stack, 2)? };
-        append_all(PartialView::push_new(&stack, capacity), view, &snapshot(view));
+        append_all(PartialView::push_new(stack, capacity), view, &snapshot(view));
         Ok(Return::Values(1))
     }
 
     fn merge(_cx, stack) {
-        let (view, other) = (check_view(&stack, 1)?, check_view(&stack, 2)?);
-        let replaceable = if stack.is_nil(3) { &[] } else { check_view(&stack, 3)?.entries() };
+        let (view, other) = (check_view(stack, 1)?, check_view(stack, 2)?);
+        let replaceable = if stack.is_nil(3) { &[] } else { check_view(stack, 3)?.entries() };
         let mut places = replaceable.iter().rev().filter_map(|entry| view.find(entry.get().node()));
         let (mut known, mut new) = (NodeFilter::default(), snapshot(other));
         view.entries().iter().for_each(|entry| _ = known.add(entry.get().node()));
@@ -278,7 +278,7 @@ native! {
     }
 
     fn refresh(_cx, stack) {
-        let (view, other) = (check_view(&stack, 1)?, check_view(&stack, 2)?);
+        let (view, other) = (check_view(stack, 1)?, check_view(stack, 2)?);
         for entry in snapshot(other) {
             let own = view.find(entry.node()).map(|place| &view.entries()[place]);
             if let Some(own) = own.filter(|own| entry.age() < own.get().age()) {
@@ -290,7 +290,7 @@ native! {
     }
 
     fn rank(_cx, stack) {
-        let (view, is_by_age) = (check_view(&stack, 1)?, stack.is_nil(2));
+        let (view, is_by_age) = (check_view(stack, 1)?, stack.is_nil(2));
         if !is_by_age {
             stack.check_function(2)?;
         }
@@ -307,7 +307,7 @@ native! {
     }
 
     fn shuffle(cx, stack) {
-        let view = check_view(&stack, 1)?;
+        let view = check_view(stack, 1)?;
         let mut all = snapshot(view);
         keep_random(cx, stack, &mut all, MAX_ENTRIES)?;
         view.entries().iter().zip(all).for_each(|(slot, entry)| slot.set(entry));
@@ -315,7 +315,7 @@ native! {
     }
 
     fn truncate(_cx, stack) {
-        let (view, count) = (check_view(&stack, 1)?, check_count(stack, 2)?);
+        let (view, count) = (check_view(stack, 1)?, check_count(stack, 2)?);
         while view.entries().len() > count {
             view.remove(view.entries().len() - 1);
         }

@@ -17,14 +17,14 @@ pub mod tls;
 use std::ffi::CStr;
 use std::time::Duration;
 
-use mlua::ffi;
 use splay_drivers::driver::{Family, Transport};
 
 use super::events::deadline_in;
 use super::function_table;
 use crate::native;
 use crate::vm::{
-    Ctx, DeadlineResult, LuaType, NativeError, NativeModule, NativeResult, Request, Return, Stack,
+    Ctx, DeadlineResult, LuaType, NativeError, NativeFunction, NativeModule, NativeResult, Request, Return,
+    Stack,
 };
 use guard::{SocketLimits, guard};
 pub use object::{Sock, fail, sock_at, text};
@@ -33,7 +33,7 @@ use object::{SocketClass, one, push_address, refuse, this_socket};
 pub const MODULE: NativeModule = NativeModule { name: "splay.socket_core", open };
 
 /// Methods of connections.
-const TCP_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
+const TCP_METHODS: &[(&CStr, NativeFunction)] = &[
     (c"connect", stream::connect),
     (c"bind", stream::bind),
     // LuaSocket has both operations under the names of UDP sockets too.
@@ -60,7 +60,7 @@ const TCP_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
 ];
 
 /// Methods of datagram sockets.
-const UDP_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
+const UDP_METHODS: &[(&CStr, NativeFunction)] = &[
     (c"send", datagram::send),
     (c"sendto", datagram::sendto),
     (c"receive", datagram::receive),

@@ -206,18 +206,21 @@ impl Ctx {
         }
     }
 
-    /// Returns the context of the instance that runs on this worker.
-    ///
-    /// Panics if there is none: native functions are only called while an instance runs.
+    /// Calls a function with the instance that runs on this worker, if there is one. Code that has a stack asks that.
     #[inline]
-    pub fn current<'a>() -> &'a Ctx {
-        Ctx::running().expect("native functions run inside an instance")
+    pub fn with_running<T>(body: impl FnOnce(&Ctx) -> T) -> Option<T> {
+        // SAFETY: the instance runs for longer than this call within it.
+        unsafe { Ctx::running() }.map(body)
     }
 
-    /// As [`Ctx::current`]. Returns `None` if no instance runs: a shared state may call functions of a
-    /// program that has ended.
+    pub(super) fn is_any_running() -> bool {
+        !CURRENT.get().is_null()
+    }
+
+    /// # Safety
+    /// The reference does not outlast the present run of the instance.
     #[inline]
-    pub fn running<'a>() -> Option<&'a Ctx> {
+    pub(super) unsafe fn running<'a>() -> Option<&'a Ctx> {
         // SAFETY: set by `enter` for as long as the instance runs; an instance outlives its run.
         unsafe { CURRENT.get().as_ref() }
     }
@@ -242,7 +245,7 @@ impl Ctx {
     }
 
     /// The instance's main state, for values that belong to no thread.
-    pub fn main_stack(&self) -> Stack {
+    pub fn main_stack(&self) -> Stack<'_> {
         // SAFETY: the main state lives as long as the instance.
         unsafe { Stack::from_raw(self.main) }
     }

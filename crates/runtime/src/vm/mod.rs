@@ -31,7 +31,7 @@ pub(crate) use loading::libraries::{
 pub(crate) use loading::package::{known_module, push_package, search_shipped};
 pub use raw::addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};
 pub use raw::native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
-pub use raw::stack::{LuaType, Stack, State};
+pub use raw::stack::{GLOBALS, LuaType, NativeFunction, REGISTRY, Stack, State, upvalue};
 pub use reporting::counters::{WorkerTotals, add};
 pub use running::conditions::FileAccess;
 pub use running::requests::{DeadlineResult, Interest, Request, SocketHandler, ThreadEnd, ThreadOutcome};

@@ -46,3 +46,4 @@ pub(crate) mod partial_view;
 pub mod prefetch;
 pub mod stack;
 pub(super) mod templates;
+mod valgrind;

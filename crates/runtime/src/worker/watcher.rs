@@ -179,8 +179,7 @@ impl Instance {
     pub fn view_words(&self) -> Option<Vec<u8>> {
         self.encoded_view_words(|stack| {
             let mut out = Vec::new();
-            // SAFETY: the index is a value on a live stack.
-            unsafe { benc::encode(stack.raw(), stack.top(), &mut out) }.ok().map(|()| out)
+            benc::encode(stack, stack.top(), &mut out).ok().map(|()| out)
         })
     }
 }

@@ -119,8 +119,7 @@ fn push_outcome(stack: Stack, figures: &[(String, String)], collected: &[Option<
     let list = stack.top();
     for (index, image) in collected.iter().enumerate() {
         let Some(image) = image else { continue };
-        // SAFETY: the state is live and this thread's own.
-        match unsafe { image.push_roots(stack.raw()) } {
+        match image.push_roots(stack) {
             Ok(()) => stack.raw_set_index(list, index as i32 + 1),
             Err(error) => tracing::warn!(%error, "collected values are lost"),
         }
@@ -314,9 +313,7 @@ fn hooks(stack: Stack, options: &Options) -> Result<Option<LuaHooks>, String> {
         }
     }
     let roots: Vec<i32> = (first..first + set.len() as i32).collect();
-    // SAFETY: the state is live and this thread's own; the indices were just pushed, those of names
-    // and wrappers are arguments.
-    let image = unsafe { Image::capture(stack.raw(), &roots, 3, 4) };
+    let image = Image::capture(stack, &roots, 3, 4);
     let image = image.map_err(|text| format!("{role} hooks: {text}"))?;
     Ok(Some(LuaHooks::new(image, set, role, LuaAccess::Confined, options.num_threads)))
 }
@@ -354,8 +351,7 @@ native! {
     /// `syscalls(table) -> names`: adds the functions for hooks to the table, and returns their names.
     fn syscalls(cx, stack) {
         stack.check_table(1)?;
-        // SAFETY: the state is live and this thread's own.
-        unsafe { push_names(stack.raw(), 1) }.map_err(NativeError::Message)?;
+        push_names(stack, 1).map_err(NativeError::Message)?;
         Ok(Return::Values(1))
     }
 

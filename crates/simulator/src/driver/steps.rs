@@ -44,7 +44,7 @@ impl VirtualDriver {
             }
             let provisional = if fault.kills() {
                 steps.killed.insert(owner);
-                Ctx::running().into_iter().for_each(Ctx::kill_at_step);
+                Ctx::with_running(Ctx::kill_at_step);
                 None
             } else {
                 self.network.begin_fault(fault).ok()

@@ -12,10 +12,8 @@ use crate::vm::{Stack, push_text};
 
 /// Decodes the value `data` starts with, pushes it and returns its length in bytes; on error
 /// the stack is as before. Bytes after the value are ignored.
-///
-/// # Safety
-/// `l` is a live Lua state; out of memory raises a Lua error.
-pub unsafe fn decode(l: *mut lua_State, data: &[u8]) -> Result<usize, DecodeError> {
+pub fn decode(stack: Stack, data: &[u8]) -> Result<usize, DecodeError> {
+    let l = stack.raw();
     // SAFETY: `l` is live; the top only shrinks back to what it was.
     unsafe {
         let top = ffi::lua_gettop(l);
@@ -35,23 +33,17 @@ pub unsafe fn decode(l: *mut lua_State, data: &[u8]) -> Result<usize, DecodeErro
 
 /// Decodes the table written by [`super::encode_range`] and pushes its elements one by one, nils
 /// included. Returns the length in bytes and how many values were pushed.
-///
-/// # Safety
-/// As [`decode`].
-pub unsafe fn decode_list_values(l: *mut lua_State, data: &[u8]) -> Result<(usize, c_int), DecodeError> {
-    // SAFETY: forwarded.
-    unsafe { decode_list_values_from(l, data, 0) }
+pub fn decode_list_values(stack: Stack, data: &[u8]) -> Result<(usize, c_int), DecodeError> {
+    decode_list_values_from(stack, data, 0)
 }
 
 /// As [`decode_list_values`] without the first `passed` elements.
-///
-/// # Safety
-/// As [`decode`].
-pub unsafe fn decode_list_values_from(
-    l: *mut lua_State,
+pub fn decode_list_values_from(
+    stack: Stack,
     data: &[u8],
     passed: usize,
 ) -> Result<(usize, c_int), DecodeError> {
+    let l = stack.raw();
     // SAFETY: `l` is live; the top only shrinks back to what it was.
     unsafe {
         let top = ffi::lua_gettop(l);

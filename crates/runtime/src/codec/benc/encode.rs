@@ -12,27 +12,18 @@ use crate::vm::raw::layout::{Slot, Table};
 use crate::vm::{LuaType, Stack};
 
 /// Appends the value at `index` to `out`; on error `out` and the stack are as before.
-///
-/// # Safety
-/// `l` is a live Lua state and `index` one of its valid stack indices, or a pseudo-index.
-pub unsafe fn encode(l: *mut lua_State, index: c_int, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    // SAFETY: forwarded.
+pub fn encode(stack: Stack, index: c_int, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    let l = stack.raw();
+    // SAFETY: the state of a stack is alive.
     unsafe { guarded(l, out, |encoder| encoder.value(index, 0)) }
 }
 
 /// Appends the stack slots `first..=last` (absolute indices; none if `last < first`) as one
 /// table. Without nils that is a list; with nils a dictionary from position to value, as older
 /// encoders wrote it, in which a trailing nil is kept as `n` (they read that as absent).
-///
-/// # Safety
-/// `l` is a live Lua state and `first..=last` are valid absolute stack indices of it.
-pub unsafe fn encode_range(
-    l: *mut lua_State,
-    first: c_int,
-    last: c_int,
-    out: &mut Vec<u8>,
-) -> Result<(), EncodeError> {
-    // SAFETY: forwarded; the indices are valid as the caller promised.
+pub fn encode_range(stack: Stack, first: c_int, last: c_int, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    let l = stack.raw();
+    // SAFETY: the state of a stack is alive.
     unsafe {
         let holes = (first..=last).any(|i| ffi::lua_type(l, i) == ffi::LUA_TNIL);
         guarded(l, out, |encoder| {

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use mlua::ffi;
 
 use super::*;
+use crate::vm::Stack;
 
 mod properties;
 
@@ -48,7 +49,7 @@ impl State {
         let top = self.top();
         let mut out = b"before".to_vec();
         // SAFETY: there is one value on the stack.
-        let result = unsafe { encode(self.0, -1, &mut out) };
+        let result = unsafe { encode(Stack::from_raw(self.0), -1, &mut out) };
         assert_eq!(self.top(), top, "balanced stack");
         assert_eq!(&out[..6], b"before");
         let text = out[6..].escape_ascii().to_string();
@@ -60,7 +61,7 @@ impl State {
         let top = self.top();
         // SAFETY: the state is live.
         unsafe {
-            let result = decode(self.0, data);
+            let result = decode(Stack::from_raw(self.0), data);
             let pushed = i32::from(result.is_ok());
             assert_eq!(self.top(), top + pushed, "balanced stack");
             let used = result?;
@@ -327,8 +328,8 @@ fn ranges_keep_their_positions() {
         let mut out = Vec::new();
         // SAFETY: the slots are those `run` left.
         let (used, decoded) = unsafe {
-            encode_range(state.0, 1, given, &mut out).unwrap();
-            decode_list_values(state.0, &out).unwrap()
+            encode_range(Stack::from_raw(state.0), 1, given, &mut out).unwrap();
+            decode_list_values(Stack::from_raw(state.0), &out).unwrap()
         };
         assert_eq!(out.escape_ascii().to_string(), bytes, "{values}");
         assert_eq!((used, decoded), (out.len(), given));
@@ -354,7 +355,7 @@ fn lists_are_spread_from_any_form() {
         // SAFETY: the state is live; the values are read off again from the top.
         unsafe {
             let top = state.top();
-            let result = decode_list_values_from(state.0, bytes, passed);
+            let result = decode_list_values_from(Stack::from_raw(state.0), bytes, passed);
             let mut values = Vec::new();
             while state.top() > top {
                 values.insert(0, Tree::read(state.0));

@@ -82,7 +82,7 @@ fn view(
     if enter_table(stack, count, depth)? as usize > MAX_ENTRIES {
         return Err(DecodeError::Malformed);
     }
-    let view = PartialView::push_new(&stack, count);
+    let view = PartialView::push_new(stack, count);
     for _ in 0..count {
         let (address, age) = reader.entry()?;
         let node = NodeBits::of(address, Origin::Peer)?;

@@ -62,7 +62,7 @@ const MAP: Headers = (0x80, 0xde);
 
 /// All values are reachable from the stack, which has room for one more. No Lua code runs meanwhile.
 struct Encoder<'a, const IS_CANONICAL: bool> {
-    stack: Stack,
+    stack: Stack<'a>,
     max_bytes: usize,
     out: &'a mut Vec<u8>,
 }
@@ -101,7 +101,8 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
 
     #[inline(always)]
     fn node(&self, slot: Slot) -> Option<SocketAddr> {
-        self.stack.push_slot(slot);
+        // SAFETY: the value is a part of an argument on the stack.
+        unsafe { self.stack.push_slot(slot) };
         let address = self.stack.node(-1);
         self.stack.pop(1);
         address
@@ -182,8 +183,9 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
             return Err(EncodeError::TooDeep);
         }
         self.check_size()?;
-        stack.push_slot(slot);
-        let view = PartialView::at(&stack, stack.top()).ok_or(EncodeError::Unsupported("userdata"));
+        // SAFETY: the value is a part of an argument on the stack.
+        unsafe { stack.push_slot(slot) };
+        let view = PartialView::at(stack, stack.top()).ok_or(EncodeError::Unsupported("userdata"));
         let result = view.and_then(|view| self.view(view, depth));
         stack.pop(1);
         result

@@ -44,8 +44,7 @@ impl DecodedNode {
         let node = stack.top();
         stack.push_int(number.into());
         stack.set_field(node, c"position");
-        // SAFETY: the state is alive.
-        if state.as_ref().is_some_and(|bytes| unsafe { benc::decode(stack.raw(), bytes) }.is_ok()) {
+        if state.as_ref().is_some_and(|bytes| benc::decode(stack, bytes).is_ok()) {
             stack.set_field(node, c"state");
         }
         stack.set_top(node);
@@ -81,7 +80,8 @@ impl GlobalChecks {
                 Some(node) => *node = DecodedNode::new(stack, anchors, *number, state),
                 None => decoded.insert(index, DecodedNode::new(stack, anchors, *number, state)),
             }
-            stack.push_slot(decoded[index].table);
+            // SAFETY: the registry keeps the conditions and the decoded states.
+            unsafe { stack.push_slot(decoded[index].table) };
             stack.raw_set_index(anchors - 1, index as i32 + 1);
         }
         stack.pop(1);
@@ -131,7 +131,8 @@ impl Instance {
         let push = |stack: Stack| {
             stack.reserve(16);
             stack.push_str(&name);
-            stack.push_slot(function);
+            // SAFETY: the registry keeps the conditions and the decoded states.
+            unsafe { stack.push_slot(function) };
             checks.push_nodes(stack, states);
             stack.push_bool(is_past);
             4

@@ -127,7 +127,7 @@ fn find_closest(stack: Stack) -> Option<Vec<i32>> {
 }
 
 /// The text of a name at `index`, which Lua may convert in place.
-fn name<'a>(stack: Stack, index: i32) -> Option<&'a [u8]> {
+fn name<'a>(stack: Stack<'a>, index: i32) -> Option<&'a [u8]> {
     matches!(stack.kind(index), LuaType::String | LuaType::Number).then(|| stack.bytes(index)).flatten()
 }
 

@@ -4,7 +4,7 @@ use super::{JsonSettings, MAX_NESTING};
 use crate::vm::Stack;
 
 pub(super) struct Decoder<'a> {
-    stack: Stack,
+    stack: Stack<'a>,
     text: &'a [u8],
     offset: usize,
     /// Offset of the last token.
@@ -49,7 +49,7 @@ impl Token {
 }
 
 impl<'a> Decoder<'a> {
-    pub fn new(stack: Stack, text: &'a [u8], settings: &'a JsonSettings, nulls: bool) -> Self {
+    pub fn new(stack: Stack<'a>, text: &'a [u8], settings: &'a JsonSettings, nulls: bool) -> Self {
         Decoder { stack, text, offset: 0, last: 0, depth: 0, settings, nulls }
     }
 

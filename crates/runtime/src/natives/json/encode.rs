@@ -6,7 +6,7 @@ use super::{InvalidNumbers, JsonSettings, MAX_NESTING};
 use crate::vm::{LuaType, Stack};
 
 pub(super) struct Encoder<'a> {
-    pub stack: Stack,
+    pub stack: Stack<'a>,
     pub settings: &'a JsonSettings,
     pub out: &'a mut Vec<u8>,
 }

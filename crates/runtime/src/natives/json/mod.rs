@@ -6,11 +6,9 @@ mod encode;
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 
-use mlua::ffi;
-
 use super::function_table;
 use crate::native;
-use crate::vm::{NativeError, NativeModule, NativeResult, Return, Stack};
+use crate::vm::{NativeError, NativeFunction, NativeModule, NativeResult, Return, Stack, upvalue};
 
 /// The module: `new(safe)` makes a `cjson` table with settings of its own.
 pub const MODULE: NativeModule = NativeModule {
@@ -76,15 +74,15 @@ thread_local! {
 }
 
 /// Returns the settings that a function of a `cjson` table has as its upvalue.
-fn settings<'a>(stack: Stack) -> &'a mut JsonSettings {
-    let memory = stack.userdata(ffi::lua_upvalueindex(1)).cast::<JsonSettings>();
+fn settings<'a>(stack: Stack<'a>) -> &'a mut JsonSettings {
+    let memory = stack.userdata(upvalue(1)).cast::<JsonSettings>();
     // SAFETY: `new` gave the function this userdata as upvalue, initialised; one native
     // function uses it at a time.
     unsafe { &mut *memory }
 }
 
 fn push_module(stack: Stack, safe: bool) {
-    const FUNCTIONS: &[(&CStr, ffi::lua_CFunction)] = &[
+    const FUNCTIONS: &[(&CStr, NativeFunction)] = &[
         (c"encode", encode),
         (c"decode", decode),
         (c"encode_sparse_array", encode_sparse_array),

@@ -2,14 +2,12 @@
 
 use std::sync::OnceLock;
 
-use mlua::ffi;
-
 use crate::native;
 use crate::vm::raw::layout::RandomState;
-use crate::vm::{Ctx, NativeError, Return, Stack};
+use crate::vm::{Ctx, NativeError, NativeFunction, REGISTRY, Return, Stack};
 
 /// LuaJIT's `math.random`: the same in all states.
-static ORIGINAL: OnceLock<ffi::lua_CFunction> = OnceLock::new();
+static ORIGINAL: OnceLock<NativeFunction> = OnceLock::new();
 
 /// Field of the registry with LuaJIT's `math.random`, in a state whose programs draw from its generator.
 const COMPILED_RANDOM: &std::ffi::CStr = c"compiled math.random";
@@ -19,8 +17,7 @@ pub(in crate::natives) fn remember(stack: Stack) {
     ORIGINAL.get_or_init(|| {
         stack.global(c"math");
         stack.field(-1, c"random");
-        // SAFETY: reads a value of a live state.
-        let function = unsafe { ffi::lua_tocfunction(stack.raw(), -1) };
+        let function = stack.native(-1);
         stack.pop(2);
         function.expect("math.random is native")
     });
@@ -37,13 +34,11 @@ pub(in crate::natives) enum Source {
 impl Source {
     /// Returns the random source behind the function at an index, which must stay there while the source is used.
     pub fn of(stack: Stack, index: i32) -> Source {
-        // SAFETY: reads a value of a live state.
-        let function = unsafe { ffi::lua_tocfunction(stack.raw(), index) };
-        let is = |known: ffi::lua_CFunction| {
-            function.is_some_and(|function| std::ptr::fn_addr_eq(function, known))
-        };
+        let function = stack.native(index);
+        let is =
+            |known: NativeFunction| function.is_some_and(|function| std::ptr::fn_addr_eq(function, known));
         if is(random) {
-            return Source::Generator(Ctx::current().generator.as_ptr());
+            return Source::Generator(stack.context().generator.as_ptr());
         }
         let luajit = ORIGINAL.get().is_some_and(|original| is(*original));
         let state = if luajit { generator_of(stack, index) } else { None };
@@ -85,7 +80,7 @@ impl Source {
 fn generator_of_instance(cx: &Ctx, stack: Stack) -> *mut RandomState {
     let mut compiled = None;
     if !cx.shares_state() {
-        stack.field(ffi::LUA_REGISTRYINDEX, COMPILED_RANDOM);
+        stack.field(REGISTRY, COMPILED_RANDOM);
         compiled = stack.truth(-1).then(|| generator_of(stack, stack.top())).flatten();
         stack.pop(1);
     }
@@ -100,10 +95,7 @@ pub(in crate::natives) fn fraction(cx: &Ctx, stack: Stack) -> f64 {
 
 /// The generator of LuaJIT's `math.random` or `math.randomseed` at an index: their upvalue.
 fn generator_of(stack: Stack, index: i32) -> Option<*mut RandomState> {
-    // SAFETY: a function is there; the value is pushed if there is one.
-    if unsafe { ffi::lua_getupvalue(stack.raw(), index, 1).is_null() } {
-        return None;
-    }
+    stack.push_upvalue(index, 1)?;
     let state = stack.object::<RandomState>(-1);
     stack.pop(1);
     state
@@ -136,7 +128,7 @@ native! {
     pub(in crate::natives) fn replacements(cx, stack) {
         stack.set_top(2);
         if stack.truth(2) {
-            stack.set_field(ffi::LUA_REGISTRYINDEX, COMPILED_RANDOM);
+            stack.set_field(REGISTRY, COMPILED_RANDOM);
         }
         cx.seeder().set(cx.common(stack, "math.randomseed", || stack.push_value(1)));
         stack.new_table(0, 2);

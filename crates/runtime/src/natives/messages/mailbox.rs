@@ -92,7 +92,8 @@ pub(super) fn push_call(cx: &Ctx, stack: Stack, from: SocketAddr, message: &[u8]
     if handler.is_nil() {
         return drop_message(cx, kind, from, &"it has no handler");
     }
-    stack.push_slot(handler);
+    // SAFETY: the table of the handlers keeps it.
+    unsafe { stack.push_slot(handler) };
     let replaced = cx.totals.kinds.borrow_mut().handlers(kind).replaced(stack);
     if let Some(file) = replaced {
         warn_of_replacement(cx, stack, name, &file);

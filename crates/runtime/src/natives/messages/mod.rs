@@ -7,7 +7,6 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use mlua::ffi;
 use splay_drivers::driver::SocketId;
 use splay_model::Job;
 
@@ -20,10 +19,9 @@ use crate::codec::llenc;
 use crate::codec::message::{EncodeError, Reader, Token, encode_message};
 use crate::host::OutputStream;
 use crate::native;
-use crate::vm::raw::layout::Thread;
 use crate::vm::raw::node_value::{self, Origin};
 use crate::vm::reporting::kinds::Kind;
-use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, thread_named};
+use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, thread_named, upvalue};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.messages_core",
@@ -258,7 +256,8 @@ native! {
             stack.set_metatable(-2);
             cx.mailbox.set_handlers(stack);
         }
-        stack.push_slot(cx.mailbox.handlers());
+// SAFETY: the registry keeps the table.
+unsafe { stack.push_slot(cx.mailbox.handlers()) };
         Ok(Return::Values(1))
     }
 
@@ -285,8 +284,7 @@ native! {
         let delay = if stack.is_nil(3) { period.mul_f64(fraction().clamp(0.0, 1.0)) } else { seconds_at(stack, 3, 0.0)? };
         stack.push_value(2);
         stack.push_int(cx.start_periodic(stack, cx.now() + delay, period).into());
-        // SAFETY: this function runs.
-        if Thread::of(stack.raw()).is_some_and(|thread| !unsafe { (*thread).wants_results() }) {
+if !stack.wants_results() {
             return Ok(Return::Values(0));
         }
         stack.push_closure(stop, 1);
@@ -295,10 +293,10 @@ native! {
 
     /// Ends the periodic function whose number is the upvalue.
     fn stop(cx, stack) {
-        if let Some(number) = stack.number(ffi::lua_upvalueindex(1)) {
+        if let Some(number) = stack.number(upvalue(1)) {
             cx.stop_periodic(stack, number as i32);
             stack.push_nil();
-            stack.replace(ffi::lua_upvalueindex(1));
+            stack.replace(upvalue(1));
         }
         Ok(Return::Values(0))
     }

@@ -54,9 +54,10 @@ impl Common {
         };
         if table.metatable == 0 {
             // SAFETY: the same.
-            return stack.push_slot(unsafe { table.field(name.to_bytes()) });
+            return unsafe { stack.push_slot(table.field(name.to_bytes())) };
         }
-        stack.push_slot(Slot::of_table(table));
+        // SAFETY: the registry keeps the table.
+        unsafe { stack.push_slot(Slot::of_table(table)) };
         stack.field(-1, name);
         stack.remove(-2);
     }
@@ -269,7 +270,7 @@ impl Host<'_> {
 }
 
 /// Reads `node` or `ip, port` at `index`: the host, the port, the index that follows.
-pub fn host_at<'a>(stack: Stack, index: i32) -> Result<(Host<'a>, u16, i32), &'static str> {
+pub fn host_at<'a>(stack: Stack<'a>, index: i32) -> Result<(Host<'a>, u16, i32), &'static str> {
     const INCOMPLETE: &str = "parameter array without ip or port";
     if let Some(address) = stack.node(index) {
         return Ok((Host::Address(address.ip()), address.port(), index + 1));
@@ -409,7 +410,6 @@ pub fn encode_call(stack: Stack, call: i32, out: &mut Vec<u8>) -> Result<(), Str
         return Ok(());
     }
     let start = out.len();
-    // SAFETY: the index is a table on a live stack.
-    unsafe { benc::encode(stack.raw(), call, out) }.map_err(|error| error.to_string())?;
+    benc::encode(stack, call, out).map_err(|error| error.to_string())?;
     check_length("call", out.len() - start)
 }

@@ -36,7 +36,7 @@ macro_rules! shared_functions {
             }
         }
 
-        const FUNCTIONS: &[(&std::ffi::CStr, mlua::ffi::lua_CFunction)] = &[
+        const FUNCTIONS: &[(&std::ffi::CStr, $crate::vm::NativeFunction)] = &[
             (c"acall", acall),
             (c"call", call),
             (c"try", try_),

@@ -86,8 +86,7 @@ fn push_answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Result<(), String> {
         return Err("no room on the Lua stack".to_owned());
     }
     let first = stack.top() + 1;
-    // SAFETY: the instance's main state, on which nothing runs.
-    let values = unsafe { benc::decode_list_values(stack.raw(), call) }.map_err(|error| error.to_string())?.1;
+    let values = benc::decode_list_values(stack, call).map_err(|error| error.to_string())?.1;
     push_named(stack, stack.bytes(first).ok_or("call without a function name")?, None, Origin::Member)?;
     if stack.kind(-1) == LuaType::Function {
         stack.replace(first);

@@ -6,13 +6,12 @@
 use std::cell::OnceCell;
 use std::ffi::{CStr, c_void};
 
-use mlua::ffi::LUA_GLOBALSINDEX;
 use rustc_hash::FxHashSet;
 
 use super::serve::{Step, get_protected};
 use crate::natives::job;
 use crate::vm::raw::layout::Slot;
-use crate::vm::{Ctx, LuaType, Stack, is_library};
+use crate::vm::{Ctx, GLOBALS, LuaType, Stack, is_library};
 
 /// A library marks the metatable of a table with this field if it has made its functions for remote callers.
 const SERVED: &CStr = c"__served";
@@ -39,7 +38,7 @@ pub(super) enum Denial {
 
 struct LookUp<'a> {
     cx: &'a Ctx,
-    stack: Stack,
+    stack: Stack<'a>,
     /// Made on demand: a call of a global function needs none.
     withheld: OnceCell<Values>,
 }
@@ -49,7 +48,7 @@ pub(super) fn push_own(cx: &Ctx, stack: Stack, steps: &[Step<'_>]) -> Result<(),
     require(stack.reserve(STACK_SLOTS))?;
     let look_up = LookUp { cx, stack, withheld: OnceCell::new() };
     let mut is_served = false;
-    stack.push_value(LUA_GLOBALSINDEX);
+    stack.push_value(GLOBALS);
     for (number, step) in steps.iter().enumerate() {
         if stack.kind(-1) != LuaType::Table {
             stack.pop(1);
@@ -126,7 +125,7 @@ impl LookUp<'_> {
             let (stack, top) = (self.stack, self.stack.top());
             let mut values = Values::default();
             // These tables lead on to the program's own values, so they come first and end the search below.
-            stack.push_value(LUA_GLOBALSINDEX);
+            stack.push_value(GLOBALS);
             values.insert(stack.pointer(-1));
             push_raw_field(stack, c"arg");
             add_with_fields(stack, &[], &mut values);
@@ -188,7 +187,8 @@ fn add_reachable(stack: Stack, values: &mut Values) {
     let mut unread = Vec::new();
     add(-1, &mut unread);
     while let Some(table) = unread.pop() {
-        stack.push_slot(table);
+        // SAFETY: the table in which it was found keeps it.
+        unsafe { stack.push_slot(table) };
         stack.push_nil();
         while stack.next(-2) {
             add(-2, &mut unread);

@@ -36,12 +36,9 @@ pub fn success(stack: Stack, style: Style, results: &[u8]) -> i32 {
     if style != Style::Call {
         stack.push_bool(true);
     }
-    // SAFETY: the stack is a live thread's; on an error nothing stays pushed.
-    let decoded = unsafe {
-        match style {
-            Style::Acall => benc::decode(stack.raw(), results).map(|_| ()),
-            _ => benc::decode_list_values(stack.raw(), results).map(|_| ()),
-        }
+    let decoded = match style {
+        Style::Acall => benc::decode(stack, results).map(|_| ()),
+        _ => benc::decode_list_values(stack, results).map(|_| ()),
     };
     let table = style != Style::Acall || stack.kind(-1) == crate::vm::LuaType::Table;
     if decoded.is_err() || !table {

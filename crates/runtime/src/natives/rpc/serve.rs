@@ -11,7 +11,9 @@ use super::outsider::{self, Denial};
 use super::{link, spans};
 use crate::codec::benc;
 use crate::native;
-use crate::vm::{Ctx, LuaType, NativeResult, Return, Stack, ThreadEnd, ThreadOutcome, add, push_text};
+use crate::vm::{
+    Ctx, GLOBALS, LuaType, NativeResult, Return, Stack, ThreadEnd, ThreadOutcome, add, push_text,
+};
 
 /// Connections accepted in one go.
 pub const ACCEPT_BURST: usize = 64;
@@ -182,7 +184,7 @@ pub(super) fn push_named(
 ) -> Result<(), String> {
     let plain = !name.is_empty() && identifier_length(name) == name.len();
     if !plain && let (layer, [b':', function @ ..]) = name.split_at(identifier_length(name)) {
-        Ctx::current().push_served(stack, layer);
+        stack.context().push_served(stack, layer);
         if stack.kind(-1) != LuaType::Table || offered.is_some() || origin == Origin::Outsider {
             return Err(format!("no layer serves {}", name.escape_ascii()));
         }
@@ -206,7 +208,7 @@ pub(super) fn push_named(
         return Err(not_available());
     }
     if origin == Origin::Outsider {
-        return outsider::push_own(Ctx::current(), stack, steps).map_err(|denial| match denial {
+        return outsider::push_own(stack.context(), stack, steps).map_err(|denial| match denial {
             Denial::Withheld => not_available(),
             Denial::Failed(error) => error,
         });
@@ -215,14 +217,14 @@ pub(super) fn push_named(
     // A table that the instance borrows has only some fields.
     if plain && stack.kind(-1) == LuaType::Table {
         stack.pop(1);
-        Ctx::current().own_global(stack, name);
+        stack.context().own_global(stack, name);
         push_path(stack, steps)?;
     }
     Ok(())
 }
 
 fn push_path(stack: Stack, steps: &[Step<'_>]) -> Result<(), String> {
-    stack.push_value(mlua::ffi::LUA_GLOBALSINDEX);
+    stack.push_value(GLOBALS);
     for step in steps {
         if stack.kind(-1) != LuaType::Table {
             stack.pop(1);
@@ -297,13 +299,9 @@ enum Prepared {
 
 fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) -> Result<Prepared, String> {
     let values = match call.first() {
-        Some(b'l' | b'd') => {
-            // SAFETY: the stack is a fresh thread's.
-            unsafe { benc::decode_list_values(stack.raw(), call) }.map_err(|error| error.to_string())?.1
-        }
+        Some(b'l' | b'd') => benc::decode_list_values(stack, call).map_err(|error| error.to_string())?.1,
         _ => {
-            // SAFETY: as above.
-            unsafe { benc::decode(stack.raw(), call) }.map_err(|error| error.to_string())?;
+            benc::decode(stack, call).map_err(|error| error.to_string())?;
             1
         }
     };
@@ -320,8 +318,7 @@ fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) ->
     let mut results = Vec::new();
     let top = stack.top();
     let last = if stack.is_nil(top) { top - 1 } else { top };
-    // SAFETY: the slots are the stack's topmost.
-    unsafe { benc::encode_range(stack.raw(), top, last, &mut results) }.map_err(|error| error.to_string())?;
+    benc::encode_range(stack, top, last, &mut results).map_err(|error| error.to_string())?;
     check_length("reply", results.len())?;
     Ok(Prepared::Value(results))
 }
@@ -332,9 +329,7 @@ pub fn outcome(outcome: &ThreadOutcome<'_>, out: &mut Vec<u8>) -> Result<(), Str
     match outcome {
         ThreadOutcome::Returned(stack, count) => {
             let (top, start) = (stack.top(), out.len());
-            // SAFETY: the results are the stack's topmost values.
-            unsafe { benc::encode_range(stack.raw(), top - count + 1, top, out) }
-                .map_err(|error| error.to_string())?;
+            benc::encode_range(*stack, top - count + 1, top, out).map_err(|error| error.to_string())?;
             check_length("reply", out.len() - start).inspect_err(|_| out.truncate(start))
         }
         ThreadOutcome::Error(message) => Err((*message).to_owned()),

@@ -365,7 +365,7 @@ impl Carrier for Urpc {
     fn encode(&self, stack: Stack, call: Option<i32>, outgoing: &mut Outgoing) -> Result<(), String> {
         self.prefix.get_or_init(|| {
             let (mut random, mut prefix) = ([0; 20], [0; 40]);
-            Ctx::current().driver().fill_random(&mut random);
+            Ctx::with_running(|cx| cx.driver().fill_random(&mut random)).expect("an instance runs");
             hex::encode_to_slice(random, &mut prefix).expect("it has two digits for each byte");
             self.seed.set(random.iter().fold(0, |seed, byte| seed << 8 | u64::from(*byte)));
             prefix

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use mlua::ffi;
 use splay_drivers::driver::{Family, SocketId, Transport};
 use splay_scheduler::threads::ThreadId;
 
@@ -19,7 +18,9 @@ use super::stream::{return_later, unwatch, wait_for};
 use super::{TCP_METHODS, UDP_METHODS, metatable};
 use crate::host::InstanceMode;
 use crate::native;
-use crate::vm::{Ctx, DeadlineResult, Interest, NativeError, NativeResult, Request, Return, Stack};
+use crate::vm::{
+    Ctx, DeadlineResult, Interest, NativeError, NativeFunction, NativeResult, Request, Return, Stack,
+};
 
 /// Connections that may wait to be accepted unless the program sets another number.
 const DEFAULT_BACKLOG: f64 = 128.0;
@@ -37,7 +38,7 @@ const DATAGRAM: &[SocketClass] = &[SocketClass::Unconnected, SocketClass::Connec
 const WITHOUT_CONNECTION: &[SocketClass] =
     &[SocketClass::Master, SocketClass::Unconnected, SocketClass::Connected];
 
-const ADDRESS_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
+const ADDRESS_METHODS: &[(&CStr, NativeFunction)] = &[
     (c"bind", bind),
     (c"setsockname", bind),
     (c"connect", connect),
@@ -47,7 +48,7 @@ const ADDRESS_METHODS: &[(&CStr, ffi::lua_CFunction)] = &[
     (c"getfamily", getfamily),
 ];
 
-const DATAGRAM_METHODS: &[(&CStr, ffi::lua_CFunction)] =
+const DATAGRAM_METHODS: &[(&CStr, NativeFunction)] =
     &[(c"send", send), (c"sendto", sendto), (c"receive", receive), (c"receivefrom", receivefrom)];
 
 /// Pushes an object for a new socket of the instance, which has been counted.

@@ -1,10 +1,8 @@
 //! The metatables of socket objects: their methods, and the fields that programs give them.
 
-use mlua::ffi;
-
 use super::object::{collect, sock_at};
 use crate::native;
-use crate::vm::{Ctx, LuaType, Return, Stack};
+use crate::vm::{Ctx, LuaType, NativeFunction, Return, Stack, upvalue};
 
 native! {
     /// `__tostring`
@@ -29,7 +27,7 @@ native! {
             }
         }
         stack.push_value(2);
-        stack.raw_get(ffi::lua_upvalueindex(1));
+        stack.raw_get(upvalue(1));
         Ok(Return::Values(1))
     }
 
@@ -40,7 +38,7 @@ native! {
             return Err(stack.wrong_type(1, "socket"));
         }
         stack.set_top(3);
-        stack.push_value(ffi::lua_upvalueindex(1));
+        stack.push_value(upvalue(1));
         if stack.kind(-1) == LuaType::Table {
             stack.set_metatable(1);
             stack.new_table(0, 1);
@@ -59,13 +57,13 @@ pub(super) fn make(
     cx: &Ctx,
     stack: Stack,
     name: &'static str,
-    methods: &[(&std::ffi::CStr, ffi::lua_CFunction)],
+    methods: &[(&std::ffi::CStr, NativeFunction)],
 ) -> i32 {
     cx.common(stack, name, || push_metatable(stack, name, methods))
 }
 
 /// Pushes the metatable of objects without fields of their own, whose methods are found without a call.
-fn push_metatable(stack: Stack, name: &str, methods: &[(&std::ffi::CStr, ffi::lua_CFunction)]) {
+fn push_metatable(stack: Stack, name: &str, methods: &[(&std::ffi::CStr, NativeFunction)]) {
     stack.new_table(0, methods.len() as i32);
     stack.add_functions(methods);
     stack.push_value(-1);

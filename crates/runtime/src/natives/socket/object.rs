@@ -427,7 +427,7 @@ fn handle(stack: Stack, index: i32) -> Option<*mut SocketHandle> {
 }
 
 /// The socket of an object, if the value is one.
-pub fn sock_at<'a>(stack: Stack, index: i32) -> Option<&'a Rc<Sock>> {
+pub fn sock_at<'a>(stack: Stack<'a>, index: i32) -> Option<&'a Rc<Sock>> {
     let memory = handle(stack, index)?;
     // SAFETY: one of our userdata, initialised by `create`. The reference is used only while
     // the value is on the stack of the native call at hand, so it is not collected meanwhile.
@@ -435,7 +435,10 @@ pub fn sock_at<'a>(stack: Stack, index: i32) -> Option<&'a Rc<Sock>> {
 }
 
 /// Returns the socket `self` of a method that only objects of `classes` have.
-pub(super) fn this_socket<'a>(stack: Stack, classes: &[SocketClass]) -> Result<&'a Rc<Sock>, NativeError> {
+pub(super) fn this_socket<'a>(
+    stack: Stack<'a>,
+    classes: &[SocketClass],
+) -> Result<&'a Rc<Sock>, NativeError> {
     let Some(sock) = sock_at(stack, 1) else { return Err(stack.wrong_type(1, "socket")) };
     let class = sock.class.get();
     if classes.is_empty() || classes.contains(&class) {

@@ -147,7 +147,7 @@ impl Request for Handshake {
 }
 
 /// Reads a string field of the table at 1, and leaves it on the stack.
-fn text_field<'a>(stack: Stack, key: &std::ffi::CStr) -> Result<Option<&'a [u8]>, NativeError> {
+fn text_field<'a>(stack: Stack<'a>, key: &std::ffi::CStr) -> Result<Option<&'a [u8]>, NativeError> {
     stack.field(1, key);
     match stack.kind(-1) {
         LuaType::Nil => Ok(None),
@@ -190,7 +190,7 @@ fn alpn(stack: Stack) -> Vec<Vec<u8>> {
 
 /// `__gc` of contexts.
 unsafe extern "C-unwind" fn collect_context(state: State) -> c_int {
-    let body = |owner: Option<&Ctx>, stack| {
+    let body = |owner: Option<&Ctx>, stack: Stack| {
         if let Some(memory) = handle(stack, 1) {
             // SAFETY: one of our userdata, initialised by `push_context`; no reference into it is
             // alive while it is collected.

@@ -57,7 +57,8 @@ impl Ctx {
             };
             // The stack keeps the value alive while the source is loaded.
             match local {
-                Local::Upvalue(function, _) => stack.push_slot(function),
+                // SAFETY: the search has just found it in the heap.
+                Local::Upvalue(function, _) => unsafe { stack.push_slot(function) },
                 Local::OfMainChunk(number) => self.push_main_chunk_local(stack, number),
                 Local::Layer(layer) => self.push_layer_variables(stack, layer),
             }

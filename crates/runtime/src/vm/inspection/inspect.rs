@@ -134,7 +134,8 @@ impl Ctx {
                 TimerTarget::Native(_) => Some((at, timer, "work of a library".to_owned())),
                 TimerTarget::Periodic(periodic) => {
                     let main = self.main_stack();
-                    main.push_slot(periodic.function);
+                    // SAFETY: the registry keeps the function while it has a timer.
+                    unsafe { main.push_slot(periodic.function) };
                     let place =
                         main.definition(-1).map_or("?".to_owned(), |(file, line)| format!("{file}:{line}"));
                     main.pop(1);

@@ -47,7 +47,8 @@ impl Ctx {
     /// Pushes a table with the present values of a layer's variables, which inherits the layer's fields. The functions of a layer
     /// are those that have it as `self`, or have its parameters, and those of the same file that they refer to.
     pub(in crate::vm) fn push_layer_variables(&self, stack: Stack, layer: Slot) {
-        stack.push_slot(layer);
+        // SAFETY: a running layer keeps its values.
+        unsafe { stack.push_slot(layer) };
         let first = stack.top();
         raw_field(stack, first, "p");
         let parameters = stack.slot(-1);
@@ -63,7 +64,8 @@ impl Ctx {
             for (name, value) in variables(function) {
                 if !found.contains_key(name) && stack.reserve(8) {
                     // The stack keeps the value alive while the table is made.
-                    stack.push_slot(value);
+                    // SAFETY: a running layer keeps its values.
+                    unsafe { stack.push_slot(value) };
                     found.insert(name.to_vec(), stack.top());
                     // SAFETY: the value is on the stack.
                     let called = value.function().map(|called| unsafe { &*called });

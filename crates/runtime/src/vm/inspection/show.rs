@@ -30,8 +30,8 @@ enum Node {
     Table { entries: Vec<(Option<String>, Node)>, more: usize },
 }
 
-struct ValuePrinter {
-    stack: Stack,
+struct ValuePrinter<'a> {
+    stack: Stack<'a>,
     left_bytes: usize,
     /// Tables around the one being shown.
     path: Vec<*const c_void>,
@@ -47,7 +47,7 @@ pub(in crate::vm) fn show(stack: Stack, index: i32) -> String {
     text
 }
 
-impl ValuePrinter {
+impl ValuePrinter<'_> {
     fn leaf(&mut self, text: String) -> Node {
         self.left_bytes = self.left_bytes.saturating_sub(text.len() + 2);
         Node::Leaf(text)

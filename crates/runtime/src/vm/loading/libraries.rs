@@ -133,7 +133,7 @@ pub(crate) fn push_library(stack: Stack, name: &[u8]) -> Result<bool, String> {
     }
     if let Some(member) = Ctx::shared_instance_of(stack)
         && let Some(standard) = member.standard()
-        && standard.push_for_library(Ctx::current(), member, stack, name)
+        && standard.push_for_library(stack.context(), member, stack, name)
     {
         stack.set_environment(-2);
     }
@@ -190,7 +190,7 @@ pub(in crate::vm) fn preload_libraries(stack: Stack, requires: &[String]) -> Res
 pub(in crate::vm) fn push_require(stack: Stack) {
     match Ctx::shared_instance_of(stack) {
         Some(member) => member.push_native(stack, require_library),
-        None => stack.stored(Ctx::current().rare().require.get()),
+        None => stack.stored(stack.context().rare().require.get()),
     }
 }
 
@@ -218,7 +218,7 @@ pub(in crate::vm) fn share_functions(stack: Stack) {
 /// Code that the program loads may do anything with its globals.
 fn end_loans(stack: Stack) {
     if let Some(member) = Ctx::shared_instance_of(stack) {
-        Ctx::current().end_loans(member, stack);
+        stack.context().end_loans(member, stack);
     }
 }
 
@@ -240,7 +240,7 @@ pub(in crate::vm) fn load_module(stack: Stack, name: &str, source: &[u8]) -> Res
     match Ctx::shared_instance_of(stack) {
         Some(member) => {
             member.load_module(stack, name, source)?;
-            Ctx::current().end_loans_for_module(member, stack);
+            stack.context().end_loans_for_module(member, stack);
             Ok(())
         }
         None => load_source(stack, name, source),
@@ -251,7 +251,7 @@ pub(in crate::vm) fn load_module(stack: Stack, name: &str, source: &[u8]) -> Res
 /// accepted only outside the sandbox.
 pub(crate) fn load_source(stack: Stack, name: &str, source: &[u8]) -> Result<(), String> {
     let prepared = splay_compat::prepare(source);
-    if prepared.first() == Some(&BYTECODE) && matches!(Ctx::current().mode(), InstanceMode::Sandboxed(_)) {
+    if prepared.first() == Some(&BYTECODE) && matches!(stack.context().mode(), InstanceMode::Sandboxed(_)) {
         return Err("bytecode cannot be loaded in the sandbox".to_owned());
     }
     end_loans(stack);

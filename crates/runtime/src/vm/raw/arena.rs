@@ -17,6 +17,7 @@ use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous};
 
 use super::addresses::layout;
 use super::free_list::FreeList;
+use super::valgrind;
 
 /// Largest block. LuaJIT's strings and tables are smaller.
 const MAX_BLOCK_BYTES: usize = 4 << 30;
@@ -78,13 +79,7 @@ thread_local! {
 fn reserved() -> bool {
     static RESERVED: OnceLock<bool> = OnceLock::new();
     let zones = &layout().heaps;
-    *RESERVED.get_or_init(|| !is_under_valgrind() && map(zones.base, zones.zone_bytes * zones.count))
-}
-
-/// Valgrind's memcheck keeps a record for every 64 KiB that are mapped. For the whole range these would fill the memory
-/// of the machine.
-fn is_under_valgrind() -> bool {
-    std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.contains("/vgpreload_"))
+    *RESERVED.get_or_init(|| !valgrind::is_present() && map(zones.base, zones.zone_bytes * zones.count))
 }
 
 /// Maps memory at an address. It takes none until it is written.

@@ -3,14 +3,14 @@
 use super::native::NativeError;
 use super::stack::{LuaType, Stack};
 
-impl Stack {
+impl<'a> Stack<'a> {
     /// Fails with Lua's usual text for a wrong argument type.
     pub fn wrong_type(self, index: i32, expected: &str) -> NativeError {
         NativeError::Argument(index, format!("{expected} expected, got {}", self.type_name(index)))
     }
     /// String argument (numbers count).
     #[inline]
-    pub fn check_bytes<'a>(self, index: i32) -> Result<&'a [u8], NativeError> {
+    pub fn check_bytes(self, index: i32) -> Result<&'a [u8], NativeError> {
         self.bytes(index).ok_or_else(|| self.wrong_type(index, "string"))
     }
     /// Number argument (numeric strings count).

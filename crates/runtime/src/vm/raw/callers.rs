@@ -9,7 +9,7 @@ use super::stack::Stack;
 /// LuaJIT's numbers of `pcall` and `xpcall` (`lj_ffdef.h`).
 const PROTECTING: [u8; 2] = [20, 21];
 
-impl Stack {
+impl Stack<'_> {
     /// Describes the function at a level, as `debug.getinfo` does.
     fn caller(self, level: i32, what: &CStr) -> Option<ffi::lua_Debug> {
         // SAFETY: the state is alive, and the record is plain data.

@@ -13,6 +13,7 @@ use mlua::ffi;
 use super::addresses::layout;
 use super::arena::Arena;
 use super::stack::State;
+use super::valgrind;
 use crate::memory::{caught, fallible, give_up, is_caught};
 use crate::vm::running::coroutines::Coroutine;
 
@@ -28,6 +29,8 @@ struct HeapAccount {
     enforced: Cell<bool>,
     /// Source of blocks; `None`: the global allocator.
     arena: Option<Arena>,
+    /// Blocks come from the C library instead: see [`valgrind::is_memcheck`].
+    uses_malloc: bool,
 }
 
 /// An open Lua state and its allocator. Dropping it closes the state.
@@ -47,7 +50,8 @@ impl Heap {
     pub fn open(arena: Option<Arena>) -> Option<Heap> {
         let arena =
             if arena.is_none() && layout().is_allocator_too_high { Some(Arena::take()?) } else { arena };
-        let account = HeapAccount { arena, ..HeapAccount::default() };
+        let arena = arena.filter(|_| !valgrind::is_memcheck());
+        let account = HeapAccount { arena, uses_malloc: valgrind::is_memcheck(), ..HeapAccount::default() };
         let account = NonNull::from(Box::leak(Box::new(account)));
         // SAFETY: the account outlives the state: `drop` closes the state first.
         let state = caught(|| unsafe { ffi::lua_newstate(allocate, account.as_ptr().cast()) });
@@ -203,6 +207,7 @@ unsafe fn allocate_otherwise(
             if !block.is_null() {
                 match &account.arena {
                     Some(arena) => arena.free(block, old),
+                    None if account.uses_malloc => libc::free(block),
                     None => dealloc(block.cast(), Layout::from_size_align_unchecked(old, ALIGNMENT)),
                 }
                 account.used.set(used - old);
@@ -216,6 +221,7 @@ unsafe fn allocate_otherwise(
         let moved = match &account.arena {
             Some(arena) if block.is_null() => arena.allocate(new),
             Some(arena) => arena.resize(block, old, new),
+            None if account.uses_malloc => libc::realloc(block, new),
             None => fallible(|| allocate_globally(block, old, new)),
         };
         if !moved.is_null() {

@@ -145,7 +145,7 @@ macro_rules! native {
                 fn body($cx: &$crate::vm::Ctx, $stack: $crate::vm::Stack) -> $crate::vm::NativeResult $body
                 // SAFETY: called by Lua; the context is set while an instance runs.
                 unsafe {
-                    $crate::vm::enter(state, |stack| match $crate::vm::Ctx::running() {
+                    $crate::vm::enter(state, |stack| match stack.running() {
                         Some(cx) => body(cx, stack),
                         None => Err("the instance has ended".into()),
                     })

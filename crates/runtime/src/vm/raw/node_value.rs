@@ -79,7 +79,8 @@ impl NodeBits {
         let host = match address.ip().to_canonical() {
             IpAddr::V4(ip) if ip.octets()[0] == 10 => u64::from(ip.to_bits() & 0x00ff_ffff) << 16,
             ip => {
-                let number = Ctx::current().totals.hosts.borrow_mut().number(ip, origin);
+                let number =
+                    Ctx::with_running(|cx| cx.totals.hosts.borrow_mut().number(ip, origin)).flatten();
                 IS_LISTED | u64::from(number.ok_or(TooManyHosts)?) << 16
             }
         };
@@ -91,13 +92,13 @@ impl NodeBits {
         let host = (self.0 >> 16) as u32 & 0x00ff_ffff;
         let ip = match self.0 & IS_LISTED {
             0 => Ipv4Addr::from_bits(10 << 24 | host).into(),
-            _ => *Ctx::running()?.totals.hosts.borrow().hosts.get(host as usize)?,
+            _ => Ctx::with_running(|cx| cx.totals.hosts.borrow().hosts.get(host as usize).copied())??,
         };
         Some(SocketAddr::new(ip, self.0 as u16))
     }
 }
 
-impl Stack {
+impl Stack<'_> {
     /// Pushes a node value. The state has their [metatable](install).
     #[inline]
     pub(crate) fn push_node(self, address: SocketAddr, origin: Origin) -> Result<(), TooManyHosts> {
@@ -133,7 +134,7 @@ impl Stack {
             (b"ip", IpAddr::V4(ip)) => push_ipv4(self, ip),
             (b"ip", ip) => self.push_str(&ip.to_string()),
             (b"port", _) => self.push_int(address.port().into()),
-            (b"position", _) => match Ctx::running().and_then(|cx| (BUILTINS.position_at)(cx, address)) {
+            (b"position", _) => match self.running().and_then(|cx| (BUILTINS.position_at)(cx, address)) {
                 Some(position) => self.push_int(position.into()),
                 None => self.push_nil(),
             },
@@ -145,7 +146,7 @@ impl Stack {
 /// Pushes a node value in a state that may have had none. Returns false and pushes nothing if there can be none.
 #[cold]
 pub(crate) fn push_decoded(stack: Stack, address: SocketAddr) -> bool {
-    Ctx::running().is_some() && {
+    stack.running().is_some() && {
         install(stack);
         stack.push_node(address, Origin::Peer).is_ok()
     }

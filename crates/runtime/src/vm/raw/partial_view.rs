@@ -9,7 +9,6 @@ use mlua::ffi;
 use super::node_value::NodeBits;
 use super::stack::Stack;
 use crate::registry::native_modules;
-use crate::vm::ctx::Ctx;
 use crate::vm::loading::libraries::native_module;
 
 /// Most entries. Methods search them one by one, so this bounds the time of a call.
@@ -76,7 +75,7 @@ struct Header {
 /// a function of the program can change the view during any call of Lua.
 #[derive(Clone, Copy)]
 pub struct PartialView<'a> {
-    stack: &'a Stack,
+    stack: Stack<'a>,
     index: i32,
     header: &'a Header,
     slots: &'a [Cell<Entry>],
@@ -85,7 +84,7 @@ pub struct PartialView<'a> {
 impl<'a> PartialView<'a> {
     /// `None`: the value at this absolute index is no view.
     #[inline(always)]
-    pub fn at(stack: &'a Stack, index: i32) -> Option<PartialView<'a>> {
+    pub fn at(stack: Stack<'a>, index: i32) -> Option<PartialView<'a>> {
         // SAFETY: the stack keeps the value. Only `push_new` makes userdata of this kind, with a header and initialised slots.
         unsafe {
             let (memory, bytes) = stack.slot(index)?.partial_view_memory()?;
@@ -98,14 +97,14 @@ impl<'a> PartialView<'a> {
 
     /// Pushes an empty view. The stack has room for five values.
     #[inline]
-    pub fn push_new(stack: &'a Stack, capacity: usize) -> PartialView<'a> {
+    pub fn push_new(stack: Stack<'a>, capacity: usize) -> PartialView<'a> {
         let bytes = size_of::<Header>() + capacity * size_of::<Entry>();
         // SAFETY: the new userdata is on top, and has this size. Zeros are an empty view.
         unsafe {
             stack.new_userdata(bytes).cast::<u8>().write_bytes(0, bytes);
             stack.slot(-1).expect("it is on top").mark_as_partial_view();
         }
-        push_metatable(*stack);
+        push_metatable(stack);
         stack.set_metatable(-2);
         PartialView::at(stack, stack.top()).expect("it has the mark")
     }
@@ -217,7 +216,7 @@ fn push_metatable(stack: Stack) {
         stack.pop(1);
         stack.reserve(8);
         let module = native_module(MODULE_NAME.as_bytes()).expect("the runtime has it");
-        (native_modules()[module].open)(Ctx::current(), stack);
+        (native_modules()[module].open)(stack.context(), stack);
         stack.push_value(-1);
         stack.set_field(ffi::LUA_REGISTRYINDEX, METATABLE);
     }

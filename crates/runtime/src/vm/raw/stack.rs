@@ -1,12 +1,23 @@
-//! A thin, safe-to-use view of a raw Lua stack.
+//! The wrapper of Lua's C interface, which native modules and services use.
 //!
-//! This is the one place where the raw Lua API is wrapped. Invariants:
-//! - A [`Stack`] is made only from a live state, by the scheduler or by [`crate::vm::enter`], and does not
-//!   outlive the native call or the resume it was made for.
-//! - Raw calls may raise a Lua error (memory, metamethods). LuaJIT unwinds with the platform's
-//!   unwinder, so Rust destructors on the way run; no `catch_unwind` stands in between.
+//! A [`Stack`] has the lifetime of a native call, or of the borrow of an instance. So have the strings and objects that it lends:
+//!
+//! ```compile_fail
+//! fn keep(stack: splay_runtime::vm::Stack<'_>) -> Option<&'static [u8]> {
+//!     stack.bytes(1)
+//! }
+//! ```
+//!
+//! The types do not express two rules:
+//! - Indices are within the frame, and pushes within [`MIN_FREE`] or [`Stack::reserve`]. Debug builds assert that.
+//! - A borrowed value stays on the stack, or in a table there, while it is used. The tests under memcheck look for breaches.
+//!
+//! Any call may raise a Lua error. LuaJIT unwinds with the platform's unwinder, so Rust's destructors run.
+
+mod functions;
 
 use std::ffi::{CStr, c_int, c_void};
+use std::marker::PhantomData;
 use std::slice;
 
 use mlua::ffi;
@@ -17,6 +28,23 @@ use crate::vm::ctx::Ctx;
 
 /// A raw Lua state (a coroutine or the main one).
 pub type State = *mut ffi::lua_State;
+
+/// A function that Lua calls.
+pub type NativeFunction = ffi::lua_CFunction;
+
+/// The pseudo-index of the globals.
+pub const GLOBALS: i32 = ffi::LUA_GLOBALSINDEX;
+
+/// The pseudo-index of the registry.
+pub const REGISTRY: i32 = ffi::LUA_REGISTRYINDEX;
+
+/// The pseudo-index of an upvalue of the running native function, from 1.
+pub const fn upvalue(number: i32) -> i32 {
+    GLOBALS - number
+}
+
+/// Slots that LuaJIT keeps free after the last one of a stack (LJ_STACK_EXTRA).
+const SPARE_SLOTS: isize = 7;
 
 /// Stack slots a native function may use without [`Stack::reserve`] (LUA_MINSTACK).
 pub const MIN_FREE: i32 = 20;
@@ -41,29 +69,43 @@ pub enum LuaType {
 
 /// View of one state's stack. Copyable; see the module's invariants.
 #[derive(Debug, Clone, Copy)]
-pub struct Stack(State);
+pub struct Stack<'a>(State, PhantomData<&'a ()>);
 
 // SAFETY (whole block): a `Stack` is only made from a live state (see the module's invariants),
 // every index is relative to that state's current frame, and pushes stay within the slots that
 // Lua guarantees or that `reserve` asked for.
-#[allow(clippy::undocumented_unsafe_blocks, clippy::missing_safety_doc)]
-impl Stack {
+#[allow(clippy::undocumented_unsafe_blocks)]
+impl<'a> Stack<'a> {
     /// Wraps a live state.
     ///
     /// # Safety
-    /// `state` must be alive as long as the value is used, and used by this OS thread only.
+    /// For `'a`, the state is alive and used by this OS thread only, and so is the instance that runs.
     #[inline]
-    pub unsafe fn from_raw(state: State) -> Stack {
-        Stack(state)
+    pub unsafe fn from_raw(state: State) -> Self {
+        Stack(state, PhantomData)
     }
     /// The raw state.
     #[inline]
     pub fn raw(self) -> State {
         self.0
     }
+    /// The instance that runs. `None`: a shared state calls a function of a program that has ended, or the state has no instance.
+    #[inline]
+    pub fn running(self) -> Option<&'a Ctx> {
+        unsafe { Ctx::running() }
+    }
+    /// The instance that runs, where there must be one.
+    #[inline]
+    pub fn context(self) -> &'a Ctx {
+        self.running().expect("native functions run inside an instance")
+    }
     /// Value of the frame; `None`: there is none, or the index is a pseudo-index.
     #[inline(always)]
     pub(crate) fn slot(self, index: i32) -> Option<Slot> {
+        debug_assert!(
+            index <= REGISTRY || index != 0 && -index <= self.top(),
+            "index {index} is outside the frame"
+        );
         let thread = Thread::of(self.0)?;
         unsafe {
             let (base, top) = ((*thread).base, (*thread).top);
@@ -96,6 +138,7 @@ impl Stack {
     /// Removes the topmost `n` values.
     #[inline]
     pub fn pop(self, n: i32) {
+        debug_assert!((0..=self.top()).contains(&n), "{n} values are more than the frame has");
         match Thread::of(self.0) {
             Some(thread) => unsafe { (*thread).top = (*thread).top.sub(n as usize) },
             None => unsafe { ffi::lua_settop(self.0, -n - 1) },
@@ -209,7 +252,7 @@ impl Stack {
     /// Bytes of a string, or of a number (which becomes a string in place). Valid while the
     /// value stays on the stack.
     #[inline]
-    pub fn bytes<'a>(self, index: i32) -> Option<&'a [u8]> {
+    pub fn bytes(self, index: i32) -> Option<&'a [u8]> {
         if let Some(bytes) = self.slot(index).and_then(|slot| unsafe { slot.bytes() }) {
             return Some(bytes);
         }
@@ -228,40 +271,6 @@ impl Stack {
             Ok(text) => text.to_owned(),
             Err(_) => String::from_utf8_lossy(bytes).into_owned(),
         })
-    }
-    /// Source and line of a Lua function's definition; `None` for a native one.
-    pub fn definition(self, index: i32) -> Option<(String, i32)> {
-        unsafe {
-            let mut record = std::mem::zeroed::<ffi::lua_Debug>();
-            self.push_value(index);
-            ffi::lua_getinfo(self.0, c">S".as_ptr(), &raw mut record);
-            let source = CStr::from_ptr(record.short_src.as_ptr()).to_string_lossy().into_owned();
-            (record.linedefined >= 0).then_some((source, record.linedefined))
-        }
-    }
-    /// Name of a Lua function's chunk, as given to [`Stack::load`], and the lines of its definition; `None` for a
-    /// native one. The main function of a chunk begins on line 0.
-    pub fn chunk_and_lines(self, index: i32) -> Option<(Vec<u8>, u32, u32)> {
-        unsafe {
-            let mut record = std::mem::zeroed::<ffi::lua_Debug>();
-            self.push_value(index);
-            ffi::lua_getinfo(self.0, c">S".as_ptr(), &raw mut record);
-            let first = u32::try_from(record.linedefined).ok()?;
-            let last = u32::try_from(record.lastlinedefined).ok()?;
-            Some((CStr::from_ptr(record.source).to_bytes().to_vec(), first, last))
-        }
-    }
-    /// Names of a Lua function's upvalues.
-    pub fn upvalue_names(self, index: i32) -> Vec<String> {
-        let name = |n| unsafe {
-            let name = ffi::lua_getupvalue(self.0, index, n);
-            if name.is_null() {
-                return None;
-            }
-            self.pop(1);
-            Some(CStr::from_ptr(name).to_string_lossy().into_owned())
-        };
-        (1..).map_while(name).collect()
     }
     /// Address that identifies a table, function, string, userdata or thread.
     #[inline]
@@ -299,10 +308,14 @@ impl Stack {
         (!state.is_null()).then_some(state)
     }
     /// Pushes the value of a slot.
+    ///
+    /// # Safety
+    /// The value is alive, and belongs to this state. The stack has room for it, because it does not grow here.
     #[inline]
-    pub(crate) fn push_slot(self, slot: Slot) {
+    pub(crate) unsafe fn push_slot(self, slot: Slot) {
         let thread = self.0.cast::<Thread>();
         unsafe {
+            debug_assert!((*thread).top.offset_from((*thread).last) < SPARE_SLOTS, "the stack is full");
             (*thread).top.write(slot);
             (*thread).top = (*thread).top.add(1);
         }
@@ -435,6 +448,38 @@ impl Stack {
     pub fn environment(self, index: i32) {
         unsafe { ffi::lua_getfenv(self.0, index) }
     }
+    /// Pushes a field of a value's metatable, if there is one.
+    pub fn meta_field(self, index: i32, name: &CStr) -> bool {
+        unsafe { ffi::luaL_getmetafield_(self.0, index, name.as_ptr()) != 0 }
+    }
+    /// Pushes the registry's metatable of this name. Returns whether it is new.
+    pub fn named_metatable(self, name: &CStr) -> bool {
+        unsafe { ffi::luaL_newmetatable_(self.0, name.as_ptr()) != 0 }
+    }
+    /// Memory of an argument with that metatable. Raises an error for any other value.
+    pub fn check_userdata(self, index: i32, metatable: &CStr) -> *mut c_void {
+        unsafe { ffi::luaL_checkudata(self.0, index, metatable.as_ptr()) }
+    }
+    /// Whether a value is cdata, for which Lua's interface has no constant.
+    pub fn is_cdata(self, index: i32) -> bool {
+        unsafe { ffi::lua_type(self.0, index) == 10 }
+    }
+    /// Pushes the coroutine of this stack.
+    pub fn push_thread(self) {
+        unsafe { ffi::lua_pushthread(self.0) };
+    }
+    /// `a < b`, metamethods included.
+    pub fn is_less(self, a: i32, b: i32) -> bool {
+        unsafe { ffi::lua_lessthan(self.0, a, b) != 0 }
+    }
+    /// Replaces the topmost values by their concatenation, metamethods included.
+    pub fn concat(self, n: i32) {
+        unsafe { ffi::lua_concat(self.0, n) }
+    }
+    /// Pushes `tostring(value)`, even if the program has replaced that function.
+    pub fn push_plain_display(self, index: i32) {
+        unsafe { ffi::luaL_tolstring(self.0, index, std::ptr::null_mut()) };
+    }
     /// Raw equality.
     #[inline]
     pub fn raw_equal(self, a: i32, b: i32) -> bool {
@@ -527,5 +572,38 @@ impl Stack {
         for (name, function) in functions {
             self.add_function(name, *function);
         }
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use super::super::memory::Heap;
+    use super::*;
+
+    fn with_one_value(misuse: fn(Stack)) {
+        let heap = Heap::open(None).unwrap();
+        // SAFETY: open as long as the heap.
+        let stack = unsafe { Stack::from_raw(heap.state()) };
+        stack.push_nil();
+        misuse(stack);
+    }
+
+    #[test]
+    #[should_panic = "more than the frame has"]
+    fn a_pop_has_a_bound() {
+        with_one_value(|stack| stack.pop(2));
+    }
+
+    #[test]
+    #[should_panic = "outside the frame"]
+    fn an_index_has_a_bound() {
+        with_one_value(|stack| _ = stack.kind(-2));
+    }
+
+    #[test]
+    #[should_panic = "the stack is full"]
+    fn a_direct_push_has_a_bound() {
+        // SAFETY: the assertion comes before the write.
+        with_one_value(|stack| (0..1000).for_each(|_| unsafe { stack.push_slot(Slot::NIL) }));
     }
 }

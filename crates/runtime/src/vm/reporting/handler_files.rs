@@ -12,7 +12,7 @@ pub struct HandlerFiles {
     last_code: usize,
 }
 
-fn function_at(stack: &Stack, index: i32) -> Option<&Function> {
+fn function_at(stack: Stack<'_>, index: i32) -> Option<&Function> {
     // SAFETY: the stack keeps the function.
     stack.slot(index).and_then(Slot::function).map(|function| unsafe { &*function })
 }
@@ -26,7 +26,7 @@ fn file_of(function: &Function) -> Option<&[u8]> {
 impl HandlerFiles {
     /// Notes the file of a handler. Returns whether it is a new one.
     pub fn add(&mut self, stack: Stack, index: i32) -> bool {
-        let file = function_at(&stack, index).and_then(file_of);
+        let file = function_at(stack, index).and_then(file_of);
         let new = file.filter(|file| !self.files.iter().any(|known| **known == **file));
         new.map(|file| self.files.push(file.into())).is_some()
     }
@@ -34,7 +34,7 @@ impl HandlerFiles {
     /// Returns the file whose handler the one on top has replaced, once for each replacing file.
     #[inline]
     pub fn replaced(&mut self, stack: Stack) -> Option<String> {
-        let code = function_at(&stack, -1)?.code();
+        let code = function_at(stack, -1)?.code();
         let is_new = std::mem::replace(&mut self.last_code, code) != code && self.add(stack, -1);
         (is_new && self.files.len() > 1).then(|| String::from_utf8_lossy(&self.files[0]).into_owned())
     }

@@ -24,8 +24,8 @@ impl Coroutine {
     }
 
     #[inline]
-    pub fn stack(self) -> Stack {
-        debug_assert!(self != Coroutine::NONE);
+    pub fn stack(&self) -> Stack<'_> {
+        debug_assert!(*self != Coroutine::NONE);
         // SAFETY: the registry keeps it alive until it is released.
         unsafe { Stack::from_raw(self.state) }
     }

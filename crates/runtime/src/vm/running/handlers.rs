@@ -98,7 +98,8 @@ impl Ctx {
         self.timers.borrow_mut().add(next, TimerTarget::Periodic(periodic));
         self.announce(Step::Timer);
         self.run_handler(|stack| {
-            stack.push_slot(periodic.function);
+            // SAFETY: the registry keeps the function while it has a timer.
+            unsafe { stack.push_slot(periodic.function) };
             Some(0)
         });
     }

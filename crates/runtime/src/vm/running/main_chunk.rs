@@ -127,7 +127,8 @@ fn keep_locals_of_last_statement(stack: Stack) -> bool {
     let Some(locals) = locals else { return false };
     // SAFETY: the stack keeps the values alive, and does not grow by one slot.
     for local in locals.iter().filter(|local| unsafe { local.is_collectable_object() }) {
-        stack.push_slot(*local);
+        // SAFETY: the stack keeps the value.
+        unsafe { stack.push_slot(*local) };
         stack.store();
     }
     true

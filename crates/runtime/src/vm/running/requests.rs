@@ -35,7 +35,7 @@ pub trait Request {
 /// Result of a thread.
 pub enum ThreadOutcome<'a> {
     /// It returned, with N results on its stack.
-    Returned(Stack, i32),
+    Returned(Stack<'a>, i32),
     /// It raised an error: the message without traceback.
     Error(&'a str),
     /// It was killed.

@@ -166,7 +166,7 @@ impl Interrupter {
 unsafe extern "C-unwind" fn stop_slice(state: State, _: *mut ffi::lua_Debug) {
     // SAFETY: called by LuaJIT on the worker's thread, inside the running coroutine.
     unsafe {
-        let context = crate::vm::Ctx::current();
+        let context = crate::vm::Stack::from_raw(state).context();
         let Some(watch) = &context.watch else { return };
         if watch.cut.load(Ordering::Relaxed) != watch.slice.load(Ordering::Relaxed) {
             ffi::lua_sethook(state, None, 0, 0);

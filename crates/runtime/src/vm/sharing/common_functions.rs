@@ -42,7 +42,7 @@ struct Search<'a> {
     known: &'a CommonFunctions,
     /// `None` while the first instance is prepared.
     standard: Option<&'a StandardGlobals>,
-    stack: Stack,
+    stack: Stack<'a>,
     /// Functions seen, and what replaces them. `None`: nothing, or they are being looked at.
     seen: FxHashMap<usize, Option<Slot>>,
     tables: FxHashSet<usize>,
@@ -127,7 +127,8 @@ impl CommonFunctions {
             LuaType::Function => {
                 if let Some(function) = stack.slot(-1).and_then(|slot| search.function(slot)) {
                     stack.pop(1);
-                    stack.push_slot(function);
+                    // SAFETY: the loaded libraries keep their functions, and these their names.
+                    unsafe { stack.push_slot(function) };
                 }
             }
             _ => {}
@@ -166,7 +167,8 @@ impl Search<'_> {
                     let function = own.and_then(|own| self.function(own));
                     if let Some(function) = function.filter(|function| Some(*function) != own) {
                         stack.push_value(-2);
-                        stack.push_slot(function);
+                        // SAFETY: the loaded libraries keep their functions, and these their names.
+                        unsafe { stack.push_slot(function) };
                         stack.raw_set(-5);
                     }
                 }
@@ -232,14 +234,16 @@ impl Search<'_> {
         if variants == MOST_VARIANTS || !names.iter().all(|name| self.same(*name)) {
             return None;
         }
-        stack.push_slot(slot);
+        // SAFETY: the loaded libraries keep their functions, and these their names.
+        unsafe { stack.push_slot(slot) };
         if self.known.globals.get() == 0 {
             stack.new_table(0, 32);
             self.known.globals.set(stack.store_for_all());
         }
         stack.stored(self.known.globals.get());
         for name in names {
-            stack.push_slot(name);
+            // SAFETY: the loaded libraries keep their functions, and these their names.
+            unsafe { stack.push_slot(name) };
             self.push_global(name);
             stack.raw_set(-3);
         }
@@ -253,11 +257,13 @@ impl Search<'_> {
     /// Pushes a global of the instance, which may not have all standard ones.
     fn push_global(&self, name: Slot) {
         let stack = self.stack;
-        stack.push_slot(name);
+        // SAFETY: the loaded libraries keep their functions, and these their names.
+        unsafe { stack.push_slot(name) };
         stack.raw_get(ffi::LUA_GLOBALSINDEX);
         if let (true, Some(standard)) = (stack.is_nil(-1), self.standard) {
             stack.pop(1);
-            stack.push_slot(name);
+            // SAFETY: the loaded libraries keep their functions, and these their names.
+            unsafe { stack.push_slot(name) };
             standard.push(stack);
         }
     }
@@ -267,7 +273,8 @@ impl Search<'_> {
         let stack = self.stack;
         self.push_global(name);
         if let Some(standard) = self.standard {
-            stack.push_slot(name);
+            // SAFETY: the loaded libraries keep their functions, and these their names.
+            unsafe { stack.push_slot(name) };
             standard.push(stack);
         } else {
             stack.push_value(-1);

@@ -114,8 +114,11 @@ impl Loans {
         // The fields of `job` differ between instances, so the metatable provides them.
         // SAFETY: the state keeps the name.
         for field in fields.iter().filter(|_| unsafe { name.bytes() } != Some(b"job")) {
-            stack.push_slot(*field);
-            stack.push_slot(*field);
+            // SAFETY: the program's bytecode keeps the name.
+            unsafe {
+                stack.push_slot(*field);
+                stack.push_slot(*field);
+            }
             stack.raw_get(own);
             let is_common = match stack.kind(-1) {
                 LuaType::Number | LuaType::String => true,
@@ -130,7 +133,8 @@ impl Loans {
         stack.new_table(0, 2);
         for (event, function) in [(c"__index", other_field as ffi::lua_CFunction), (c"__newindex", new_field)]
         {
-            stack.push_slot(name);
+            // SAFETY: the program's bytecode keeps the name.
+            unsafe { stack.push_slot(name) };
             stack.push_closure(function, 1);
             stack.set_field(-2, event);
         }
@@ -150,10 +154,12 @@ impl Loan {
     fn end(&self, cx: &Ctx, stack: Stack) {
         let Some(table) = self.table.get().filter(|_| stack.reserve(4)) else { return };
         cx.push_globals(stack);
-        stack.push_slot(self.name);
+        // SAFETY: the program's bytecode keeps the name.
+        unsafe { stack.push_slot(self.name) };
         stack.raw_get(-2);
         if stack.slot(-1) == Some(table) {
-            stack.push_slot(self.name);
+            // SAFETY: the program's bytecode keeps the name.
+            unsafe { stack.push_slot(self.name) };
             stack.push_nil();
             stack.raw_set(-4);
         }
@@ -181,7 +187,8 @@ impl Ctx {
     /// Gives the instance its own table for a global that it may borrow.
     pub(crate) fn own_global(&self, stack: Stack, name: &[u8]) {
         if let Some(name) = self.end_loan(stack, name) {
-            stack.push_slot(name);
+            // SAFETY: the program's bytecode keeps the name.
+            unsafe { stack.push_slot(name) };
             push_own_global(self, stack, stack.top());
             stack.pop(2);
         }

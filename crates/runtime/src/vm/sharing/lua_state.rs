@@ -84,8 +84,8 @@ impl Ctx {
 
     /// The running instance's part of the state that a stack belongs to, if that state is shared.
     #[inline]
-    pub(crate) fn shared_instance_of<'a>(stack: Stack) -> Option<&'a SharedInstance> {
-        let member = Ctx::running()?.member.as_ref()?;
+    pub(crate) fn shared_instance_of<'a>(stack: Stack<'a>) -> Option<&'a SharedInstance> {
+        let member = stack.running()?.member.as_ref()?;
         member.owns(stack).then_some(member)
     }
 

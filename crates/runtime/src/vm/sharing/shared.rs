@@ -217,7 +217,7 @@ impl SharedState {
         }))
     }
 
-    fn stack(&self) -> Stack {
+    fn stack(&self) -> Stack<'_> {
         // SAFETY: the state is open as long as `self` is.
         unsafe { Stack::from_raw(self.heap.state()) }
     }

@@ -90,8 +90,11 @@ impl StandardGlobals {
                 }
                 places.insert(name.address(), values.len());
                 values.push((name, value));
-                stack.push_slot(name);
-                stack.push_slot(value);
+                // SAFETY: the state keeps the standard globals, their names and the lent tables.
+                unsafe {
+                    stack.push_slot(name);
+                    stack.push_slot(value);
+                }
                 stack.raw_set(environment);
             }
             stack.pop(1);
@@ -165,7 +168,8 @@ impl StandardGlobals {
     fn give(&self, cx: &Ctx, member: &SharedInstance, stack: Stack, place: usize) {
         let (name, value) = self.values[place];
         member.globals.given.update(|given| given | 1 << place);
-        stack.push_slot(value);
+        // SAFETY: the state keeps the standard globals, their names and the lent tables.
+        unsafe { stack.push_slot(value) };
         if value.kind() == LuaType::Table {
             copy(stack);
             stack.remove(-2);
@@ -258,7 +262,8 @@ impl StandardGlobals {
                 return stack.push_nil();
             }
             (.., Some(table)) => {
-                stack.push_slot(table);
+                // SAFETY: the state keeps the standard globals, their names and the lent tables.
+                unsafe { stack.push_slot(table) };
                 return set_global(cx, stack, name);
             }
             (Some(place), ..) => self.give(cx, member, stack, place),
@@ -319,7 +324,8 @@ impl StandardGlobals {
         let top = stack.top();
         let is_unchanged = |(_, (name, value)): (usize, &(Slot, Slot))| {
             push_raw_global(cx, stack, *name);
-            stack.push_slot(*value);
+            // SAFETY: the state keeps the standard globals, their names and the lent tables.
+            unsafe { stack.push_slot(*value) };
             let unchanged = alike(stack, top + 1, top + 2);
             stack.set_top(top);
             unchanged
@@ -349,7 +355,8 @@ impl Ctx {
 
 fn push_raw_global(cx: &Ctx, stack: Stack, name: Slot) {
     cx.push_globals(stack);
-    stack.push_slot(name);
+    // SAFETY: the state keeps the standard globals, their names and the lent tables.
+    unsafe { stack.push_slot(name) };
     stack.raw_get(-2);
     stack.remove(-2);
 }
@@ -357,7 +364,8 @@ fn push_raw_global(cx: &Ctx, stack: Stack, name: Slot) {
 /// Sets a global to the value on top, which stays there.
 fn set_global(cx: &Ctx, stack: Stack, name: Slot) {
     cx.push_globals(stack);
-    stack.push_slot(name);
+    // SAFETY: the state keeps the standard globals, their names and the lent tables.
+    unsafe { stack.push_slot(name) };
     stack.push_value(-3);
     stack.raw_set(-3);
     stack.pop(1);
@@ -387,7 +395,8 @@ impl GivenGlobals {
 fn give_module(cx: &Ctx, member: &SharedInstance, stack: Stack, name: Slot) {
     let library = stack.top();
     cx.push_modules(stack);
-    stack.push_slot(name);
+    // SAFETY: the state keeps the standard globals, their names and the lent tables.
+    unsafe { stack.push_slot(name) };
     stack.push_value(library);
     stack.raw_set(-3);
     // SAFETY: the registry keeps the name.

@@ -58,7 +58,7 @@ impl Sent {
     /// Pushes the string with a known mark.
     pub fn push(&self, stack: Stack, mark: Mark) {
         // SAFETY: see `new`; what is there is alive.
-        stack.push_slot(unsafe { self.place(mark).read() });
+        unsafe { stack.push_slot(self.place(mark).read()) };
     }
 }
 

@@ -68,7 +68,7 @@ fn handle(stack: Stack, index: i32) -> Option<*mut SessionHandle> {
     (unsafe { (*memory).mark } == &raw const MARK).then_some(memory)
 }
 
-fn this<'a>(stack: Stack) -> Result<&'a Rc<Connection>, NativeError> {
+fn this<'a>(stack: Stack<'a>) -> Result<&'a Rc<Connection>, NativeError> {
     // SAFETY: one of our userdata, initialised by `session`. The reference is used only while the
     // value is on the stack of the native call at hand, so it is not collected meanwhile.
     let found = handle(stack, 1).and_then(|memory| unsafe { (*memory).connection.as_ref() });
@@ -76,7 +76,7 @@ fn this<'a>(stack: Stack) -> Result<&'a Rc<Connection>, NativeError> {
 }
 
 unsafe extern "C-unwind" fn collect(state: State) -> c_int {
-    let body = |owner: Option<&Ctx>, stack| {
+    let body = |owner: Option<&Ctx>, stack: Stack| {
         if let Some(memory) = handle(stack, 1) {
             // SAFETY: one of our userdata; no reference into it is alive while it is collected.
             let connection = unsafe { (*memory).connection.take() };

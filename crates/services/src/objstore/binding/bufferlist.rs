@@ -3,8 +3,7 @@
 
 use std::ffi::CStr;
 
-use mlua::ffi;
-use splay_runtime::vm::{LuaType, NativeError, Return, Stack};
+use splay_runtime::vm::{LuaType, NativeError, REGISTRY, Return, Stack};
 
 use crate::objstore::nested::Meter;
 use crate::objstore::nested::nested;
@@ -32,25 +31,25 @@ impl BufferList {
     }
 }
 
-fn at<'a>(stack: Stack, index: i32) -> Option<&'a mut BufferList> {
+fn at<'a>(stack: Stack<'a>, index: i32) -> Option<&'a mut BufferList> {
     let list = stack.object::<BufferList>(index)?;
     // SAFETY: a full userdata of this size; the mark says whether it is one of ours. It is used only
     // while the value is on the stack, and by one native at a time.
     unsafe { ((*list).mark == &raw const MARK).then(|| &mut *list) }
 }
 
-fn check<'a>(stack: Stack, index: i32) -> Result<&'a mut BufferList, NativeError> {
+fn check<'a>(stack: Stack<'a>, index: i32) -> Result<&'a mut BufferList, NativeError> {
     at(stack, index).ok_or_else(|| stack.wrong_type(index, "ClsLua.Bufferlist"))
 }
 
 /// The bytes of a bufferlist argument. Valid while the value stays on the stack and is not changed.
-pub(super) fn check_bytes<'a>(stack: Stack, index: i32) -> Result<&'a [u8], NativeError> {
+pub(super) fn check_bytes<'a>(stack: Stack<'a>, index: i32) -> Result<&'a [u8], NativeError> {
     let list = check(stack, index)?;
     Ok(list.bytes())
 }
 
 /// The bytes of a bufferlist, if the value is one.
-pub(super) fn bytes<'a>(stack: Stack, index: i32) -> Option<&'a [u8]> {
+pub(super) fn bytes<'a>(stack: Stack<'a>, index: i32) -> Option<&'a [u8]> {
     let list = at(stack, index)?;
     Some(list.bytes())
 }
@@ -61,7 +60,7 @@ pub(super) fn push(meter: &Meter, stack: Stack, first: &[u8], second: &[u8]) -> 
     let empty = BufferList { mark: &raw const MARK, block: std::ptr::null_mut(), length: 0, capacity: 0 };
     // SAFETY: a fresh userdata of this size; nothing reads it before it is filled.
     unsafe { list.write(empty) };
-    stack.field(ffi::LUA_REGISTRYINDEX, TYPE);
+    stack.field(REGISTRY, TYPE);
     stack.set_metatable(-2);
     // SAFETY: just made.
     let list = unsafe { &mut *list };
@@ -184,7 +183,7 @@ pub(super) fn add(stack: Stack) {
     stack.new_table(0, 3);
     stack.add_functions(&[(c"str", str), (c"append", append_string), (c"length", length)]);
     stack.set_field(-2, c"__index");
-    stack.set_field(ffi::LUA_REGISTRYINDEX, TYPE);
+    stack.set_field(REGISTRY, TYPE);
     stack.new_table(0, 1);
     stack.add_functions(&[(c"new", new)]);
     stack.set_global(c"bufferlist");

@@ -6,7 +6,9 @@ use std::ffi::{CString, c_int};
 use std::time::Instant;
 
 use mlua::ffi;
-use splay_runtime::vm::{BYTECODE, LuaType, NativeError, NativeResult, Return, Stack, State, compile};
+use splay_runtime::vm::{
+    BYTECODE, GLOBALS, LuaType, NativeError, NativeResult, REGISTRY, Return, Stack, State, compile,
+};
 
 use super::{bufferlist, objclass};
 use crate::objstore::nested::{
@@ -196,9 +198,9 @@ fn body(meter: &Meter, stack: Stack) -> NativeResult {
         run.answer(Ok(0));
         return Ok(Return::Values(0));
     }
-    stack.field(ffi::LUA_REGISTRYINDEX, objclass::REGISTERED);
+    stack.field(REGISTRY, objclass::REGISTERED);
     stack.push_bytes(call.handler);
-    stack.raw_get(ffi::LUA_GLOBALSINDEX);
+    stack.raw_get(GLOBALS);
     if stack.kind(-1) != LuaType::Function {
         let name = String::from_utf8_lossy(call.handler);
         run.answer(Err((Errno::EOPNOTSUPP, format!("no function `{name}`"))));

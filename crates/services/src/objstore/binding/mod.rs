@@ -116,7 +116,7 @@ struct StoreLibrary {
     metatable: Cell<i32>,
 }
 
-fn handle<'a>(stack: Stack, index: i32) -> Option<&'a mut StoreHandle> {
+fn handle<'a>(stack: Stack<'a>, index: i32) -> Option<&'a mut StoreHandle> {
     let handle = stack.object::<StoreHandle>(index)?;
     // SAFETY: a full userdata of this size; the mark says whether it is one of ours. It is used only
     // while the value is on the stack, by one native at a time.
@@ -262,7 +262,7 @@ pub fn class_globals() -> Result<String, Failure> {
 
 /// `__gc` of stores.
 unsafe extern "C-unwind" fn collect(state: State) -> std::ffi::c_int {
-    let body = |_: Option<&Ctx>, stack| {
+    let body = |_: Option<&Ctx>, stack: Stack| {
         if let Some(handle) = handle(stack, 1) {
             drop(handle.store_object.take());
         }

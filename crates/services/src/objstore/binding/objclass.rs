@@ -3,8 +3,7 @@
 
 use std::ffi::CStr;
 
-use mlua::ffi;
-use splay_runtime::vm::{LuaType, NativeError, Return, Stack};
+use splay_runtime::vm::{LuaType, NativeError, NativeFunction, REGISTRY, Return, Stack};
 
 use super::bufferlist;
 use super::handler::{HandlerRun, LogLine};
@@ -94,7 +93,7 @@ nested! {
     /// `register(f)` allows clients to call a function.
     fn register(meter, stack) {
         stack.check_function(1)?;
-        stack.field(ffi::LUA_REGISTRYINDEX, REGISTERED);
+        stack.field(REGISTRY, REGISTERED);
         stack.push_value(1);
         stack.raw_get(-2);
         if stack.truth(-1) {
@@ -367,7 +366,7 @@ fn push_entries(meter: &Meter, stack: Stack, entries: &[(&[u8], &[u8])]) -> Resu
     Ok(())
 }
 
-const FUNCTIONS: [(&CStr, ffi::lua_CFunction); 22] = [
+const FUNCTIONS: [(&CStr, NativeFunction); 22] = [
     (c"register", register),
     (c"log", log),
     (c"create", create),
@@ -396,7 +395,7 @@ const FUNCTIONS: [(&CStr, ffi::lua_CFunction); 22] = [
 pub(super) fn add(stack: Stack) {
     bufferlist::add(stack);
     stack.new_table(0, 0);
-    stack.set_field(ffi::LUA_REGISTRYINDEX, REGISTERED);
+    stack.set_field(REGISTRY, REGISTERED);
     stack.new_table(0, (FUNCTIONS.len() + ERRORS.len() + 1) as i32);
     stack.add_functions(&FUNCTIONS);
     stack.add_functions(&[(c"current_subop_version", current_subop_version)]);

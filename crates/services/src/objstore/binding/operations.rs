@@ -2,14 +2,13 @@
 
 use std::ffi::CStr;
 
-use mlua::ffi;
 use splay_runtime::native;
-use splay_runtime::vm::{Ctx, NativeError, NativeResult, Return, Stack};
+use splay_runtime::vm::{Ctx, NativeError, NativeFunction, NativeResult, Return, Stack};
 
 use super::{commit, refuse, store_object};
 use crate::objstore::objects::{Errno, Transaction};
 
-pub(super) const FUNCTIONS: [(&CStr, ffi::lua_CFunction); 20] = [
+pub(super) const FUNCTIONS: [(&CStr, NativeFunction); 20] = [
     (c"create", create),
     (c"remove", remove),
     (c"stat", stat),

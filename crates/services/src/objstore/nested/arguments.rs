@@ -109,8 +109,7 @@ nested! {
 
 /// Makes an error with the line of the wrapper's caller.
 fn at_handler(stack: Stack, message: String) -> NativeError {
-    // SAFETY: pushes one string.
-    unsafe { mlua::ffi::luaL_where(stack.raw(), 2) };
+    stack.push_position(2);
     let position = stack.text(-1).unwrap_or_default();
     stack.push_str(&(position + &message));
     NativeError::OnStack

@@ -4,13 +4,13 @@ use std::ffi::{CStr, CString, c_int};
 use std::sync::OnceLock;
 
 use mlua::ffi;
-use splay_runtime::vm::{BYTECODE, LuaType, NativeError, Return, Stack, State};
+use splay_runtime::vm::{BYTECODE, LuaType, NativeError, NativeFunction, Return, Stack, State};
 
 use super::operators::{Chunk, instantiate};
 use super::{arguments, math, number, text};
 use crate::objstore::nested::nested;
 
-const STANDARD_LIBRARIES: [(&CStr, ffi::lua_CFunction); 5] = [
+const STANDARD_LIBRARIES: [(&CStr, NativeFunction); 5] = [
     (c"", ffi::luaopen_base),
     (c"table", ffi::luaopen_table),
     (c"string", ffi::luaopen_string),
@@ -37,14 +37,14 @@ const REMOVED_GLOBALS: [&CStr; 12] = [
 const PCALL_ERROR_STEPS: usize = 300;
 
 /// LuaJIT's functions that take long for long tables or call Lua, with their replacements.
-const COUNTED_FUNCTIONS: [(&CStr, &CStr, ffi::lua_CFunction); 4] = [
+const COUNTED_FUNCTIONS: [(&CStr, &CStr, NativeFunction); 4] = [
     (c"table", c"insert", counted::<0>),
     (c"table", c"concat", counted::<1>),
     (c"table", c"sort", sort),
     (c"string", c"format", counted::<3>),
 ];
 
-static ORIGINALS: [OnceLock<ffi::lua_CFunction>; COUNTED_FUNCTIONS.len()] =
+static ORIGINALS: [OnceLock<NativeFunction>; COUNTED_FUNCTIONS.len()] =
     [const { OnceLock::new() }; COUNTED_FUNCTIONS.len()];
 
 /// Counts the work of LuaJIT's function, then calls it.
@@ -66,8 +66,7 @@ nested! {
     /// `a < b`, counted. A `table.sort` with LuaJIT's own comparison could not be cut.
     fn less(meter, stack) {
         meter.charge(4)?;
-        // SAFETY: both values are on the stack.
-        let less = unsafe { ffi::lua_lessthan(stack.raw(), 1, 2) } != 0;
+        let less = stack.is_less(1, 2);
         stack.push_bool(less);
         Ok(Return::Values(1))
     }
@@ -246,8 +245,7 @@ pub(super) fn open(stack: Stack) {
     for (n, (library, name, replacement)) in COUNTED_FUNCTIONS.iter().enumerate() {
         stack.global(library);
         stack.field(-1, name);
-        // SAFETY: reads a value of a live state.
-        let original = unsafe { ffi::lua_tocfunction(stack.raw(), -1) };
+        let original = stack.native(-1);
         ORIGINALS[n].get_or_init(|| original.expect("LuaJIT has that function"));
         stack.pop(1);
         stack.push_native(*replacement);
@@ -261,7 +259,7 @@ pub(super) fn open(stack: Stack) {
         stack.set_field(-2, name);
     }
     stack.pop(1);
-    let globals: [(&CStr, ffi::lua_CFunction); 4] =
+    let globals: [(&CStr, NativeFunction); 4] =
         [(c"pcall", pcall), (c"load", load), (c"collectgarbage", collect), (c"print", print)];
     for (name, function) in globals {
         stack.push_native(function);

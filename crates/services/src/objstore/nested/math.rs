@@ -3,8 +3,7 @@
 use std::cmp::Ordering;
 use std::ffi::CStr;
 
-use mlua::ffi;
-use splay_runtime::vm::{LuaType, NativeError, NativeResult, Return, Stack};
+use splay_runtime::vm::{LuaType, NativeError, NativeFunction, NativeResult, Return, Stack, upvalue};
 
 use super::number::Number::{self, Float, Integer};
 use super::number::{type_name, unbox};
@@ -41,7 +40,7 @@ fn call_original(stack: Stack) -> Result<Number, NativeError> {
         stack.push_number(Number::check(stack, index)?.float());
         stack.replace(index);
     }
-    stack.push_value(ffi::lua_upvalueindex(1));
+    stack.push_value(upvalue(1));
     stack.insert(1);
     stack.call(stack.top() - 1, 1);
     Ok(Float(stack.check_number(1)?))
@@ -178,7 +177,7 @@ pub(super) fn open(stack: Stack) {
         stack.set_field(-2, name);
     };
     for name in FLOAT_FUNCTIONS {
-        wrap(name, float_function as ffi::lua_CFunction);
+        wrap(name, float_function as NativeFunction);
     }
     wrap(c"random", random);
     stack.add_functions(&[

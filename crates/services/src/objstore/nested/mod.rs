@@ -24,7 +24,7 @@ use std::ptr;
 use std::time::Instant;
 
 use mlua::ffi;
-use splay_runtime::vm::{NativeError, NativeResult, Stack, State, enter};
+use splay_runtime::vm::{NativeError, NativeFunction, NativeResult, Stack, State, enter};
 
 pub use number::{Number, unbox};
 pub use operators::{Chunk, instantiate};
@@ -68,7 +68,10 @@ pub struct Meter {
 
 impl Meter {
     /// Returns the meter of the running code.
-    pub fn current<'a>() -> &'a Meter {
+    ///
+    /// # Safety
+    /// The reference does not outlast the run.
+    unsafe fn current<'a>() -> &'a Meter {
         let meter = METER.get();
         assert!(!meter.is_null(), "natives of a nested state run inside it");
         // SAFETY: set by `NestedState::run` for as long as the code runs.
@@ -185,7 +188,8 @@ impl Spent {
 /// Hook that raises an error at every instruction once the budget is exhausted, so that code that catches it
 /// makes no progress.
 unsafe extern "C-unwind" fn check_budget(state: State, _: *mut ffi::lua_Debug) {
-    let meter = Meter::current();
+    // SAFETY: a hook returns within the run.
+    let meter = unsafe { Meter::current() };
     let account = meter.account();
     account.steps.set(account.steps.get() - i64::from(HOOK_COUNT - meter.refunded.take()));
     if let Some(deadline) = account.deadline.get()
@@ -332,7 +336,7 @@ impl NestedState {
         budget: Budget,
         host: &T,
         print: fn(&Meter, &[u8]),
-        entry: ffi::lua_CFunction,
+        entry: NativeFunction,
     ) -> Result<(), Spent> {
         let account = &*self.account;
         account.limit.set(account.used() + budget.memory_bytes.min(MAX_MEMORY_BYTES));

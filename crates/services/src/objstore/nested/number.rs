@@ -5,19 +5,15 @@
 //! A short value in a box is a float, any other an integer. Only cdata can be compared with plain numbers.
 
 use std::cmp::Ordering;
-use std::ffi::{CStr, c_int};
+use std::ffi::CStr;
 
-use mlua::ffi;
 use splay_compat::lua53;
-use splay_runtime::vm::{LuaType, NativeError, NativeResult, Return, Stack};
+use splay_runtime::vm::{LuaType, NativeError, NativeResult, REGISTRY, Return, Stack};
 
 use crate::objstore::nested::nested;
 
 /// Smallest number with 15 digits.
 const SHORT_LIMIT: u64 = 100_000_000_000_000;
-
-/// LuaJIT's type of cdata.
-const CDATA: c_int = 10;
 
 /// Fields of the registry: a function that returns a new box, its argument, and the boxes that are keys of tables.
 const NEW_BOX: &CStr = c"splay.new_box";
@@ -126,7 +122,7 @@ impl Number {
 
 fn box_at(stack: Stack, index: i32) -> Option<i64> {
     // SAFETY: reads a value of a live state. Every kind of cdata that source can make has at least 8 bytes.
-    unsafe { (ffi::lua_type(stack.raw(), index) == CDATA).then(|| stack.pointer(index).cast::<i64>().read()) }
+    unsafe { stack.is_cdata(index).then(|| stack.pointer(index).cast::<i64>().read()) }
 }
 
 pub(super) fn is_box(stack: Stack, index: i32) -> bool {
@@ -134,8 +130,8 @@ pub(super) fn is_box(stack: Stack, index: i32) -> bool {
 }
 
 fn push_box(stack: Stack, value: i64) {
-    stack.field(ffi::LUA_REGISTRYINDEX, NEW_BOX);
-    stack.field(ffi::LUA_REGISTRYINDEX, ZERO_BOX);
+    stack.field(REGISTRY, NEW_BOX);
+    stack.field(REGISTRY, ZERO_BOX);
     stack.call(1, 1);
     // SAFETY: the result is a new `int64_t`, which nothing else refers to.
     unsafe { stack.pointer(-1).cast::<i64>().cast_mut().write(value) };
@@ -160,7 +156,7 @@ pub(super) fn make_key(stack: Stack, index: i32) {
         stack.push_int(value);
     } else {
         // Tables compare cdata by address.
-        stack.field(ffi::LUA_REGISTRYINDEX, KEYS);
+        stack.field(REGISTRY, KEYS);
         stack.push_bytes(&value.to_ne_bytes());
         stack.raw_get(-2);
         if stack.kind(-1) == LuaType::Nil {
@@ -215,8 +211,7 @@ nested! {
                 return Err(format!("attempt to concatenate a {} value", stack.type_name(index)).into());
             }
         }
-        // SAFETY: both values are on the stack.
-        unsafe { ffi::lua_concat(stack.raw(), 2) };
+        stack.concat(2);
         Ok(Return::Values(1))
     }
 
@@ -230,7 +225,7 @@ nested! {
 pub(super) fn open(stack: Stack) {
     assert!(stack.load(FIELDS, c"=boxes"), "LuaJIT has its FFI");
     stack.call(0, 3);
-    stack.set_field(ffi::LUA_REGISTRYINDEX, KEYS);
+    stack.set_field(REGISTRY, KEYS);
     stack.new_table(0, 5);
     stack.add_functions(&[
         (c"__eq", equal),
@@ -240,6 +235,6 @@ pub(super) fn open(stack: Stack) {
         (c"__tostring", show),
     ]);
     stack.set_metatable(-2);
-    stack.set_field(ffi::LUA_REGISTRYINDEX, ZERO_BOX);
-    stack.set_field(ffi::LUA_REGISTRYINDEX, NEW_BOX);
+    stack.set_field(REGISTRY, ZERO_BOX);
+    stack.set_field(REGISTRY, NEW_BOX);
 }

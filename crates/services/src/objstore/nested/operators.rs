@@ -5,16 +5,15 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ffi::{CStr, c_int};
 
-use mlua::ffi;
 use splay_compat::lua53;
-use splay_runtime::vm::{NativeError, NativeResult, Return, Stack};
+use splay_runtime::vm::{NativeError, NativeFunction, NativeResult, Return, Stack, upvalue};
 
 use super::Meter;
 use super::number::Number::{self, Float, Integer};
 use super::number::{NO_INTEGER, make_key};
 use crate::objstore::nested::nested;
 
-const OPERATORS: [(&str, ffi::lua_CFunction); 18] = [
+const OPERATORS: [(&str, NativeFunction); 18] = [
     ("add", add),
     ("sub", sub),
     ("mul", mul),
@@ -74,8 +73,7 @@ pub fn instantiate(stack: Stack) -> bool {
 fn call_metamethod(stack: Stack, name: &CStr, what: &str) -> NativeResult {
     stack.set_top(2);
     for index in [1, 2] {
-        // SAFETY: reads a value of a live state, and pushes at most one.
-        if unsafe { ffi::luaL_getmetafield_(stack.raw(), index, name.as_ptr()) } != 0 {
+        if stack.meta_field(index, name) {
             stack.insert(1);
             stack.call(2, 1);
             return Ok(Return::Values(1));
@@ -268,7 +266,7 @@ nested! {
 
     /// `iterator(limit, value) -> next value`, or nothing. The upvalue is the step.
     fn next_in_range(meter, stack) {
-        let step = Number::check(stack, ffi::lua_upvalueindex(1))?;
+        let step = Number::check(stack, upvalue(1))?;
         let (limit, value) = (Number::check(stack, 1)?, sum(Number::check(stack, 2)?, step));
         let is_within = if step.float() > 0.0 { Ordering::is_le } else { Ordering::is_ge };
         // A generic loop has one more instruction than a numeric one.

@@ -3,8 +3,7 @@
 use std::ffi::CStr;
 
 use memchr::memmem;
-use mlua::ffi;
-use splay_runtime::vm::{LuaType, NativeError, NativeResult, Return, Stack};
+use splay_runtime::vm::{LuaType, NativeError, NativeFunction, NativeResult, Return, Stack, upvalue};
 
 use super::Meter;
 use super::number::unbox;
@@ -12,7 +11,7 @@ use super::pattern::{Capture, Matcher, PatternError};
 use crate::objstore::nested::nested;
 
 /// Replacements for LuaJIT's functions.
-pub(super) const FUNCTIONS: [(&CStr, ffi::lua_CFunction); 4] =
+pub(super) const FUNCTIONS: [(&CStr, NativeFunction); 4] =
     [(c"find", find), (c"match", first_match), (c"gmatch", gmatch), (c"gsub", gsub)];
 
 /// Characters that have a meaning in patterns.
@@ -203,7 +202,7 @@ nested! {
     /// One step of `gmatch`. The upvalues are the text, the pattern and the next offset.
     fn gmatch_next(meter, stack) {
         let (text, pattern, place) =
-            (ffi::lua_upvalueindex(1), ffi::lua_upvalueindex(2), ffi::lua_upvalueindex(3));
+            (upvalue(1), upvalue(2), upvalue(3));
         let (text, pattern) = (stack.check_bytes(text)?, stack.check_bytes(pattern)?);
         let from = stack.check_number(place)? as usize;
         if from > text.len() {

@@ -8,6 +8,8 @@ mod native;
 mod script;
 mod state;
 
+use splay_runtime::vm::Stack;
+
 pub use hooks::LuaHooks;
 pub use image::Image;
 pub use script::Script;
@@ -17,18 +19,13 @@ pub use state::LuaAccess;
 /// another program's state, where the calls answer that they are not permitted. Pushes the table
 /// of the names of what every hook's state has, for [`Image::capture`].
 ///
-/// # Safety
-/// The state is open and belongs to this thread, and the index is absolute and valid.
-///
 /// # Errors
 /// Lua is out of memory.
-pub unsafe fn push_names(state: *mut mlua::ffi::lua_State, globals: i32) -> Result<(), String> {
-    // SAFETY: the caller's promise; of four values the third stays.
-    unsafe {
-        state::load(state, globals)?;
-        mlua::ffi::lua_settop(state, -2);
-        mlua::ffi::lua_insert(state, -3);
-        mlua::ffi::lua_settop(state, -3);
-    }
+pub fn push_names(stack: Stack, globals: i32) -> Result<(), String> {
+    // Of four values the third stays.
+    state::load(stack, globals)?;
+    stack.pop(1);
+    stack.insert(-3);
+    stack.pop(2);
     Ok(())
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{State, Tree, list, number, string};
 use crate::codec::benc::*;
+use crate::vm::Stack;
 
 /// Keys: anything but nil and not-a-number.
 fn scalar() -> impl Strategy<Value = Tree> {
@@ -48,7 +49,7 @@ proptest! {
         // SAFETY: the value is pushed first.
         unsafe {
             value.push(state.0);
-            encode(state.0, 1, &mut out).unwrap();
+            encode(Stack::from_raw(state.0), 1, &mut out).unwrap();
             prop_assert_eq!(ffi::lua_gettop(state.0), 1);
         }
         prop_assert_eq!(state.decode(&out), Ok(value));
@@ -78,8 +79,8 @@ proptest! {
                 value.push(state.0);
                 ffi::lua_rawset(state.0, -3);
             }
-            encode(state.0, 1, &mut sorted).unwrap();
-            encode(state.0, 2, &mut other).unwrap();
+            encode(Stack::from_raw(state.0), 1, &mut sorted).unwrap();
+            encode(Stack::from_raw(state.0), 2, &mut other).unwrap();
         }
         prop_assert_eq!(sorted, other);
     }
@@ -100,7 +101,7 @@ proptest! {
             }
             let top = state.top();
             // SAFETY: the state is live.
-            let spread = unsafe { decode_list_values(state.0, &data) };
+            let spread = unsafe { decode_list_values(Stack::from_raw(state.0), &data) };
             let count = spread.map_or(0, |(_, count)| count);
             prop_assert_eq!(state.top(), top + count);
             if let Ok(mut reader) = Reader::new(&data) {
@@ -121,8 +122,8 @@ proptest! {
         let mut ours = Vec::new();
         // SAFETY: `decode` pushes the value that is encoded.
         unsafe {
-            decode(state.0, &theirs).unwrap();
-            encode(state.0, -1, &mut ours).unwrap();
+            decode(Stack::from_raw(state.0), &theirs).unwrap();
+            encode(Stack::from_raw(state.0), -1, &mut ours).unwrap();
         }
         // An empty Lua table is a list; their decoder wants `de` where a dictionary belongs.
         let empty_dictionaries = torrent.tags.is_empty() || torrent.files.iter().any(BTreeMap::is_empty);

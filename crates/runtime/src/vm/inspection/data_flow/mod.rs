@@ -355,7 +355,9 @@ impl Tracer {
 
 unsafe extern "C-unwind" fn before_instruction(state: State, next: *mut ffi::lua_Debug) {
     // SAFETY: `instruction_hook.h` passes the address of the next instruction.
-    let (Some(cx), Some(frame)) = (Ctx::running(), unsafe { Frame::of(state, next.cast()) }) else { return };
+    let (Some(cx), Some(frame)) = (unsafe { (Ctx::running(), Frame::of(state, next.cast())) }) else {
+        return;
+    };
     if !TRACER.with_borrow_mut(|tracer| tracer.as_mut().is_some_and(|tracer| tracer.follow(cx, state, frame)))
     {
         // SAFETY: the state is open.

@@ -7,6 +7,7 @@ use std::os::fd::RawFd;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use mlua::ffi::{self, lua_State};
+use splay_runtime::vm::{LuaType, Stack};
 
 use super::image::{Image, WrapperLocations};
 use super::native;
@@ -65,25 +66,24 @@ impl HookFactory for LuaHooks {
             return Ok(None);
         }
         let state = State::open(self.access).map_err(Error::Hook)?;
-        let raw = state.raw;
-        // SAFETY: the state is this thread's own.
-        let (locations, roots, anchors) = unsafe {
-            ffi::lua_pushnumber(raw, (worker + 1) as f64);
-            ffi::lua_setfield(raw, ffi::LUA_GLOBALSINDEX, c"thread_id".as_ptr());
-            let locations = self.image.build(raw).map_err(Error::Hook)?;
-            let anchors = ffi::luaL_ref(raw, ffi::LUA_REGISTRYINDEX);
+        let stack = state.stack();
+        let (locations, roots, anchors) = {
+            stack.push_number((worker + 1) as f64);
+            stack.set_global(c"thread_id");
+            let locations = self.image.build(stack).map_err(Error::Hook)?;
+            let anchors = stack.store();
             let mut roots = [None; Hook::ALL.len()];
             for (n, hook) in self.hooks.iter().enumerate() {
-                ffi::lua_rawgeti_(raw, -1, n as c_int + 1);
-                roots[*hook as usize] = Some(ffi::luaL_ref(raw, ffi::LUA_REGISTRYINDEX));
+                stack.raw_get_index(-1, n as c_int + 1);
+                roots[*hook as usize] = Some(stack.store());
             }
-            ffi::lua_settop(raw, -2);
+            stack.pop(1);
             (locations, roots, anchors)
         };
         if self.access == LuaAccess::Confined {
             state.limit(true).map_err(Error::Hook)?;
         }
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)[worker] = Some(StatePointer(raw));
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)[worker] = Some(StatePointer(stack.raw()));
         Ok(Some(Box::new(WorkerHooks { common: self, worker, state, locations, roots, anchors })))
     }
 
@@ -119,26 +119,23 @@ impl WorkerHooks<'_> {
     /// Decodes the result of a hook: the number on the stack, or the error beside it.
     ///
     /// Two values are on the stack, and are popped.
-    unsafe fn answer(&self) -> Answer {
-        let raw = self.state.raw;
-        // SAFETY: the caller's promise.
-        unsafe {
-            let answer = match ffi::lua_type(raw, -2) {
-                ffi::LUA_TNUMBER => Answer::Number(ffi::lua_tonumber(raw, -2)),
-                ffi::LUA_TNIL if ffi::lua_type(raw, -1) == ffi::LUA_TTABLE => {
-                    ffi::lua_getfield_(raw, -1, c"errno".as_ptr());
-                    let errno = ffi::lua_tonumber(raw, -1) as i32;
-                    ffi::lua_settop(raw, -2);
-                    if errno > 0 { Answer::Errno(errno) } else { Answer::Nothing }
-                }
-                ffi::LUA_TNIL if ffi::lua_type(raw, -1) == ffi::LUA_TNUMBER => {
-                    Answer::Errno(ffi::lua_tonumber(raw, -1) as i32)
-                }
-                _ => Answer::Nothing,
-            };
-            ffi::lua_settop(raw, -3);
-            answer
-        }
+    fn answer(&self) -> Answer {
+        let stack = self.state.stack();
+        let answer = match stack.kind(-2) {
+            LuaType::Number => Answer::Number(stack.number(-2).unwrap_or_default()),
+            LuaType::Nil if stack.kind(-1) == LuaType::Table => {
+                stack.field(-1, c"errno");
+                let errno = stack.number(-1).unwrap_or_default() as i32;
+                stack.pop(1);
+                if errno > 0 { Answer::Errno(errno) } else { Answer::Nothing }
+            }
+            LuaType::Nil if stack.kind(-1) == LuaType::Number => {
+                Answer::Errno(stack.number(-1).unwrap_or_default() as i32)
+            }
+            _ => Answer::Nothing,
+        };
+        stack.pop(2);
+        answer
     }
 }
 
@@ -155,17 +152,15 @@ impl Hooks for WorkerHooks<'_> {
 
     fn socket(&mut self, hook: Hook, fd: RawFd, address: &AddrInfo) -> Result<(), Error> {
         let Some(function) = self.roots[hook as usize] else { return Ok(()) };
-        let raw = self.state.raw;
-        // SAFETY: the state is this thread's own; what the protected call leaves is popped.
-        let result = unsafe {
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, function);
-            ffi::lua_pushnumber(raw, f64::from(fd));
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, self.state.addrinfo);
-            push_address(raw, address);
+        let stack = self.state.stack();
+        let result = {
+            stack.stored(function);
+            stack.push_number(f64::from(fd));
+            stack.stored(self.state.addrinfo);
+            push_address(stack, address);
             native::within(fd, None, || {
-                if ffi::lua_pcall(raw, 7, 1, 0) != ffi::LUA_OK || ffi::lua_pcall(raw, 2, 2, 0) != ffi::LUA_OK
-                {
-                    return Err(error_text(raw));
+                if !stack.protected_call(7, 1, 0) || !stack.protected_call(2, 2, 0) {
+                    return Err(error_text(stack));
                 }
                 Ok(self.answer())
             })
@@ -192,17 +187,15 @@ impl Hooks for WorkerHooks<'_> {
         let Some(function) = self.roots[hook as usize] else {
             return Err(self.failed(hook, "there is no such hook"));
         };
-        let raw = self.state.raw;
+        let stack = self.state.stack();
         let length = message.length;
-        // SAFETY: as above.
-        let result = unsafe {
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, function);
-            ffi::lua_pushnumber(raw, f64::from(fd));
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, self.state.message);
-            ffi::lua_pushnumber(raw, f64::from(flags));
-            native::within(fd, Some(message), || match ffi::lua_pcall(raw, 3, 2, 0) {
-                ffi::LUA_OK => Ok(self.answer()),
-                _ => Err(error_text(raw)),
+        let result = {
+            stack.stored(function);
+            stack.push_number(f64::from(fd));
+            stack.stored(self.state.message);
+            stack.push_number(f64::from(flags));
+            native::within(fd, Some(message), || {
+                if stack.protected_call(3, 2, 0) { Ok(self.answer()) } else { Err(error_text(stack)) }
             })
         };
         match result {
@@ -222,24 +215,23 @@ impl Hooks for WorkerHooks<'_> {
     }
 
     fn finish(&mut self) -> Result<(), Error> {
-        let raw = self.state.raw;
+        let stack = self.state.stack();
         if self.common.access == LuaAccess::Confined {
             self.state.limit(false).map_err(Error::Hook)?;
         }
-        // SAFETY: the state is this thread's own; the stack is cut to its earlier height.
-        let image = unsafe {
-            let top = ffi::lua_gettop(raw);
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, self.anchors);
-            ffi::lua_rawgeti_(raw, ffi::LUA_REGISTRYINDEX, self.state.names);
-            ffi::lua_checkstack(raw, self.locations.of.len() as c_int + 20);
+        let image = {
+            let top = stack.top();
+            stack.stored(self.anchors);
+            stack.stored(self.state.names);
+            stack.reserve(self.locations.of.len() as c_int + 20);
             let mut roots = Vec::new();
             let mut result = Ok(());
             for location in &self.locations.of {
-                result = result.and(self.common.image.push_location(raw, top + 1, location));
-                roots.push(ffi::lua_gettop(raw));
+                result = result.and(self.common.image.push_location(stack, top + 1, location));
+                roots.push(stack.top());
             }
-            let image = result.and_then(|()| Image::capture(raw, &roots, top + 2, 0));
-            ffi::lua_settop(raw, top);
+            let image = result.and_then(|()| Image::capture(stack, &roots, top + 2, 0));
+            stack.set_top(top);
             image
         };
         let image = image.map_err(|text| Error::Hook(format!("collect: {text}")))?;
@@ -263,21 +255,18 @@ fn plain(error: &io::Error) -> String {
 }
 
 /// Pushes the seven arguments of the constructor of `addrinfo`.
-unsafe fn push_address(state: *mut lua_State, info: &AddrInfo) {
+fn push_address(stack: Stack, info: &AddrInfo) {
     let octets: Vec<u8> = match info.address {
         SocketAddr::V4(address) => address.ip().octets().to_vec(),
         SocketAddr::V6(address) => address.ip().octets().to_vec(),
     };
-    // SAFETY: called with a live state that has room for seven values.
-    unsafe {
-        for number in [info.flags, info.family(), info.socktype, info.protocol] {
-            ffi::lua_pushnumber(state, f64::from(number));
-        }
-        ffi::lua_pushlstring_(state, octets.as_ptr().cast(), octets.len());
-        ffi::lua_pushnumber(state, f64::from(info.address.port()));
-        match &info.canonical_name {
-            Some(name) => ffi::lua_pushlstring_(state, name.as_ptr().cast(), name.len()),
-            None => ffi::lua_pushnil(state),
-        }
+    for number in [info.flags, info.family(), info.socktype, info.protocol] {
+        stack.push_number(f64::from(number));
+    }
+    stack.push_bytes(&octets);
+    stack.push_number(f64::from(info.address.port()));
+    match &info.canonical_name {
+        Some(name) => stack.push_str(name),
+        None => stack.push_nil(),
     }
 }

@@ -4,17 +4,10 @@
 use std::collections::HashMap;
 use std::ffi::{CString, c_int, c_void};
 
-use mlua::ffi::{self, lua_State};
+use splay_runtime::vm::{GLOBALS, LuaType, Stack};
 
 /// Deeper nesting is refused; such tables refer to new ones without end.
 const MAX_DEPTH: usize = 100;
-
-unsafe extern "C" {
-    /// LuaJIT's identifier of an upvalue, equal for closures that share it.
-    fn lua_upvalueid(state: *mut lua_State, index: c_int, n: c_int) -> *mut c_void;
-    /// LuaJIT's function that makes the first closure share an upvalue of the second.
-    fn lua_upvaluejoin(state: *mut lua_State, first: c_int, n1: c_int, second: c_int, n2: c_int);
-}
 
 /// A value that belongs to no state.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,8 +53,8 @@ pub struct Image {
 }
 
 /// Copies values from a state.
-struct Capture {
-    state: *mut lua_State,
+struct Capture<'a> {
+    stack: Stack<'a>,
     image: Image,
     /// Stack indices of: names of values that every state has; wrappers of `collect`, as keys (0: none); the
     /// list of found wrappers.
@@ -78,39 +71,28 @@ impl Image {
     /// that were met. `names` is the index of a table from what is not copied to its name,
     /// `wrappers` that of a table whose keys are what `collect` gave, or 0.
     ///
-    /// # Safety
-    /// `state` is open and belongs to this thread, and the indices are absolute and valid in it.
-    ///
     /// # Errors
     /// The value that cannot be copied, by the name of its upvalue or key.
-    pub unsafe fn capture(
-        state: *mut lua_State,
-        roots: &[c_int],
-        names: c_int,
-        wrappers: c_int,
-    ) -> Result<Image, String> {
-        // SAFETY: the caller's promise; everything pushed here is popped except the list.
-        unsafe {
-            ffi::lua_createtable(state, 0, 0);
-            let met = ffi::lua_gettop(state);
-            let mut capture = Capture {
-                state,
-                image: Image::default(),
-                names,
-                wrappers,
-                met,
-                seen: HashMap::new(),
-                cells: HashMap::new(),
-                depth: 0,
-            };
-            for &root in roots {
-                let taken = capture.take(root);
-                // An error leaves further values on the stack.
-                ffi::lua_settop(state, met);
-                capture.image.roots.push(taken?);
-            }
-            Ok(capture.image)
+    pub fn capture(stack: Stack, roots: &[c_int], names: c_int, wrappers: c_int) -> Result<Image, String> {
+        stack.new_table(0, 0);
+        let met = stack.top();
+        let mut capture = Capture {
+            stack,
+            image: Image::default(),
+            names,
+            wrappers,
+            met,
+            seen: HashMap::new(),
+            cells: HashMap::new(),
+            depth: 0,
+        };
+        for &root in roots {
+            let taken = capture.take(root);
+            // An error leaves further values on the stack.
+            stack.set_top(met);
+            capture.image.roots.push(taken?);
         }
+        Ok(capture.image)
     }
 
     /// Number of values that `collect` has wrapped.
@@ -120,144 +102,120 @@ impl Image {
 
     /// Makes the values anew in a state and pushes an array of them.
     ///
-    /// # Safety
-    /// As for [`Image::capture`].
-    ///
     /// # Errors
     /// The name of a value that this state does not have.
-    pub unsafe fn push_roots(&self, state: *mut lua_State) -> Result<(), String> {
-        // SAFETY: the caller's promise; what was built besides is popped.
-        unsafe {
-            self.build(state)?;
-            ffi::lua_settop(state, -2);
-        }
+    pub fn push_roots(&self, stack: Stack) -> Result<(), String> {
+        self.build(stack)?;
+        stack.pop(1);
         Ok(())
     }
 
     /// Makes the values anew: pushes an array of the roots, and one of functions and tables that
     /// [`WrapperLocations`] refers to.
     ///
-    /// # Safety
-    /// As for [`Image::capture`]. Bytecode is trusted: the image was captured in this process.
-    ///
     /// # Errors
     /// The name of a value that this state does not have.
-    pub(super) unsafe fn build(&self, state: *mut lua_State) -> Result<WrapperLocations, String> {
+    pub(super) fn build(&self, stack: Stack) -> Result<WrapperLocations, String> {
         let mut locations = WrapperLocations { of: vec![Location::Nowhere; self.collected.len()] };
-        // SAFETY: the caller's promise; pushes and pops are balanced but for the two arrays.
-        unsafe {
-            if ffi::lua_checkstack(state, 40) == 0 {
-                return Err("stack overflow".to_owned());
+        if !stack.reserve(40) {
+            return Err("stack overflow".to_owned());
+        }
+        stack.new_table(self.roots.len() as c_int, 0);
+        let roots = stack.top();
+        stack.new_table((self.tables.len() + self.functions.len()) as c_int, 0);
+        let anchors = stack.top();
+        for index in 0..self.tables.len() {
+            stack.new_table(0, 0);
+            stack.raw_set_index(anchors, index as c_int + 1);
+        }
+        for (index, code) in self.functions.iter().enumerate() {
+            if !stack.load(&code.bytecode, c"=hook") {
+                return Err("a function cannot be loaded".to_owned());
             }
-            ffi::lua_createtable(state, self.roots.len() as c_int, 0);
-            let roots = ffi::lua_gettop(state);
-            ffi::lua_createtable(state, (self.tables.len() + self.functions.len()) as c_int, 0);
-            let anchors = ffi::lua_gettop(state);
-            for index in 0..self.tables.len() {
-                ffi::lua_createtable(state, 0, 0);
-                ffi::lua_rawseti_(state, anchors, index as c_int + 1);
-            }
-            for (index, code) in self.functions.iter().enumerate() {
-                let bytes = &code.bytecode;
-                let loaded =
-                    ffi::luaL_loadbuffer(state, bytes.as_ptr().cast(), bytes.len(), c"=hook".as_ptr());
-                if loaded != ffi::LUA_OK {
-                    return Err("a function cannot be loaded".to_owned());
+            stack.raw_set_index(anchors, (self.tables.len() + index) as c_int + 1);
+        }
+        let mut holders: HashMap<usize, (usize, c_int)> = HashMap::new();
+        for (index, code) in self.functions.iter().enumerate() {
+            stack.raw_get_index(anchors, (self.tables.len() + index) as c_int + 1);
+            let function = stack.top();
+            for (n, &cell) in code.upvalues.iter().enumerate() {
+                let n = n as c_int + 1;
+                if let Some(&(holder, at)) = holders.get(&cell) {
+                    stack.raw_get_index(anchors, (self.tables.len() + holder) as c_int + 1);
+                    stack.join_upvalue(function, n, function + 1, at);
+                    stack.set_top(function);
+                    continue;
                 }
-                ffi::lua_rawseti_(state, anchors, (self.tables.len() + index) as c_int + 1);
-            }
-            let mut holders: HashMap<usize, (usize, c_int)> = HashMap::new();
-            for (index, code) in self.functions.iter().enumerate() {
-                ffi::lua_rawgeti_(state, anchors, (self.tables.len() + index) as c_int + 1);
-                let function = ffi::lua_gettop(state);
-                for (n, &cell) in code.upvalues.iter().enumerate() {
-                    let n = n as c_int + 1;
-                    if let Some(&(holder, at)) = holders.get(&cell) {
-                        ffi::lua_rawgeti_(state, anchors, (self.tables.len() + holder) as c_int + 1);
-                        lua_upvaluejoin(state, function, n, function + 1, at);
-                        ffi::lua_settop(state, function);
-                        continue;
-                    }
-                    holders.insert(cell, (index, n));
-                    let value = &self.cells[cell];
-                    if let Portable::Collected(id) = value {
-                        locations.of[*id] = Location::Upvalue(self.tables.len() + index, n);
-                    }
-                    self.push(state, anchors, value)?;
-                    ffi::lua_setupvalue(state, function, n);
+                holders.insert(cell, (index, n));
+                let value = &self.cells[cell];
+                if let Portable::Collected(id) = value {
+                    locations.of[*id] = Location::Upvalue(self.tables.len() + index, n);
                 }
-                ffi::lua_settop(state, anchors);
+                self.push(stack, anchors, value)?;
+                stack.set_upvalue(function, n);
             }
-            for (index, contents) in self.tables.iter().enumerate() {
-                ffi::lua_rawgeti_(state, anchors, index as c_int + 1);
-                let table = ffi::lua_gettop(state);
-                for (key, value) in &contents.entries {
-                    if let Portable::Collected(id) = value {
-                        locations.of[*id] = Location::Field(index, key.clone());
-                    }
-                    self.push(state, anchors, key)?;
-                    self.push(state, anchors, value)?;
-                    ffi::lua_rawset(state, table);
+            stack.set_top(anchors);
+        }
+        for (index, contents) in self.tables.iter().enumerate() {
+            stack.raw_get_index(anchors, index as c_int + 1);
+            let table = stack.top();
+            for (key, value) in &contents.entries {
+                if let Portable::Collected(id) = value {
+                    locations.of[*id] = Location::Field(index, key.clone());
                 }
-                if let Some(name) = &contents.metatable {
-                    push_name(state, name)?;
-                    ffi::lua_setmetatable(state, table);
-                }
-                ffi::lua_settop(state, anchors);
+                self.push(stack, anchors, key)?;
+                self.push(stack, anchors, value)?;
+                stack.raw_set(table);
             }
-            for (index, root) in self.roots.iter().enumerate() {
-                self.push(state, anchors, root)?;
-                ffi::lua_rawseti_(state, roots, index as c_int + 1);
+            if let Some(name) = &contents.metatable {
+                push_name(stack, name)?;
+                stack.set_metatable(table);
             }
+            stack.set_top(anchors);
+        }
+        for (index, root) in self.roots.iter().enumerate() {
+            self.push(stack, anchors, root)?;
+            stack.raw_set_index(roots, index as c_int + 1);
         }
         Ok(locations)
     }
 
     /// Pushes the value at a location. `anchors` is the stack index of the array of functions and tables.
-    ///
-    /// # Safety
-    /// As for [`Image::build`], in the state where it was called.
-    pub(super) unsafe fn push_location(
+    pub(super) fn push_location(
         &self,
-        state: *mut lua_State,
+        stack: Stack,
         anchors: c_int,
         location: &Location,
     ) -> Result<(), String> {
-        // SAFETY: the caller's promise.
-        unsafe {
-            match location {
-                Location::Nowhere => ffi::lua_pushnil(state),
-                Location::Upvalue(index, n) => {
-                    ffi::lua_rawgeti_(state, anchors, *index as c_int + 1);
-                    ffi::lua_getupvalue(state, -1, *n);
-                    ffi::lua_remove(state, -2);
-                }
-                Location::Field(index, key) => {
-                    ffi::lua_rawgeti_(state, anchors, *index as c_int + 1);
-                    self.push(state, anchors, key)?;
-                    ffi::lua_rawget_(state, -2);
-                    ffi::lua_remove(state, -2);
-                }
+        match location {
+            Location::Nowhere => stack.push_nil(),
+            Location::Upvalue(index, n) => {
+                stack.raw_get_index(anchors, *index as c_int + 1);
+                stack.push_upvalue(-1, *n);
+                stack.remove(-2);
+            }
+            Location::Field(index, key) => {
+                stack.raw_get_index(anchors, *index as c_int + 1);
+                self.push(stack, anchors, key)?;
+                stack.raw_get(-2);
+                stack.remove(-2);
             }
         }
         Ok(())
     }
 
-    unsafe fn push(&self, state: *mut lua_State, anchors: c_int, value: &Portable) -> Result<(), String> {
-        // SAFETY: the caller's promise; one value is pushed.
-        unsafe {
-            match value {
-                Portable::Nil => ffi::lua_pushnil(state),
-                Portable::Boolean(value) => ffi::lua_pushboolean(state, c_int::from(*value)),
-                Portable::Number(value) => ffi::lua_pushnumber(state, *value),
-                Portable::Text(text) => ffi::lua_pushlstring_(state, text.as_ptr().cast(), text.len()),
-                Portable::Table(index) => ffi::lua_rawgeti_(state, anchors, *index as c_int + 1),
-                Portable::Function(index) => {
-                    ffi::lua_rawgeti_(state, anchors, (self.tables.len() + index) as c_int + 1);
-                }
-                Portable::Name(name) => push_name(state, name)?,
-                Portable::Collected(id) => self.push(state, anchors, &self.collected[*id])?,
+    fn push(&self, stack: Stack, anchors: c_int, value: &Portable) -> Result<(), String> {
+        match value {
+            Portable::Nil => stack.push_nil(),
+            Portable::Boolean(value) => stack.push_bool(*value),
+            Portable::Number(value) => stack.push_number(*value),
+            Portable::Text(text) => stack.push_bytes(text),
+            Portable::Table(index) => stack.raw_get_index(anchors, *index as c_int + 1),
+            Portable::Function(index) => {
+                stack.raw_get_index(anchors, (self.tables.len() + index) as c_int + 1);
             }
+            Portable::Name(name) => push_name(stack, name)?,
+            Portable::Collected(id) => self.push(stack, anchors, &self.collected[*id])?,
         }
         Ok(())
     }
@@ -278,207 +236,154 @@ pub(super) enum Location {
 }
 
 /// Pushes the value of a dotted name in a state.
-unsafe fn push_name(state: *mut lua_State, name: &str) -> Result<(), String> {
-    // SAFETY: the caller's promise; one value is pushed.
-    unsafe {
-        ffi::lua_pushvalue(state, ffi::LUA_GLOBALSINDEX);
-        for part in name.split('.').filter(|part| *part != "_G") {
-            if ffi::lua_type(state, -1) != ffi::LUA_TTABLE {
-                return Err(format!("`{name}` is not there in hooks"));
-            }
-            ffi::lua_pushlstring_(state, part.as_ptr().cast(), part.len());
-            ffi::lua_rawget_(state, -2);
-            ffi::lua_remove(state, -2);
+fn push_name(stack: Stack, name: &str) -> Result<(), String> {
+    stack.push_value(GLOBALS);
+    for part in name.split('.').filter(|part| *part != "_G") {
+        if stack.kind(-1) != LuaType::Table {
+            return Err(format!("`{name}` is not there in hooks"));
         }
-        match ffi::lua_type(state, -1) {
-            ffi::LUA_TNIL => Err(format!("`{name}` is not there in hooks")),
-            _ => Ok(()),
-        }
+        stack.push_str(part);
+        stack.raw_get(-2);
+        stack.remove(-2);
+    }
+    match stack.kind(-1) {
+        LuaType::Nil => Err(format!("`{name}` is not there in hooks")),
+        _ => Ok(()),
     }
 }
 
-impl Capture {
+impl Capture<'_> {
     /// Copies the value at a stack index.
-    unsafe fn take(&mut self, index: c_int) -> Result<Portable, String> {
-        let state = self.state;
-        // SAFETY: the state is open; everything pushed is popped, except after an error, where the caller
-        // cuts the stack.
-        unsafe {
-            if self.depth > MAX_DEPTH || ffi::lua_checkstack(state, 10) == 0 {
-                return Err("tables are nested too deeply".to_owned());
-            }
-            match ffi::lua_type(state, index) {
-                ffi::LUA_TNIL | ffi::LUA_TNONE => return Ok(Portable::Nil),
-                ffi::LUA_TBOOLEAN => return Ok(Portable::Boolean(ffi::lua_toboolean(state, index) != 0)),
-                ffi::LUA_TNUMBER => return Ok(Portable::Number(ffi::lua_tonumber(state, index))),
-                ffi::LUA_TSTRING => {
-                    let mut length = 0;
-                    let text = ffi::lua_tolstring(state, index, &raw mut length);
-                    let bytes = std::slice::from_raw_parts(text.cast::<u8>(), length);
-                    return Ok(Portable::Text(bytes.into()));
-                }
-                _ => {}
-            }
-            if let Some(name) = self.name_of(index) {
-                return Ok(Portable::Name(name));
-            }
-            let address = ffi::lua_topointer(state, index);
-            match ffi::lua_type(state, index) {
-                ffi::LUA_TTABLE => {
-                    if let Some(&id) = self.seen.get(&address) {
-                        return Ok(if self.is_wrapper(index) {
-                            Portable::Collected(id)
-                        } else {
-                            Portable::Table(id)
-                        });
-                    }
-                    self.depth += 1;
-                    let taken = if self.is_wrapper(index) {
-                        self.wrapper(index, address)
+    fn take(&mut self, index: c_int) -> Result<Portable, String> {
+        let stack = self.stack;
+        if self.depth > MAX_DEPTH || !stack.reserve(10) {
+            return Err("tables are nested too deeply".to_owned());
+        }
+        match stack.kind(index) {
+            LuaType::Nil | LuaType::None => return Ok(Portable::Nil),
+            LuaType::Boolean => return Ok(Portable::Boolean(stack.truth(index))),
+            LuaType::Number => return Ok(Portable::Number(stack.number(index).unwrap_or_default())),
+            LuaType::String => return Ok(Portable::Text(stack.bytes(index).unwrap_or_default().into())),
+            _ => {}
+        }
+        if let Some(name) = self.name_of(index) {
+            return Ok(Portable::Name(name));
+        }
+        let address = stack.pointer(index);
+        match stack.kind(index) {
+            LuaType::Table => {
+                if let Some(&id) = self.seen.get(&address) {
+                    return Ok(if self.is_wrapper(index) {
+                        Portable::Collected(id)
                     } else {
-                        self.table(index, address)
-                    };
-                    self.depth -= 1;
-                    taken
+                        Portable::Table(id)
+                    });
                 }
-                ffi::LUA_TFUNCTION if ffi::lua_iscfunction(state, index) == 0 => {
-                    if let Some(&id) = self.seen.get(&address) {
-                        return Ok(Portable::Function(id));
-                    }
-                    self.depth += 1;
-                    let taken = self.function(index, address);
-                    self.depth -= 1;
-                    taken
-                }
-                ffi::LUA_TFUNCTION => Err("a native function cannot be copied".to_owned()),
-                ffi::LUA_TTHREAD => Err("a coroutine cannot be copied".to_owned()),
-                _ => Err("userdata cannot be copied".to_owned()),
+                self.depth += 1;
+                let taken = if self.is_wrapper(index) {
+                    self.wrapper(index, address)
+                } else {
+                    self.table(index, address)
+                };
+                self.depth -= 1;
+                taken
             }
+            LuaType::Function if !stack.is_native(index) => {
+                if let Some(&id) = self.seen.get(&address) {
+                    return Ok(Portable::Function(id));
+                }
+                self.depth += 1;
+                let taken = self.function(index, address);
+                self.depth -= 1;
+                taken
+            }
+            LuaType::Function => Err("a native function cannot be copied".to_owned()),
+            LuaType::Thread => Err("a coroutine cannot be copied".to_owned()),
+            _ => Err("userdata cannot be copied".to_owned()),
         }
     }
 
-    unsafe fn name_of(&self, index: c_int) -> Option<String> {
-        // SAFETY: as in `take`.
-        unsafe {
-            ffi::lua_pushvalue(self.state, index);
-            ffi::lua_rawget_(self.state, self.names);
-            let mut length = 0;
-            let text = ffi::lua_tolstring(self.state, -1, &raw mut length);
-            let name = (!text.is_null()).then(|| {
-                String::from_utf8_lossy(std::slice::from_raw_parts(text.cast::<u8>(), length)).into_owned()
-            });
-            ffi::lua_settop(self.state, -2);
-            name
-        }
+    fn name_of(&self, index: c_int) -> Option<String> {
+        self.stack.push_value(index);
+        self.stack.raw_get(self.names);
+        let name = self.stack.text(-1);
+        self.stack.pop(1);
+        name
     }
 
-    unsafe fn is_wrapper(&self, index: c_int) -> bool {
+    fn is_wrapper(&self, index: c_int) -> bool {
         if self.wrappers == 0 {
             return false;
         }
-        // SAFETY: as in `take`.
-        unsafe {
-            ffi::lua_pushvalue(self.state, index);
-            ffi::lua_rawget_(self.state, self.wrappers);
-            let found = ffi::lua_toboolean(self.state, -1) != 0;
-            ffi::lua_settop(self.state, -2);
-            found
-        }
+        self.stack.push_value(index);
+        self.stack.raw_get(self.wrappers);
+        let found = self.stack.truth(-1);
+        self.stack.pop(1);
+        found
     }
 
-    unsafe fn wrapper(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
+    fn wrapper(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
         let id = self.image.collected.len();
         self.seen.insert(address, id);
         self.image.collected.push(Portable::Nil);
-        // SAFETY: as in `take`.
-        unsafe {
-            ffi::lua_pushvalue(self.state, index);
-            ffi::lua_rawseti_(self.state, self.met, id as c_int + 1);
-            ffi::lua_rawgeti_(self.state, index, 1);
-            let inner = ffi::lua_gettop(self.state);
-            self.image.collected[id] = self.take(inner)?;
-            ffi::lua_settop(self.state, inner - 1);
-        }
+        self.stack.push_value(index);
+        self.stack.raw_set_index(self.met, id as c_int + 1);
+        self.stack.raw_get_index(index, 1);
+        let inner = self.stack.top();
+        self.image.collected[id] = self.take(inner)?;
+        self.stack.set_top(inner - 1);
         Ok(Portable::Collected(id))
     }
 
-    unsafe fn table(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
+    fn table(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
         let id = self.image.tables.len();
         self.seen.insert(address, id);
         self.image.tables.push(Contents::default());
-        let state = self.state;
-        // SAFETY: as in `take`; `index` is absolute.
-        unsafe {
-            if ffi::lua_getmetatable(state, index) != 0 {
-                self.image.tables[id].metatable = self.name_of(ffi::lua_gettop(state));
-                ffi::lua_settop(state, -2);
-            }
-            ffi::lua_pushnil(state);
-            while ffi::lua_next(state, index) != 0 {
-                let at = ffi::lua_gettop(state);
-                let key = self.take(at - 1)?;
-                let value = self.take(at).map_err(|reason| match &key {
-                    Portable::Text(text) => format!("{}: {reason}", String::from_utf8_lossy(text)),
-                    Portable::Number(number) => format!("[{number}]: {reason}"),
-                    _ => reason,
-                })?;
-                self.image.tables[id].entries.push((key, value));
-                ffi::lua_settop(state, at - 1);
-            }
+        let stack = self.stack;
+        if stack.metatable(index) {
+            self.image.tables[id].metatable = self.name_of(stack.top());
+            stack.pop(1);
+        }
+        stack.push_nil();
+        while stack.next(index) {
+            let at = stack.top();
+            let key = self.take(at - 1)?;
+            let value = self.take(at).map_err(|reason| match &key {
+                Portable::Text(text) => format!("{}: {reason}", String::from_utf8_lossy(text)),
+                Portable::Number(number) => format!("[{number}]: {reason}"),
+                _ => reason,
+            })?;
+            self.image.tables[id].entries.push((key, value));
+            stack.set_top(at - 1);
         }
         Ok(Portable::Table(id))
     }
 
-    unsafe fn function(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
-        unsafe extern "C-unwind" fn write(
-            _: *mut lua_State,
-            data: *const c_void,
-            size: usize,
-            out: *mut c_void,
-        ) -> c_int {
-            // SAFETY: `out` is the vector given to `lua_dump`, `data` has `size` bytes.
-            unsafe {
-                let out = &mut *out.cast::<Vec<u8>>();
-                out.extend_from_slice(std::slice::from_raw_parts(data.cast::<u8>(), size));
-            }
-            0
-        }
+    fn function(&mut self, index: c_int, address: *const c_void) -> Result<Portable, String> {
         let id = self.image.functions.len();
         self.seen.insert(address, id);
-        let state = self.state;
-        let mut bytecode: Vec<u8> = Vec::new();
-        // SAFETY: as in `take`; the vector outlives the dump.
-        unsafe {
-            ffi::lua_pushvalue(state, index);
-            let dumped = ffi::lua_dump_(state, write, (&raw mut bytecode).cast());
-            ffi::lua_settop(state, -2);
-            if dumped != 0 {
-                return Err("a function cannot be copied".to_owned());
-            }
-            self.image.functions.push(Code { bytecode, upvalues: Vec::new() });
-            for n in 1.. {
-                let name = ffi::lua_getupvalue(state, index, n);
-                if name.is_null() {
-                    break;
+        let stack = self.stack;
+        let bytecode = stack.dump(index).ok_or("a function cannot be copied")?;
+        self.image.functions.push(Code { bytecode, upvalues: Vec::new() });
+        for n in 1.. {
+            let Some(name) = stack.push_upvalue(index, n) else { break };
+            let value = stack.top();
+            let cell = stack.upvalue_id(index, n);
+            let known = self.cells.get(&cell).copied();
+            let number = match known {
+                Some(number) => number,
+                None => {
+                    let number = self.image.cells.len();
+                    self.cells.insert(cell, number);
+                    self.image.cells.push(Portable::Nil);
+                    let name = name.to_string_lossy();
+                    self.image.cells[number] =
+                        self.take(value).map_err(|reason| format!("upvalue {name}: {reason}"))?;
+                    number
                 }
-                let value = ffi::lua_gettop(state);
-                let cell = lua_upvalueid(state, index, n).cast_const();
-                let known = self.cells.get(&cell).copied();
-                let number = match known {
-                    Some(number) => number,
-                    None => {
-                        let number = self.image.cells.len();
-                        self.cells.insert(cell, number);
-                        self.image.cells.push(Portable::Nil);
-                        let name = std::ffi::CStr::from_ptr(name).to_string_lossy().into_owned();
-                        self.image.cells[number] =
-                            self.take(value).map_err(|reason| format!("upvalue {name}: {reason}"))?;
-                        number
-                    }
-                };
-                self.image.functions[id].upvalues.push(number);
-                ffi::lua_settop(state, value - 1);
-            }
+            };
+            self.image.functions[id].upvalues.push(number);
+            stack.set_top(value - 1);
         }
         Ok(Portable::Function(id))
     }

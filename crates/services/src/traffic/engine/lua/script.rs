@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use mlua::ffi::{self, lua_State};
+use splay_runtime::vm::Stack;
 
 use super::hooks::LuaHooks;
 use super::image::{Image, c_string};
@@ -57,7 +57,7 @@ impl Script<'_> {
             Some(Err(error)) => error,
             _ => Error::Hook(text),
         };
-        self.main(state.raw).map_err(failed)?;
+        self.main(state.stack()).map_err(failed)?;
         if outcome.borrow().is_none() {
             prepared.call::<()>(()).map_err(|error| failed(error.to_string()))?;
         }
@@ -67,23 +67,19 @@ impl Script<'_> {
     }
 
     /// Runs the text of the script.
-    fn main(&self, state: *mut lua_State) -> std::result::Result<(), String> {
+    fn main(&self, stack: Stack) -> std::result::Result<(), String> {
         // A first line for the shell is not Lua. The others keep their numbers.
         let source = match self.source.strip_prefix(b"#") {
             Some(_) => &self.source[self.source.iter().position(|&byte| byte == b'\n').unwrap_or(0)..],
             None => self.source,
         };
         let name = c_string(&format!("@{}", self.name));
-        // SAFETY: the state is this thread's own; the stack is left as it was.
-        unsafe {
-            let loaded = match source.first() {
-                // Bytecode from a file could crash the process.
-                Some(0x1b) => return Err(format!("{}: bytecode is not run", self.name)),
-                _ => ffi::luaL_loadbuffer(state, source.as_ptr().cast(), source.len(), name.as_ptr()),
-            };
-            if loaded != ffi::LUA_OK || ffi::lua_pcall(state, 0, 0, 0) != ffi::LUA_OK {
-                return Err(error_text(state));
-            }
+        // Bytecode from a file could crash the process.
+        if source.first() == Some(&0x1b) {
+            return Err(format!("{}: bytecode is not run", self.name));
+        }
+        if !stack.load(source, &name) || !stack.protected_call(0, 0, 0) {
+            return Err(error_text(stack));
         }
         Ok(())
     }
@@ -115,11 +111,12 @@ fn test(
     // is the list of found wrappers, or nil.
     let met: mlua::Value = unsafe {
         lua.exec_raw(functions, |state| {
-            ffi::lua_rawgeti_(state, ffi::LUA_REGISTRYINDEX, names);
+            let stack = Stack::from_raw(state);
+            stack.stored(names);
             let roots: Vec<i32> = (2..2 + count).collect();
-            captured = Image::capture(state, &roots, count + 2, 1);
-            ffi::lua_replace(state, 1);
-            ffi::lua_settop(state, 1);
+            captured = Image::capture(stack, &roots, count + 2, 1);
+            stack.replace(1);
+            stack.set_top(1);
         })
     }
     .map_err(broken)?;
@@ -149,7 +146,7 @@ fn distribute(
         // SAFETY: called protected.
         let values: mlua::Table = unsafe {
             lua.exec_raw((), |state| {
-                built = image.push_roots(state);
+                built = image.push_roots(Stack::from_raw(state));
             })
         }
         .map_err(broken)?;

@@ -1,7 +1,7 @@
 //! Lua states of scripts and hooks: their libraries and the prelude.
 
-use mlua::ffi::{self, lua_State};
 use mlua::{Lua, LuaOptions, StdLib};
+use splay_runtime::vm::{self, GLOBALS, LuaType, NativeResult, Return, Stack};
 
 use super::{constants, native};
 
@@ -36,7 +36,7 @@ const CONFINED_BYTES: usize = 64 << 20;
 /// A state with the prelude.
 pub(super) struct State {
     pub(super) lua: Lua,
-    pub(super) raw: *mut lua_State,
+    raw: vm::State,
     /// Registry keys of the message, of the constructor of `addrinfo`, and of the names of values that every
     /// state has.
     pub(super) message: i32,
@@ -65,18 +65,19 @@ impl State {
                 string.raw_remove("dump").map_err(|error| error.to_string())?;
             }
         }
-        // SAFETY: the state is open and belongs to this thread.
-        unsafe {
-            ffi::lua_pushvalue(raw, ffi::LUA_GLOBALSINDEX);
-            let globals = ffi::lua_gettop(raw);
-            load(raw, globals)?;
-            ffi::lua_settop(raw, globals + 3);
-            state.names = ffi::luaL_ref(raw, ffi::LUA_REGISTRYINDEX);
-            state.addrinfo = ffi::luaL_ref(raw, ffi::LUA_REGISTRYINDEX);
-            state.message = ffi::luaL_ref(raw, ffi::LUA_REGISTRYINDEX);
-            ffi::lua_settop(raw, globals - 1);
-        }
+        let stack = state.stack();
+        stack.push_value(GLOBALS);
+        load(stack, stack.top())?;
+        stack.pop(1);
+        let stored = [stack.store(), stack.store(), stack.store()];
+        stack.pop(1);
+        [state.names, state.addrinfo, state.message] = stored;
         Ok(state)
+    }
+
+    pub(super) fn stack(&self) -> Stack<'_> {
+        // SAFETY: `lua` keeps the state open, and cannot leave its thread.
+        unsafe { Stack::from_raw(self.raw) }
     }
 
     /// Turns the memory limit of a confined state on or off. It is on only while hooks run, because outside a
@@ -90,65 +91,37 @@ impl State {
 /// Loads the prelude: names go into the table at a stack index. Pushes the message, what makes an
 /// `addrinfo`, the names of what every state has, and that table.
 ///
-/// # Safety
-/// The state is open and belongs to this thread, and the index is valid.
-///
 /// # Errors
 /// Lua is out of memory.
-pub(super) unsafe fn load(state: *mut lua_State, globals: i32) -> Result<(), String> {
-    let source = include_bytes!("prelude.lua");
-    // SAFETY: the caller's promise; arguments of the call are those pushed before.
-    unsafe {
-        ffi::lua_checkstack(state, 20);
-        let name = c"=syscall".as_ptr();
-        let mut status = ffi::luaL_loadbuffer(state, source.as_ptr().cast(), source.len(), name);
-        if status == ffi::LUA_OK {
-            native::push(state);
-            let count = constants::LIBRARY.len() + constants::KERNEL.len();
-            ffi::lua_createtable(state, 0, count as i32);
-            for (name, value) in constants::LIBRARY.iter().chain(constants::KERNEL) {
-                ffi::lua_pushlstring_(state, name.as_ptr().cast(), name.len());
-                ffi::lua_pushnumber(state, *value as f64);
-                ffi::lua_rawset(state, -3);
-            }
-            ffi::lua_pushvalue(state, globals);
-            status = ffi::lua_pcall(state, 3, 4, 0);
-        }
-        match status {
-            ffi::LUA_OK => Ok(()),
-            _ => Err(error_text(state)),
-        }
+pub(super) fn load(stack: Stack, globals: i32) -> Result<(), String> {
+    stack.reserve(20);
+    if !stack.load(include_bytes!("prelude.lua"), c"=syscall") {
+        return Err(error_text(stack));
     }
+    native::push(stack);
+    stack.new_table(0, (constants::LIBRARY.len() + constants::KERNEL.len()) as i32);
+    for (name, value) in constants::LIBRARY.iter().chain(constants::KERNEL) {
+        stack.push_str(name);
+        stack.push_number(*value as f64);
+        stack.raw_set(-3);
+    }
+    stack.push_value(globals);
+    if stack.protected_call(3, 4, 0) { Ok(()) } else { Err(error_text(stack)) }
 }
 
 /// Pops the error on top and returns its text.
-///
-/// # Safety
-///
-/// There is a value on top of the state's stack.
-pub(super) unsafe fn error_text(state: *mut lua_State) -> String {
-    /// `tostring` as a protected call, because a metamethod may raise an error.
-    unsafe extern "C-unwind" fn display(state: *mut lua_State) -> std::ffi::c_int {
-        // SAFETY: called by Lua with one argument.
-        unsafe { ffi::luaL_tolstring(state, 1, std::ptr::null_mut()) };
-        1
+pub(super) fn error_text(stack: Stack) -> String {
+    fn display(stack: Stack) -> NativeResult {
+        stack.push_plain_display(1);
+        Ok(Return::Values(1))
     }
-    // SAFETY: the caller's promise; everything pushed is popped.
-    unsafe {
-        if ffi::lua_type(state, -1) != ffi::LUA_TSTRING {
-            ffi::lua_pushcclosure(state, display, 0);
-            ffi::lua_insert(state, -2);
-            ffi::lua_pcall(state, 1, 1, 0);
-        }
-        let mut length = 0;
-        let text = ffi::lua_tolstring(state, -1, &raw mut length);
-        let text = if text.is_null() {
-            "an error without a text".to_owned()
-        } else {
-            let bytes = std::slice::from_raw_parts(text.cast::<u8>(), length);
-            String::from_utf8_lossy(bytes).into_owned()
-        };
-        ffi::lua_settop(state, -2);
-        text
+    // A metamethod may raise another error.
+    if stack.kind(-1) != LuaType::String {
+        stack.push_native(native::entry!(display));
+        stack.insert(-2);
+        stack.protected_call(1, 1, 0);
     }
+    let text = stack.text(-1).unwrap_or_else(|| "an error without a text".to_owned());
+    stack.pop(1);
+    text
 }
