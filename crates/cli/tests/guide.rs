@@ -5,16 +5,17 @@
 //! page has brought there:
 //!
 //! * a `lua`, `toml` or `csv` block that shows a whole file of `docs/guide/code/` puts what it shows into the folder, as
-//!   a reader saves it; a command further down must name it. With a range of lines it is an excerpt of a
-//!   file that the page has put there, or puts there later. `scripts/generate` keeps listings as
-//!   the files are;
+//!   a reader saves it; a command further down must name it. An excerpt puts its whole file there.
+//!   `scripts/generate` keeps listings as the files are. A block after `<!-- file: NAME -->` is saved under that name;
 //! * a `sh` block is run; its status must be 0, or what `sh,status=1` says;
 //! * a `text` or `json` block right after it is what it prints (`transcript.rs` tells what may differ);
 //!   `text,unordered`: in any order;
 //! * `sh,needs=PROGRAM` and the output after it are passed over, with a notice, where the program is not
 //!   installed; in CI it must be;
-//! * a block of any of these kinds that is marked `not-run` is passed over, and a line that begins with
-//!   `*Not run` must follow, which tells the reader why.
+//! * a block of any of these kinds that is marked `not-run` is passed over, and a comment that begins with
+//!   `<!-- Not run` must follow, which tells why.
+//!
+//! Of a page of the reference, the blocks before its first heading of the second level run.
 
 #[path = "guide/page.rs"]
 mod page;
@@ -88,6 +89,28 @@ fn all_of_the_guide_runs() {
 }
 
 #[test]
+fn each_page_of_the_reference_begins_with_an_example_that_runs() {
+    const WITHOUT_EXAMPLE: [&str; 4] = ["applications", "choosing", "figures", "glossary"];
+    let mut failures = Vec::new();
+    for entry in fs::read_dir(docs().join("reference")).expect("the reference") {
+        let path = entry.expect("readable").path();
+        let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".md"));
+        if name.is_none_or(|name| {
+            WITHOUT_EXAMPLE.contains(&name) || selected().is_some_and(|selected| selected != name)
+        }) {
+            continue;
+        }
+        let first_heading =
+            fs::read_to_string(&path).expect("a page").lines().position(|line| line.starts_with("## "));
+        let mut page = Page::read(&path);
+        page.blocks.retain(|block| first_heading.is_none_or(|heading| block.line <= heading));
+        assert!(page.blocks.iter().any(|block| block.language() == "sh"), "{}: no example", path.display());
+        failures.extend(run(&page).err());
+    }
+    assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
+}
+
+#[test]
 fn the_rings_picture_is_drawn_again() {
     let workspace = Workspace::new();
     fs::copy(docs().join("guide/code/ring/stabilize.lua"), workspace.path().join("stabilize.lua"))
@@ -121,7 +144,7 @@ fn run(page: &Page) -> Result<(), String> {
     for (index, block) in page.blocks.iter().enumerate() {
         let at = |what: String| format!("{}:{}: {what}", page.path.display(), block.line);
         if block.has("not-run") {
-            if !block.after.starts_with("*Not run") {
+            if !block.after.starts_with("<!-- Not run") {
                 return Err(at("not run, and the line after it does not say why".into()));
             }
             output = None;
@@ -134,6 +157,10 @@ fn run(page: &Page) -> Result<(), String> {
             continue;
         }
         if std::mem::take(&mut skipped) && matches!(block.language(), "text" | "json") {
+            continue;
+        }
+        if let Some(name) = &block.saved_as {
+            fs::write(folder.path().join(name), &block.text).map_err(|error| at(error.to_string()))?;
             continue;
         }
         match block.language() {
@@ -178,22 +205,12 @@ fn put(page: &Page, index: usize, folder: &Path) -> Result<(), String> {
         return Err("the listing is not what its file is; `./scripts/generate` writes it anew".into());
     }
     let name = listing.file.file_name().expect("a file").to_string_lossy().into_owned();
-    if listing.part {
-        let whole = |block: &Block| {
-            block.listing.as_ref().is_some_and(|other| other.file == listing.file && !other.part)
-        };
-        return if page.blocks.iter().any(whole) {
-            Ok(())
-        } else {
-            Err(format!("an excerpt of {name}, which the page does not show"))
-        };
-    }
     let runs =
         |block: &Block| block.language() == "sh" && !block.has("not-run") && block.text.contains(&name);
-    if !page.blocks[index..].iter().any(runs) {
+    if !listing.part && !page.blocks[index..].iter().any(runs) {
         return Err(format!("no command below names {name}"));
     }
-    fs::write(folder.join(&name), &block.text).map_err(|error| format!("{name}: {error}"))
+    fs::write(folder.join(&name), current).map_err(|error| format!("{name}: {error}"))
 }
 
 /// The output of a block of commands.

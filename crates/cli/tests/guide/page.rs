@@ -18,6 +18,8 @@ pub struct Block {
     pub text: String,
     /// The file that the block shows.
     pub listing: Option<Listing>,
+    /// The name in `<!-- file: NAME -->` on the line before it.
+    pub saved_as: Option<String>,
     /// The next line after the block that is not blank.
     pub after: String,
 }
@@ -55,6 +57,9 @@ impl Page {
                 line: number + 1,
                 info: info.trim().to_owned(),
                 listing: Listing::named(before, folder),
+                saved_as: before
+                    .strip_prefix("<!-- file: ")
+                    .map(|name| name.trim_end_matches(" -->").to_owned()),
                 text,
                 after: after.unwrap_or_default().to_owned(),
             });

@@ -7,6 +7,7 @@ use crate::support::{Outcome, Workspace};
 fn splay(command: &str, status: i32) -> Outcome {
     let workspace = Workspace::with(include_str!("liveness/gossip_set.lua"));
     workspace.write("cut", "from 0s to 20s partition {3}");
+    workspace.write("early", "at 0s join 3\nat 10s join 1");
     workspace.write("late", "at 0s join 3\nat 20s join 1");
     Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(status)
 }
@@ -37,7 +38,7 @@ fn nodes_must_agree_in_time_and_stay_so() {
     says("sim app.lua --churn=late --for=40s -- to=once", 1, "violated at 35");
     says("sim app.lua -n3 --for=20s -- field=itmes", 1, "no instance exposes `itmes`");
     says("sim app.lua -n3 --for=10s", 0, "all have all");
-    says("hunt app.lua --churn=late --for=30s --seeds=2", 0, "`all have all` is not checked");
+    says("hunt app.lua --churn=early --for=20s --seeds=2", 5, "`all have all` is not checked");
     splay("run app.lua -n3 --for=200ms", 0);
 }
 

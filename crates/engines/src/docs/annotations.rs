@@ -7,7 +7,7 @@ mod text;
 pub use text::{Example, Text};
 
 /// The documentation of a module.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Module {
     /// Description of the module as a whole.
     pub about: Text,

@@ -9,6 +9,26 @@ use crate::docs::reference::{File, class_example, origin, same_as, signature};
 
 const NOTE: &str = "<!-- Made by `splay doc --markdown` from the comments in lualib/; `scripts/check reference` compares. -->\n";
 
+/// The modules with which most protocols are written, in the order in which a newcomer needs them.
+const CORE: [&str; 12] = [
+    "splay.base",
+    "splay.events",
+    "splay.messages",
+    "splay.rpc",
+    "splay.nodes",
+    "splay.misc",
+    "splay.cli",
+    "splay.log",
+    "splay.measure",
+    "splay.check",
+    "splay.layer",
+    "splay.load",
+];
+
+/// The other transports of remote calls have only their differences from this one on their pages.
+const RPC: &str = "splay.rpc";
+const OTHER_TRANSPORTS: [&str; 2] = ["splay.urpc", "splay.rpcq"];
+
 /// Returns the index first.
 pub fn pages(catalogue: &[Named]) -> Vec<File> {
     let mut files = vec![File { path: "README.md".to_owned(), text: index(catalogue) }];
@@ -19,10 +39,17 @@ pub fn pages(catalogue: &[Named]) -> Vec<File> {
 }
 
 fn index(catalogue: &[Named]) -> String {
-    let mut text = format!(
-        "{NOTE}# Libraries\n\n\
-         Applications can use these modules and globals. Times are in seconds, sizes in bytes. A node is a table\n\
-         `{{ip = \"127.0.0.1\", port = 20000}}`. A function that takes an address and a port also takes a node in their\n\
+    let mut text = format!("{NOTE}# Libraries\n\n`splay doc NAME` shows the same texts in the terminal.\n");
+    let core = CORE.iter().filter_map(|core| catalogue.iter().find(|(name, _)| name == core));
+    let others = catalogue.iter().filter(|(name, _)| !CORE.contains(name));
+    let is_own = |(name, _): &&Named| name.starts_with("splay.") || *name == GLOBALS;
+    index_table(&mut text, "Core modules", core);
+    index_table(&mut text, "Other modules of SPLAY", others.clone().filter(is_own));
+    index_table(&mut text, "LuaSocket and other libraries", others.filter(|module| !is_own(module)));
+    text.push_str(
+        "\n## Conventions\n\n\
+         Times are in seconds, sizes in bytes. A node is a table\n\
+         `{ip = \"127.0.0.1\", port = 20000}`. A function that takes an address and a port also takes a node in their\n\
          place. Unless its page says otherwise, a function that fails returns `nil, \"reason\"`. [Errors](../errors.md)\n\
          explains the reasons.\n\n\
          The tests run the examples. In an example, the result of an expression follows `-->`:\n\n\
@@ -30,16 +57,20 @@ fn index(catalogue: &[Named]) -> String {
          | `such as` | a result that differs from run to run |\n\
          | `prints` | output on the terminal |\n\
          | `error` | the message of an error |\n\
-         | `...` | the rest of the results |\n\n| module | for |\n|---|---|\n"
+         | `...` | the rest of the results |\n"
     );
-    for (name, module) in catalogue {
+    text
+}
+
+fn index_table<'a>(text: &mut String, title: &str, modules: impl Iterator<Item = &'a Named>) {
+    writeln!(text, "\n## {title}\n\n| module | for |\n|---|---|").expect("to a string");
+    for (name, module) in modules {
         let link = match same_as(name) {
             Some(other) => format!("{other}.md#{}", anchor(name)),
             None => format!("{name}.md"),
         };
         writeln!(text, "| [`{name}`]({link}) | {} |", cell(&module.about.summary())).expect("to a string");
     }
-    text
 }
 
 fn page(name: &str, module: &Module, catalogue: &[Named]) -> String {
@@ -52,19 +83,28 @@ fn page(name: &str, module: &Module, catalogue: &[Named]) -> String {
         listing(&mut text, example);
     }
     origin_line(&mut text, module.about.since.as_deref(), module.about.manual.as_deref());
+    let rpc = catalogue.iter().find(|(other, _)| *other == RPC && OTHER_TRANSPORTS.contains(&name));
+    let mut own = module.clone();
+    if let Some((_, rpc)) = rpc {
+        own.entries.retain(|entry| !rpc.entries.contains(entry));
+        own.types.retain(|kind| !rpc.types.contains(kind));
+    }
     if !module.entries.is_empty() {
         text.push_str("| name | for |\n|---|---|\n");
         for entry in &module.entries {
             let shown = signature(&full_name(name, entry), entry);
-            let anchor = anchor(&full_name(name, entry));
-            writeln!(text, "| [`{shown}`](#{anchor}) | {} |", cell(&entry.summary())).expect("to a string");
+            let (page, home) =
+                if own.entries.contains(entry) { (String::new(), name) } else { (format!("{RPC}.md"), RPC) };
+            let anchor = anchor(&full_name(home, entry));
+            writeln!(text, "| [`{shown}`]({page}#{anchor}) | {} |", cell(&entry.summary()))
+                .expect("to a string");
         }
         text.push('\n');
     }
-    for entry in module.entries.iter().filter(|entry| entry.class().is_none()) {
+    for entry in own.entries.iter().filter(|entry| entry.class().is_none()) {
         section(&mut text, name, module, entry);
     }
-    types(&mut text, name, module);
+    types(&mut text, name, &own);
     for (alias, module) in catalogue.iter().filter(|(alias, _)| same_as(alias) == Some(name)) {
         writeln!(text, "## {alias}\n").expect("to a string");
         prose(&mut text, &module.about.prose);
@@ -197,7 +237,7 @@ fn values(text: &mut String, title: &str, values: &[Value]) {
 
 fn listing(text: &mut String, example: &Example) {
     if let Some(reason) = &example.not_run {
-        writeln!(text, "Not run by the tests: {reason}.\n").expect("to a string");
+        writeln!(text, "<!-- Not run: {reason}. -->").expect("to a string");
     }
     writeln!(text, "```lua\n{}\n```\n", example.lines.join("\n")).expect("to a string");
 }

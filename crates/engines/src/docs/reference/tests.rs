@@ -220,3 +220,13 @@ fn a_module_that_returns_the_table_of_another_one_is_on_its_page() {
     assert!(text("README.md").contains("| [`crypto.evp`](crypto.md#cryptoevp) |"), "{}", text("README.md"));
     assert!(files.iter().all(|file| file.path != "crypto.evp.md"));
 }
+
+#[test]
+fn core_modules_come_first_and_transports_share_their_text() {
+    let files = pages(&catalogue());
+    let text = |path: &str| &files.iter().find(|file| file.path == path).expect("a page").text;
+    let first_table = text("README.md").split("\n## ").nth(1).expect("a section");
+    assert_eq!(first_table.matches("| [`splay.").count(), 12, "{first_table}");
+    let urpc = text("splay.urpc.md");
+    assert!(urpc.contains("(splay.rpc.md#rpcacall)") && !urpc.contains("## urpc.acall"), "{urpc}");
+}
