@@ -20,7 +20,7 @@ const OPTIONS: [&str; 4] = [
 /// Lets the explanation of a violation follow a program without changing its run.
 const HOOK: &str = "instruction_hook.h";
 
-/// The version whose memory layout `splay-runtime` reads (`vm/layout.rs`).
+/// The version whose memory layout `splay-runtime` reads (`vm/raw/layout.rs`).
 const VERSION: &str = "LuaJIT 2.1.1788856981";
 
 fn main() {

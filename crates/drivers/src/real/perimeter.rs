@@ -1,5 +1,5 @@
 //! The boundary of a job on a testbed: its addresses, its ports, and the proof that a peer belongs to it. jobd has one for all
-//! workers. It touches no socket of an instance: `real/guard.rs` applies it to sockets, `core/rpc/caller.rs` to remote calls.
+//! workers. It touches no socket of an instance: `real/guard.rs` applies it to sockets, `natives/rpc/caller.rs` to remote calls.
 //!
 //! An address does not identify a job: jobs share machines, clients have ephemeral ports, and translation changes both. So a
 //! sender adds a proof, the HMAC of the receiver's address under the job's key. It is useless at any other address.

@@ -1,5 +1,5 @@
 //! The memory of a partial view: a userdata with one word for each entry. The data of entries are in its environment, by node.
-//! `core/partial_view.rs` has its methods, and `codec/message` its wire format.
+//! `natives/partial_view.rs` has its methods, and `codec/message` its wire format.
 
 use std::cell::Cell;
 use std::ffi::CStr;
