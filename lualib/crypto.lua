@@ -47,6 +47,8 @@ M.evp.digest = M.evp.digest
 --- `crypto.digest("sha1", "abc")  --> "a9993e364706816aba3e25717850c26c9cd0d89d"`
 ---
 --- Errors: raises an error for an unknown type.
+---
+--- Since: 0.2
 ---@param type string digest type
 ---@param bytes string
 ---@param raw? boolean true: return bytes, not hexadecimal digits

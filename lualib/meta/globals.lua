@@ -83,6 +83,8 @@ job.etcd = nil
 --- it is virtual.
 ---
 --- `misc.time() - job.started < 60  --> true`
+---
+--- Since: 0.2
 ---@type number
 job.started = nil
 
@@ -109,6 +111,8 @@ job.nodes = nil
 --- list.
 ---
 --- `job.first.port  --> 20001`
+---
+--- Since: 0.2
 ---@type splay.Node?
 job.first = nil
 
@@ -254,6 +258,8 @@ events = nil
 --- ```
 ---
 --- Errors: `nil, "reason"`, such as for a missing file. Raises an error for a closed file.
+---
+--- Since: 0.2
 ---@param file (file*|string)? file, or name of a file or folder; default the default output file
 ---@return true? ok nil after an error
 ---@return string? reason
@@ -296,6 +302,8 @@ coxpcall = nil
 --- require "crypto"
 --- type(crypto)  --> "table"
 --- ```
+---
+--- Since: 0.2
 ---@type crypto
 crypto = nil
 
@@ -305,6 +313,8 @@ crypto = nil
 --- require "json"
 --- type(json)  --> "table"
 --- ```
+---
+--- Since: 0.2
 ---@type json
 json = nil
 

@@ -45,6 +45,8 @@ function Tcp:bind(ip, port) end
 --- `socket.tcp():setpeername("127.0.0.1", port)  --> 1`
 ---
 --- Errors: like `connect`.
+---
+--- Since: 0.2
 ---@async
 ---@param ip string|splay.Node host, or node (omit `port` after a node)
 ---@param port integer|string|nil
@@ -57,6 +59,8 @@ function Tcp:setpeername(ip, port) end
 --- `socket.tcp():setsockname("127.0.0.1", 0)  --> 1`
 ---
 --- Errors: like `bind`.
+---
+--- Since: 0.2
 ---@param ip string|splay.Node
 ---@param port integer|string|nil
 ---@return integer? one nil after an error

@@ -403,6 +403,8 @@ end
 --- `ftp.genericform("ftp://127.0.0.1:20021/readme.txt;type=a").path  --> "/readme.txt"`
 ---
 --- Errors: raises "wrong scheme 'X'", "invalid type 'X'" or "missing hostname".
+---
+--- Since: 0.2
 ---@param address string
 ---@return socket.ftp.Transfer
 function M.genericform(address)

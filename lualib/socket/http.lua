@@ -237,6 +237,8 @@ end
 --- `request`. Its field `target` receives the parts of the answer's body.
 ---
 --- `http.genericform("http://127.0.0.1:20080/", "a=1").method  --> "POST"`
+---
+--- Since: 0.2
 ---@param address string
 ---@param body string?
 ---@return socket.http.Request

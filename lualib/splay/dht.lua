@@ -241,6 +241,8 @@ end
 ---
 --- Errors: raises an error for a name that is no string, number or node, and for less than one
 --- point.
+---
+--- Since: 0.2
 ---@generic T: string|number|splay.Node
 ---@param names T[] different names
 ---@param points integer number of points for each name

@@ -6,7 +6,7 @@
 --- errno.message("ENOENT")  --> "No such file or directory"
 --- ```
 ---
---- Since: 0.2
+--- Since: 0.1
 local core = require "splay.errno_core"
 
 ---@class splay.errno

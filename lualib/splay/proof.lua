@@ -62,6 +62,8 @@ end
 --- rpc.server(me.port)
 --- proof.explore(rpc, me, "links", 0.5)  --> { { name = "first", nodes = { job.nodes[2] } } }
 --- ```
+---
+--- Since: 0.2
 ---@async
 ---@param rpc table the module with which the nodes serve calls
 ---@param first splay.Node the node to ask first

@@ -492,6 +492,8 @@ end
 --- `file:sync()  --> true`
 ---
 --- Errors: `nil, "reason"`. Raises an error for a closed file.
+---
+--- Since: 0.2
 ---@return true? ok nil after an error
 ---@return string? reason
 function File:sync()
@@ -620,6 +622,8 @@ function M.flush() return of_default("flush", M.output()) end
 --- ```
 ---
 --- Errors: `nil, "no default file"`, `nil, "NAME: No such file or directory"` and others.
+---
+--- Since: 0.2
 ---@param file (string|table)? name of a file, or a file, default the default output file
 ---@return true? ok nil after an error
 ---@return string? reason

@@ -17,6 +17,8 @@ local M = {
   --- Highest number of sockets for `select`, default 1048576.
   _SETSIZE = 1048576,
   --- Value of `getfd` for a closed socket.
+  ---
+  --- Since: 0.2
   _SOCKETINVALID = -1,
   --- Highest size of a datagram that `receive` returns without a size, default 8192 bytes.
   _DATAGRAMSIZE = 8192,

@@ -9,7 +9,7 @@
 --- clslua.exec(ioctx, "greeter", script, "hello", "you")  --> 0, "hello you", {}
 --- ```
 ---
---- Since: 0.2
+--- Since: 0.1
 local objstore = require "splay.objstore"
 
 local M = {}

@@ -13,7 +13,7 @@
 --- ioctx:read("greeting", 100, 0)          --> "hello"
 --- ```
 ---
---- Since: 0.2
+--- Since: 0.1
 local errno = require "splay.errno"
 local objstore = require "splay.objstore"
 

@@ -97,6 +97,8 @@ end
 --- `cli:initFailoverURIs()  --> true`
 ---
 --- Errors: `false, "reason"` if that server does not answer.
+---
+--- Since: 0.2
 ---@async
 ---@return boolean known
 ---@return string? reason

@@ -11,7 +11,7 @@
 --- server:close()
 --- ```
 ---
---- Since: 0.2
+--- Since: 0.1
 local core = require "splay.nbd_core"
 local events = require "splay.events"
 local socket = require "splay.socket"

@@ -21,7 +21,7 @@
 --- store:exec("votes", script, "add", "3")  --> 0, "5", { "now 5" }
 --- ```
 ---
---- Since: 0.2
+--- Since: 0.1
 local core = require "splay.objstore_core"
 
 local M = {}

@@ -7,7 +7,7 @@
 --- machine. In a simulation, they run in threads of the instance over its sockets. On a testbed,
 --- the sandbox refuses all tests unless the job was submitted with `traffic_threads`.
 ---
---- Since: 0.2
+--- Since: 0.1
 local core = require "splay.traffic_core"
 local events, misc = require "splay.events", require "splay.misc"
 local is_node = require("splay.base_core").is_node
