@@ -287,3 +287,16 @@ fn invalid_hunts_are_rejected() {
     }
     Outcome::of(workspace.splay(&["hunt", "none.lua"])).ended(3);
 }
+
+#[test]
+fn faults_of_disks_warn_without_the_sandbox() {
+    let workspace = Workspace::with("");
+    workspace.write("full", "at 0s full disk of {1}");
+    for command in ["sim app.lua --faults=full", "hunt app.lua --failures --seeds=2 --kinds=wipe"] {
+        for sandbox in [None, Some("--sandbox")] {
+            let words: Vec<&str> = command.split(' ').chain(sandbox).collect();
+            let said = Outcome::of(workspace.splay(&words)).ended(0).err;
+            assert_eq!(said.contains("no effect without --sandbox"), sandbox.is_none(), "{words:?}: {said}");
+        }
+    }
+}

@@ -317,7 +317,10 @@ fn a_disagreement_is_followed_to_the_loss_of_its_own_entry() {
 
 #[test]
 fn a_message_to_a_crashed_node_is_lost() {
-    let program = ITEMS.replace("messages, {}", "messages, { m0 = true }");
+    let program = ITEMS
+        .replace("messages, {}", "messages, { m0 = true }")
+        .replace("4.5", "1.5")
+        .replace("job.total < 4", "job.position > 1");
     for arguments in [&[][..], &["links"]] {
         let lines = explain(&program, "from 1.01s to 1.1s crash {2}", arguments);
         assert_has(&lines, r#"1 > 2  item("m1")"#, "is lost");

@@ -123,8 +123,9 @@ fn hunt_bugs(subjects: &[Subject]) {
     for (subject, bug) in
         subjects.iter().flat_map(|subject| subject.bugs.iter().map(move |bug| (subject, bug)))
     {
-        let (outcome, report) = subject.hunt_known_run(Some(bug), &[]);
+        let (outcome, report) = subject.hunt(Some(bug), &[]);
         outcome.ended(1);
+        assert_eq!(report["violation"]["confirmed"], true, "{}", bug.name);
         bug.is_explained_by(&report["violation"]);
         assert!(events(&report["violation"]["after"]) <= 2, "{}: {report:#}", bug.name);
     }

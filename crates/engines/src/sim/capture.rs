@@ -1,5 +1,11 @@
 //! Writes the capture of `--pcap` for Wireshark and tcpdump. The simulated network has no packet headers, so
 //! this file creates them and splits writes into segments.
+//!
+//! The file is pcapng, with virtual times and an interface for each address.
+//!
+//! * The answer to a connection request appears when the connection is first used. A refused request has no
+//!   answer in the capture. Retransmissions do not appear.
+//! * Acknowledgements are rare, so a long stream seems to exceed its window.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

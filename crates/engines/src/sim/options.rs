@@ -7,6 +7,7 @@ use std::sync::{Arc, Once};
 use splay_model::faults::Fault;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioConfig;
+use splay_model::script::Script;
 use splay_model::topology::{Link, Topology};
 use splay_protocol::submission::PlaceOrder;
 use splay_runtime::host::InstanceMode;
@@ -158,6 +159,14 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
         groups: &options.groups.sizes().map(|(group, _)| group.clone()).collect::<Vec<_>>(),
     })?
     .with_groups(&options.groups)
+}
+
+/// Warns of faults of disks that have no effect. `generates_some`: a hunt adds such faults to those of the script.
+pub fn warn_of_disk_faults(options: &Options, script: Option<&Script>, generates_some: bool) {
+    let has_some = script.iter().flat_map(|script| &script.faults).any(|rule| rule.fault.needs_sandbox());
+    if !options.sandbox && (has_some || generates_some) {
+        print_status("warning: faults of disks and lost files have no effect without --sandbox");
+    }
 }
 
 /// Creates the simulated network; reads or generates its topology.

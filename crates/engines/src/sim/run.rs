@@ -58,6 +58,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let network = options::network(&options)?;
     let scenario = options::scenario(&options)?;
     scenario.warn();
+    options::warn_of_disk_faults(&options, scenario.faults(), false);
     options::warn_of_unused_queues(&network, &scenario);
     let head = args.page.as_ref().map(|_| PageHead::new(&options)).transpose()?;
     let mut recorder = match &args.record {

@@ -189,7 +189,9 @@ pub fn candidates(
     }
     walk.add_interrupted(found.at);
     walk.add_lost(found.at);
-    if let Some(node) = found.instance.filter(|_| found.within.is_some() && found.name != VERDICT) {
+    if let Some(node) =
+        found.instance.filter(|_| found.within.is_some() && !found.is_global && found.name != VERDICT)
+    {
         trace
             .last_receipt(node, found.at)
             .into_iter()
@@ -331,7 +333,11 @@ impl Walk<'_> {
         let mut lost: Vec<&Message> = lost
             .filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
             .collect();
-        lost.sort_by_key(|message| self.subject.values_of(message).next().is_none());
+        // A message that was in flight at a crash tells less than one that was sent to the dead node.
+        let was_in_flight = |message: &Message| !trace.faults.iter().any(|fault| message.is_lost_in(fault));
+        lost.sort_by_key(|message| {
+            (self.subject.values_of(message).next().is_none(), was_in_flight(message))
+        });
         let mut kinds = BTreeSet::new();
         for message in lost {
             if kinds.len() < MAX_LOST_KINDS && kinds.insert(message.kind()) {

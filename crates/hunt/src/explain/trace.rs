@@ -184,7 +184,7 @@ impl Tracing {
                 fault.is_crash
                     && fault.nodes.contains(&message.to)
                     && fault.from <= arrives
-                    && fault.to.is_none_or(|to| needed_since < to)
+                    && fault.to.is_none_or(|to| whole_microseconds(needed_since) <= to)
             };
             if faults.iter().any(is_fatal) {
                 (message.arrives, message.is_faulted) = (None, true);

@@ -117,6 +117,9 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         ([], false) => DEFAULT_KINDS.to_vec(),
         (kinds, _) => kinds.to_vec(),
     };
+    let has_disk_kind =
+        kinds.iter().any(|kind| matches!(kind, kind::FaultKind::Wipe | kind::FaultKind::Disk));
+    sim::options::warn_of_disk_faults(&options, own.as_ref(), has_disk_kind);
     let spared = spared_nodes(&args.spare, &options.groups)
         .map_err(|error| Failure::Usage(format!("--spare: {error}")))?;
     let limits = FaultLimits { spared, at_most: args.at_most.clone() };

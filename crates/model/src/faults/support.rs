@@ -3,6 +3,15 @@
 use super::{CrashMode, Fault};
 
 impl<S> Fault<S> {
+    /// Whether it acts on the files of a node, which are its own only in the sandbox.
+    pub fn needs_sandbox(&self) -> bool {
+        match self {
+            Fault::FullDisk(_) | Fault::SlowDisk(..) | Fault::ReadErrors(..) | Fault::WriteErrors(..) => true,
+            Fault::Crash { keeps_files, .. } | Fault::Restart { keeps_files, .. } => !keeps_files,
+            _ => false,
+        }
+    }
+
     /// Returns why `splay run` cannot execute the fault; `None`: it can. `sandbox`: each instance has files of
     /// its own.
     pub fn unsupported_in_real_run(&self, sandbox: bool) -> Option<&'static str> {
@@ -19,12 +28,7 @@ impl<S> Fault<S> {
             Fault::SlowNames(..) => Some("only `splay sim` can do it; in a run the system resolves names"),
             Fault::Twin(..) => Some("only `splay sim` can give two instances one address"),
             Fault::SlowDisk(..) => Some("only `splay sim` can do it; a run uses real disks"),
-            Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..) if !sandbox => Some(FILES),
-            Fault::Crash { keeps_files: false, .. } | Fault::Restart { keeps_files: false, .. }
-                if !sandbox =>
-            {
-                Some(FILES)
-            }
+            _ if self.needs_sandbox() && !sandbox => Some(FILES),
             _ => None,
         }
     }

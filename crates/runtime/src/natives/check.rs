@@ -303,6 +303,10 @@ native! {
         let (name, time) = (text(stack, 1)?, deadline(cx, stack.check_number(2)?));
         let mut all = cx.totals.agreement_due.borrow_mut();
         all.entry(name).and_modify(|due| *due = time.max(*due)).or_insert(time);
+        cx.run_at(time, false, Box::new(move |cx| {
+            let is_still_due = cx.totals.agreement_due.borrow().values().any(|due| *due == time);
+            cx.totals.is_agreement_due.update(|is_due| is_due || is_still_due);
+        }));
         Ok(Return::Values(0))
     }
 

@@ -99,7 +99,7 @@ impl Worker {
     #[inline]
     pub(super) fn check_changes(&mut self) {
         if self.is_virtual && self.totals.collects_states.get() {
-            self.check_states(false);
+            self.check_states(self.totals.is_agreement_due.take());
         }
     }
 

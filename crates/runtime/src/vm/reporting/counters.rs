@@ -54,6 +54,8 @@ pub struct WorkerTotals {
     pub core: RefCell<Option<splay_model::script::Core>>,
     /// By name of `check.converges`: the driver's time from which the nodes have to agree.
     pub agreement_due: RefCell<std::collections::BTreeMap<String, Duration>>,
+    /// One of these times has come since the last global checks.
+    pub is_agreement_due: Cell<bool>,
     /// Some instance has had work for its processor.
     pub spends: Cell<bool>,
     /// Instances announce their steps to the driver.
