@@ -1,6 +1,11 @@
 //! The disk of a simulated instance. Its files are files of the machine. A crash of the program loses the
 //! bytes in the buffers of its open files. A power failure also loses a random part of the writes and of the changes
 //! of names that it did not sync.
+//!
+//! A killed program runs no finalisers. Half of the power failures lose no change of names. A failure loses
+//! at most the last 1024 writes to a file, and the last 64 changes of names, which have replaced at most 4
+//! MiB. Operating systems write older ones by themselves. Without the sandbox, object stores and files of C
+//! modules are in the current folder.
 
 use crate::mirror;
 

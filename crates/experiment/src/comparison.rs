@@ -1,4 +1,8 @@
 //! The comparison of a plot with its references, and its verdict. Pure.
+//!
+//! `comparison.json` has each plot's `tolerance`, `verdict` and compared `values`, and the `references`.
+//! `form` lists `quick` and `control`, `partial` tells whether runs were selected, and `as_expected` whether
+//! the exit status is 0.
 
 use splay_chart::Point;
 

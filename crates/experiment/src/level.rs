@@ -1,4 +1,8 @@
 //! Levels of factors and keys of samples: numbers with units, or names. This file has their only equality and order. Pure.
+//!
+//! A level that is listed twice counts once. A program can tell the strings "1.1" and "1.10" apart, so all
+//! levels of a parameter with two such strings are names. Keys of samples are sorted: numbers first, then
+//! names, with `m2` before `m10`.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

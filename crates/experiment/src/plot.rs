@@ -1,4 +1,16 @@
 //! The plots of an experiment's file.
+//!
+//! Long titles and labels break into lines, and names on the x axis turn upright if they need to. The legend
+//! shows *n*, the number of runs behind the means. A reference has the colour of the line that it belongs to.
+//! A line is interrupted at a level without a value, and over time where its points are more than twice their
+//! median distance apart.
+//!
+//! The PDF embeds DejaVu Sans, and its text can be searched. A message names characters that it cannot show,
+//! such as Chinese or Arabic ones. Another says if the x axis has no room for all names.
+//!
+//! The tidy CSV has the column `panel` if the plot has several, and with `along` also `x_margin` and the
+//! level. With a list in `y`, `line` ends with the name, and the column of `y` is `value`. If an axis has the
+//! name of another column, that column gets `_` at its end. `plot-1.csv` has the columns up to `margin`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,18 @@
 //! The files that a program has read or looked for, with their content at that time. A stored result is out of date when one of
 //! them differs. A run finds its files only while it executes, so they are no part of its identifier.
+//!
+//! The inputs depend on what the program uses:
+//!
+//! * `io`, `dofile`, `loadfile`, `require`: every file that it reads or looks for.
+//! * a C module, `ffi`: the library, the files of `open`, `openat` and `fopen`, and the folders of `opendir`.
+//! * `os.execute`, `io.popen`: the files, folders and patterns such as `data/*.txt` that the command line
+//!   names. Other files of that program are unknown.
+//! * a testbed: the files or the folder of the key `file`.
+//! * A folder counts with all files below it. Only its own names count if it has over 10,000 entries, or
+//!   contains the folder of the command.
+//! * A file or folder that the run itself changes is no input. Neither are files below `/dev`, `/proc` and
+//!   `/sys`.
+//! * `figures.lua` runs again if a file that it read has changed.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

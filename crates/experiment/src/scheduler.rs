@@ -1,5 +1,9 @@
 //! Decides which run of an experiment starts when, and whether it is a fork of a parent process. Pure: `runner.rs` executes
 //! the actions and reports the events. Runs and families are indices.
+//!
+//! A common prefix forks as many runs at a time as `--jobs` and the available memory allow, also under the
+//! limit of a cgroup (v1 or v2). `verify` shares no prefixes. Ctrl-C, SIGTERM, SIGHUP and `kill -9` end the
+//! runs in progress too, also jobs on a testbed. Under `nohup` the experiment continues.
 
 mod parents;
 #[cfg(test)]

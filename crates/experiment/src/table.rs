@@ -1,4 +1,33 @@
 //! Prints tables as text, Markdown, LaTeX, HTML and CSV. A cell is text in each of them, whatever characters it has.
+//!
+//! A measure's mean, median and percentile take the unit from a plot of any of them. The column `n` has the
+//! number of runs behind the means of a row. A mean of fewer runs has its own: `2.51 ± 0.12 (n = 3)`.
+//!
+//! The formats:
+//!
+//! * `text` (default): columns with aligned decimal points. The summary has the names and units of
+//!   `runs.csv`.
+//! * `markdown`: the summary has the labels and units of the plots, as in LaTeX and in the report.
+//! * `latex`: a `tabular` with aligned decimal points, which needs no package. It has Latin letters with
+//!   common accents, Greek letters and the usual symbols. Other characters become `[U+5E73]`, with a message.
+//! * `tidy`: one CSV table of plain numbers with all digits. Each mean has three columns: `NAME`,
+//!   `NAME.margin` and `NAME.n`.
+//! * `csv`: a `[[table]]` as with `tidy`; the summary with the cells of `text`.
+//!
+//! In the CSV of tables and plots, a text that a spreadsheet would run as a formula has a quote before it:
+//! `'=2+2`.
+//!
+//! The digits:
+//!
+//! * a mean with a margin: two significant digits of the margin; the mean ends at the same place; `0.99961 ±
+//!   0.00043`, `12300 ± 1200`.
+//! * the same in the summary as `text` or `csv`: four significant digits each; the mean reaches at least the
+//!   margin's first digit; `0.99996 ± 0.00002196`.
+//! * a mean on which all runs agree: six significant digits; `2.66667 ± 0`.
+//! * a value without a margin: four significant digits, and all before the point; `2.667`, `33333`.
+//!
+//! In the last two cases, a decimal of up to eight digits is printed exactly. A value near 1 or 100 gets the
+//! digits that show the difference.
 
 mod align;
 mod latex;

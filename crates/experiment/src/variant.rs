@@ -1,4 +1,8 @@
 //! The quick form and the control of an experiment: tables of its file whose keys replace those of the experiment.
+//!
+//! `arguments` and `together` are replaced entry by entry, and a key also replaces that in each level of
+//! `together`. With both options, `[quick]` comes last. `--control` runs the protocol with the control's
+//! seeds and levels. `pack` and `clean` use only the full form.
 
 use clap::Args;
 use splay_engines::failure::Failure;

@@ -1,5 +1,8 @@
 //! `splay experiment verify`: repeats some runs of an archive, and shows that the program makes its results. Recordings,
 //! samples and metrics of these runs have to be the same, and tables and plots have to follow from those of all runs.
+//!
+//! Runs of releases 0.1.0 and 0.2.0 are repeated with `--tcp ideal`, and with the latency that those releases
+//! gave a message to oneself. If such a run differs, the command names its release and ends with status 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

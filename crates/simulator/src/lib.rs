@@ -12,6 +12,26 @@
 //! 5. There is no I/O inside [`network`]: a call changes the state and schedules events.
 //!
 //! [`Wake::External`]: splay_drivers::driver::Wake::External
+//!
+//! The simulator replaces each source of differences between two processes:
+//!
+//! * clocks (`os.time`, `os.clock`, `os.date`, `misc.time`): the virtual clock, from 2000-01-01T00:00:00Z;
+//!   the time zone is UTC.
+//! * order of `pairs` over strings: depends on the order in which the strings were created, without a random
+//!   part.
+//! * order of `pairs` over tables, functions, userdata and coroutines; `tostring` of them: Lua heaps have the
+//!   same addresses in every process.
+//! * `math.random`, seeded or not; `crypto.rand`; keys of remote calls: derived from `--seed` and the
+//!   instance's position.
+//! * garbage collection, `__gc`, weak tables, `collectgarbage("count")`: depend only on what the program
+//!   allocates; LuaJIT's compiler is off without `--jit`.
+//! * `os.getenv`: nil: there is no environment.
+//! * `os.setlocale`: the locale is C.
+//! * duration of reading and writing files: 0.
+//! * `os.tmpname`: `/tmp/splay-sim-<position>-<count>`; the file is not created.
+//! * names, addresses, ports: those of the simulated network.
+//! * threads of the operating system: a single one runs everything.
+//! * events at the same instant: happen in the order in which they were caused.
 
 mod addresses;
 pub mod causes;

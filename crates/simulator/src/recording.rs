@@ -7,6 +7,11 @@
 //! XXH3 (128 bits) of the entries.
 //!
 //! `results` has the values that a run computes, and `notes` the explanations of entries.
+//!
+//! The header is JSON: the options of the run, `build` (the version and a hash of the executable) and
+//! `application` (a hash of the compiled main file). An address is a length (4 or 16), the IP address, and
+//! the port (big-endian). The hash covers the kinds 1 to 10, before compression. All releases write version
+//! 2; the recordings of 0.1.0 have no results and notes.
 
 pub mod difference;
 mod notes;

@@ -2,6 +2,10 @@
 //!
 //! A packet enters the next link of its path when its turn at the present one begins. So a queue grows only at a link that gets
 //! more than it can send, and an idle path delays a packet once, by its slowest link.
+//!
+//! A queue holds as many bytes as `--queue` packets of 1,500 bytes. The latency of a packet follows after the
+//! last link. The first end among many short flows is the least certain: two measurements of one such
+//! exchange on Linux gave 0.15 s and 0.21 s, and the model 0.14 s.
 
 use crate::Nanos;
 use crate::link_queue::MTU_BYTES;

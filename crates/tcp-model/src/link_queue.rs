@@ -2,6 +2,8 @@
 //!
 //! A link serves its reservations in their order. A flow reserves only a few packets at a time, so the flows of a
 //! link take turns, and each gets its max-min fair share. A packet costs the same work with any number of flows.
+//!
+//! The link with the least bandwidth on the path sets the length of the queue.
 
 use std::collections::VecDeque;
 

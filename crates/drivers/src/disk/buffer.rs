@@ -1,5 +1,10 @@
 //! The buffer of an open file: decides when bytes go to the operating system. It has the behaviour of glibc's streams, whatever
 //! the C library of the machine, and touches no file.
+//!
+//! If a write does not fit, whole blocks go to the file and the rest stays. Each line empties the buffer
+//! after `setvbuf("line")`, and each write after `setvbuf("no")`. The size that `setvbuf` asks for has no
+//! effect. The offset of a truncation is not exact after `setvbuf` on a file in use, nor in a mode with `+`
+//! after a relative seek or a read without a seek.
 
 /// Size of a buffer: glibc takes the block size of the file system, and ignores the size that `file:setvbuf` asks for.
 pub const BUFFER_BYTES: usize = 4096;

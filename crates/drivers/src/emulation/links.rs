@@ -1,5 +1,11 @@
 //! Links with a capacity. All flows of this process share a link. If other machines of the job also use it,
 //! this process keeps to its part.
+//!
+//! All splayds of a job keep to the capacity of a link together. While instances send over links, each splayd
+//! reports their rates to the controller four times a second and receives those of the other splayds. A flow
+//! that needs less than its equal share gets what it needs; the others share the rest equally. When a flow
+//! starts or ends, the other shares follow within about 0.5 s; until then a link can carry more or less than
+//! its capacity. Without the controller, splayds keep the last shares.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -11,6 +11,15 @@
 //! Data in flight arrives even if its sender has ended: the sockets linger.
 //!
 //! This driver also applies faults between instances (`faults.rs`).
+//!
+//! Nothing is emulated between two ports that the system chose. An accepting end on another machine counts as
+//! having the `tcp-nodelay` of the dialling end, and buffers that grow. A testbed sends its splayds the
+//! parsed topology, so all machines emulate the same network, whatever their release.
+//!
+//! * An instance that moves to another splayd keeps its site. The others know its new address as soon as
+//!   `job.nodes()` has it.
+//! * Data that an instance sent before it ended is still delivered, unless the whole job is stopped. A closed
+//!   UDP socket keeps its port for that time, but gives it to a new socket of its instance.
 
 mod datagrams;
 mod driver;

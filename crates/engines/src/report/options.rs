@@ -1,5 +1,24 @@
 //! The options of a run with all defaults filled in, as options.json stores them. Their command line repeats
 //! the run.
+//!
+//! The fields of `options.json`:
+//!
+//! * `app`, `name`, `arguments`: the application's file, its name, and what it gets in `arg`.
+//! * `instances`, `first_port`: number of instances, and the port of the first.
+//! * `groups`: the value of `--groups`, if there is one.
+//! * `list_type`, `list_size`: node lists: `head` or `random`, and their length; null: all nodes.
+//! * `seed`, `seeding`: seed of the run, and the version of its random numbers.
+//! * `churn`, `churn_seed`, `faults`: the files of `--churn` and `--faults`, and the seed of a churn script.
+//! * `grace_seconds`: time for `job.on_stop` at a graceful leave.
+//! * `for_seconds`: `--for`, or null.
+//! * `sandbox`, `max_memory_bytes`, `slice_seconds`: limits of an instance; null: none.
+//! * `emulated_topology`, `topology_places`: with `run --topology`.
+//! * `machines`: the value of `--on`. `first_port` and `workers` do not apply then.
+//! * `workers`, `jit`: number of workers; whether LuaJIT's compiler is on.
+//! * `plot`: pictures to draw at the end.
+//! * `network`, `resume_cost_seconds`: in a simulation: the options of the network (`latency`, `jitter`,
+//!   `loss`, `duplicate`, `bandwidth`, `queue`, `queueing`, `topology`, `tcp`), and `--cpu-model`.
+//! * `judge_after_seconds`: in a simulation with `--judge-after`: its time.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,18 @@
 //! Watches the instances of a simulation for its page and for the notes of its recording.
+//!
+//! The functions of `view` must not wait. They run in a copy of the process, so a run has the same recording
+//! with and without the viewer. The copy changes no file. It reads files from the program's position, and
+//! does not see bytes that are still in a buffer. Its writes to open files are dropped, and its pipes are
+//! empty. It cannot create, rename or remove a file. Where the kernel has seccomp, it cannot start a program
+//! either.
+//!
+//! A snapshot takes a millisecond or two, so their number is limited. With 100, 1,000 and 100,000 instances,
+//! the first 3,000, 300 and 3 miss no state. Later ones have intervals of 0.17 %, 1.7 % and 5 % of the
+//! elapsed time. If at least 2 % of the nodes start or stop at once, two further snapshots enclose that
+//! instant, up to 20 times.
+//!
+//! The notes of a recording without `--page` have at most a sixth of these snapshots. An instance that ends
+//! between two snapshots keeps its last `view`, but the values that it exposed at the earlier snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

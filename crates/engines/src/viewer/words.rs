@@ -1,4 +1,12 @@
 //! The words with which a program customizes its trace viewer: `view.words`, or a JSON file beside the program.
+//!
+//! Without `status`, the first field with two to four values stands for it. The status that nodes have for
+//! the longest time is grey, and the rarest one has the strongest colour. The statuses `down`, `crashed` and
+//! `dead` look like a crash.
+//!
+//! A fault of several nodes has the viewer's own sentence. The command names each field of the words that no
+//! node has had, and each status or kind that is neither in the program nor in the run. After a mistake in
+//! `view.words`, the command names it and the viewer uses its own words.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;

@@ -1,5 +1,17 @@
 //! The tree of keys with its watchers. Pure: the caller passes the time with each call, and takes the notices
 //! for watchers.
+//!
+//! The store keeps these peculiarities of etcd, because programs can rely on them:
+//!
+//! * The first change has index 4, because etcd makes three changes of its own before.
+//! * `stream=true` with a `waitIndex` in the past returns that one event, and then nothing.
+//! * A streaming watch on a deleted key or directory receives the delete event twice.
+//! * The deletion of a directory `/foo` answers a watch for past changes of `/foobar`, because etcd compares
+//!   names as plain prefixes.
+//! * A recursive watch above a hidden name (`_x`) reports its past changes, but not new ones.
+//! * A PUT that changes only the time to live of a directory does not change the directory's own index.
+//! * The statistics count some refused changes as successes.
+//! * `wait=true` with `quorum=true` is an ordinary read.
 
 mod event;
 mod stats;

@@ -1,5 +1,22 @@
 //! Adds the references of a plot to its chart. Compares each of their rows with the measured value, or reports it as not
 //! planned.
+//!
+//! In a file, `x` and levels can have their own unit, and `y` can be followed by `y_unit`. Letter case does
+//! not matter in the name of a factor. An empty cell of a factor holds for every level, and a row without a
+//! value is left out. The measured value for a row depends on the plot:
+//!
+//! * over a factor or over keys: the point at its `x`.
+//! * over time, `histogram`: the interval that contains its `x`; for a counter, the interval of the row that
+//!   covers `x`.
+//! * `cdf`: the fraction of all samples up to its `x`.
+//! * `along`, with a column for that factor: the point of its level. Only a `tolerance` with a percentage
+//!   judges `x` too.
+//! * `along`, without that column: linear interpolation in the first segment of the line that contains its
+//!   `x`.
+//!
+//! A row is *not planned* if no run of the plot has its levels, or if its `x` is outside the runs' time or
+//! the interpolated line. A message names such rows. A key that no run has counts as a missing value. A
+//! formula is compared with every point of every line, unless the plot also has a file.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,8 @@
 //! The x axis of a plot: the position of a level, of a number, or of a cell of a reference. Pure.
+//!
+//! The level 0 fits every kind of quantity. The unit of a numeric axis is `x_unit` if that is of the same
+//! kind, and otherwise the smallest unit among the levels. `x_times` multiplies seconds, bytes, bits per
+//! second or fractions instead.
 
 use crate::decimal::{is_close, product};
 use crate::level::{Level, Levels, Unit};

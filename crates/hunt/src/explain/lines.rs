@@ -1,4 +1,6 @@
 //! Puts chosen events and the faults of a run into lines. Equal messages of one round share a line.
+//!
+//! The line of a broadcast has the time of its first arrival, and that of a round the time of its last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,14 @@
 //! Chooses the events that explain a violation. From the points that the check objects to, `distances.rs` goes back to the
 //! messages and timers whose writes they read, and to the senders of these messages. The nearest events fill the explanation,
 //! with few of each kind.
+//!
+//! Other entries of a table, such as other slots of a log, are left out, unless their message has caused the
+//! violation. Some messages come first if a chain of messages leads from them to the violation: those with a
+//! value that the violation names, a duplicate, and two of the kinds that are rare or begin only after a
+//! fault.
+//!
+//! Code that goes on after a socket's `connect` or a wait for the disk is attributed to the preceding event.
+//! A lost request for a connection has no line and is no fault event; only its fault shows.
 
 use std::time::Duration;
 

@@ -1,5 +1,14 @@
 //! Finds the part of a run to which a judge objects. A judge asks all nodes, and stops at the first answer that is wrong. So
 //! the answers that it has read last name the nodes and the fields of the violation.
+//!
+//! The explanation follows the last two answers of `splay.parallel` that the property has read. It finds a
+//! value on its node by its name, or because it is equal. Only changes of globals and of a file's locals
+//! show. A verdict comes long after its cause, so some messages of the answering nodes count as near although
+//! no data lead to them:
+//!
+//! * two messages that carry, as a value, the name of the field that the judge read last;
+//! * two messages that arrive a second time and change a state again;
+//! * the first message of each of the four rarest kinds, after the first fault if there is one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

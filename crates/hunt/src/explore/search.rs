@@ -1,5 +1,8 @@
 //! Tries the answers to each decision of a run. The process forks at a decision, and each copy goes on with another
 //! answer, so what came before is never computed again.
+//!
+//! The search deepens by two decisions at a time. Messages to different instances have the same effect in any
+//! order, so it tries only one. A call that is retransmitted while its first copy still waits counts once.
 
 use std::cell::RefCell;
 use std::io;

@@ -2,6 +2,17 @@
 //!
 //! Each run has only a few patterns of faults, because some patterns keep a program from the states in which others do harm. This
 //! is swarm testing (A. Groce et al., ISSTA 2012).
+//!
+//! * Another partition, one-way cut, crash or restart follows about every 1 to 4 s of a default run.
+//! * A fault recurs at one kind of injection point. For example, each leader is cut off as soon as it has a
+//!   new entry, or each node restarts after its vote.
+//! * Each broadcast reaches only a bare majority in time, and the other nodes a second or two later. That
+//!   majority differs by sender and kind of message.
+//! * Up to half of the messages are lost, duplicated or several seconds late, or most messages of one kind
+//!   are lost.
+//!
+//! The faults gather where the program is active. If its first run sends messages only in the first second,
+//! they act in the first few seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,11 @@
 //! Generates faults: a few random rules, and simpler variants of a script. Pure: every choice comes from the generator
 //! that the caller passes.
+//!
+//! Half of the rules begin within 2 s of each other. A majority of the nodes is always up.
+//!
+//! If the application has conditions of `check.eventually`, the last fault ends early enough for the longest
+//! of them. A first run without faults tells how long that is. If the runs are too short for it, the hunt
+//! says so.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

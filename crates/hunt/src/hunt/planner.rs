@@ -1,4 +1,18 @@
 //! Chooses each run of a hunt. Simple runs come first, because their violations are the easiest to understand. Pure.
+//!
+//! * Run 1 has only the faults of `--faults`. It shows the program's messages, steps and deadlines.
+//! * Runs 2 to 40 have one to eight faults at random times.
+//! * Of runs 41 to 200, three quarters have faults at injection points, and the others dense faults.
+//! * From run 201, four fifths have dense faults, and the others random or targeted ones.
+//! * The first run has the default latency of 20 ms. Of the others a quarter has it too. The rest draw the
+//!   latency of each message from 5 to 60 ms or from 1 to 300 ms, so that messages overtake each other.
+//!   `--latency`, `--jitter` or `--topology` fixes the network of all runs. Shrinking returns to the default
+//!   latency if the violation stays.
+//! * A quarter of the runs have fewer instances than `-n`, but a majority of them and at least three, unless
+//!   `--churn`, `--groups` or `--faults` is given.
+//! * If a run misses a deadline while faults disturb it, the hunt repeats it without those faults.
+//! * Run N depends only on its number and on runs up to N-64, so the results are the same for any number of
+//!   cores.
 
 use std::time::Duration;
 

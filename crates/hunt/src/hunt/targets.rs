@@ -1,5 +1,18 @@
 //! Chooses targeted faults for the kinds of [injection points](super::injection) that runs have shown, first for those with
 //! the fewest injections. Pure.
+//!
+//! Injection points are of one kind if the same steps surround them: the same function, answer or file,
+//! whatever the nodes and data. Each has its preferred faults:
+//!
+//! * before a file is emptied, written, synced, renamed or removed: a crash or restart.
+//! * while written data or changed names are not synced: the same as a power failure.
+//! * before a message is sent, also between those of a broadcast: a pause, delay, cut or crash.
+//! * after an answer that grants something, such as a lock or a lease: a pause.
+//! * when the node begins to wait; at a timer or a message: a crash; while it waits also a pause or cut.
+//!
+//! A run targets up to 12 points of the first run, mostly with one kind of fault. Some runs repeat a run that
+//! has shown another kind of point, such as one in a recovery, and inject a fault there. A targeted fault
+//! lasts from 1/32 of the fault phase to all of it.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -1,4 +1,8 @@
 //! Runs with twins: chooses the twinned nodes, and partitions that put two twins on different sides.
+//!
+//! Half of the runs twin the first nodes, and the others random ones. A run begins with up to four partitions
+//! in a row that separate every pair, and most later partitions do so too. All other faults also apply to
+//! twins. All runs have `-n` nodes, and shrinking removes twins that the violation does not need.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

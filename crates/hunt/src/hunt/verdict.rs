@@ -1,4 +1,12 @@
 //! Decides whether and when a hunt takes the verdict of `proof.judge`.
+//!
+//! * The first run shows whether the program has a judge. Then every run has to give a verdict.
+//! * The judge ends no instance within the fault phase, and a restarted first instance judges again.
+//! * The judge's `limit` begins after twice the fault phase, at most 120 s after the faults, because TCP
+//!   doubles its timeout during a cut.
+//! * A property that calls itself `unfinished` gets 600 s more, because the networks of a hunt are slow.
+//! * Runs with twins or permanent faults have a `--judge-after` of at least 24 h, so that no verdict ends
+//!   them.
 
 use std::time::Duration;
 

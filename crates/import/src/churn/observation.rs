@@ -1,5 +1,10 @@
 //! Reads the cells of a table of uptimes whose columns are known. Rows can be in any order, and can repeat what is
 //! known, as those of a poll do.
+//!
+//! Times are dates, or seconds from any origin. Numbers above 100000000000 are milliseconds, microseconds or
+//! nanoseconds since 1970. Dates that a spreadsheet saved as numbers of days are recognized by their
+//! decimals. A header such as `time (ms)` or a comment such as `# times in minutes` sets the unit. Durations
+//! are numbers, `1m30s` or `00:01:30`. A period without an end still lasts.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;

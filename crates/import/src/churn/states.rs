@@ -1,4 +1,10 @@
 //! The cells that say whether a node is up.
+//!
+//! * `on`, `online`, `join` and `ready` mean up; `off`, `offline`, `leave` and `failed` mean down. `true` and
+//!   `1` mean up, except under a header such as `down` or `error`. `--up green --down red,amber` replaces
+//!   these words. Under an unknown header, such as `exit_code`, `true` and `1` need these options. The
+//!   exception is a table of only node, time and state, such as `host,time,pingable`: there they mean up, and
+//!   the command says so.
 
 use super::UptimeOptions;
 use crate::table::Column;

@@ -1,4 +1,16 @@
 //! Lists of latencies: each row has two sites and a measurement. Of several values of a pair the median counts.
+//!
+//! * Time stamps, counts, deviations and losses are no latencies. Of several statistics the median counts,
+//!   then the mean. A line `# column p95` chooses another column.
+//! * `rtt`, `ping` and `round trip` are round trips, which are halved. So is `avg` next to `mdev`, `rcvd`, or
+//!   `min` and `max`, as `ping` writes them. Other latencies are one way.
+//! * If a pair has several values, the median counts. `timeout` is a lost packet. So is a round trip of 0, if
+//!   the pair has another value.
+//! * If a further column tells quantities, statistics or outcomes apart (`rtt` and `jitter`, `ok` and
+//!   `timeout`), the reader stops. `splay topology convert --only status=ok` selects rows, and `--value`
+//!   without `--only` takes all.
+//! * Numbers from 0 or 1 without gaps are positions. Other numbers, such as those of autonomous systems, are
+//!   names: the first site in the file gets the first position.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 

@@ -1,4 +1,13 @@
 //! Matrices of latencies: squares and triangles, with or without names of rows and columns.
+//!
+//! The first row and the first column can have the names of the sites. A triangle can leave out its diagonal
+//! if it has no names.
+//!
+//! * Values are one-way milliseconds, unless a cell has a unit (`20 ms`), or the cell above the names says
+//!   otherwise (`rtt (us)`). A line `# rtt` declares round trips, a line `# unit us` microseconds.
+//! * A missing or negative value is taken from the other direction. So is a half of the square that has only
+//!   zeros.
+//! * Files of p2psim (`topology`, `node`, `i,j latency`) have one-way microseconds.
 
 use std::collections::{HashMap, HashSet};
 

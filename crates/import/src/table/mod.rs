@@ -3,6 +3,16 @@
 //! 1. [`Table::read`] splits the text into comments, a header and rows.
 //! 2. The reader lists each reading that fits the headers and the cells.
 //! 3. [`Table::only_reading`] returns the only one. With none or several, its error has the command that chooses one.
+//!
+//! All tables can have these forms:
+//!
+//! * encodings: UTF-8, UTF-16, Windows-1252. XML files can also have the encoding that they declare.
+//! * separators: comma, semicolon, tab, bar, spaces; Excel's first line `sep=;`.
+//! * skipped: comments after `#` or `//`, empty rows, titles above the table, repeated headers.
+//! * decimals: point or comma. A mark that can also separate thousands (`1,200` next to `30`) is an error.
+//! * missing values: an empty cell, `nan`, `N/A`, `null`, a dash.
+//! * dates: `2026-03-01 18:30:00` (UTC without an offset), `2026/03/01 18:30`, `01.03.2026 18:30`; in uptimes
+//!   also `20260301` and `20260301183000`.
 
 pub(crate) mod cell;
 mod column;

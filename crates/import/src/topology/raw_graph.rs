@@ -4,6 +4,10 @@
 //! `11ms`, `100 Mbit` and `5%` have their own. Vertices with `role` = `virtnode` host instances, in the order of the
 //! file; if none has a role, all do. An edge without latency between nodes with `Latitude` and `Longitude` has that of
 //! light in fibre along the great circle.
+//!
+//! Of parallel edges the fastest counts, then the one with more bandwidth. Coordinates are `Latitude` and
+//! `Longitude`, or `lat` and `lon`. A vertex without them counts as halfway between its neighbours. Capital
+//! letters, `_` and `-` in the names of attributes have no meaning.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

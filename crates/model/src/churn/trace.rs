@@ -1,5 +1,7 @@
 //! Traces: the sessions of each node. A line belongs to one node and has its start and stop times in seconds,
 //! in turn. `g` after a stop time means that the node leaves gracefully. Spaces separate the times.
+//!
+//! At one instant, stops come before starts. A node is up or down for at least 1 µs.
 
 use std::fmt;
 use std::time::Duration;

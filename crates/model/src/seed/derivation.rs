@@ -1,4 +1,15 @@
 //! Derives every stream of random numbers from the seed of a run, a purpose and an index.
+//!
+//! The command of a hunt keeps its version while its `found.faults` is beside its `hunt.json`. Version 1
+//! differs in these ways:
+//!
+//! * Instance *p* of seed *s* draws the numbers of instance *s* of seed *p*, and node lists and faults share
+//!   numbers.
+//! * `math.randomseed(x)` ignores the seed of the run.
+//! * In a simulation, each group of 32 ready instances runs 1 µs after the one before. Other threads run
+//!   during a signature, and reliable links end with their program.
+//! * `splay sim --independent` and experiments add 10⁹ to each seed but 1. With version 2, `--independent`
+//!   has no effect.
 
 use std::fmt;
 use std::str::FromStr;

@@ -11,6 +11,11 @@
 //! The properties of an edge override those of its spec. An edge without a reverse gets one. The original SPLAY
 //! ignored loss (`dbl_plr`) and queue length (`int_qlen`, packets); here they apply. Positions follow `int_vn`, whose numbers
 //! may have gaps: measurements lose machines. Edges to vertices that were removed have no effect.
+//!
+//! Attributes of an edge override those of its spec. A missing reverse edge is added with the same values.
+//! Positions follow the order of `int_vn`, whose numbers can have gaps. Edges to removed vertices have no
+//! effect, and 0 kbps means no limit. Every role except `virtnode` is a router. Of two edges in the same
+//! direction the last counts.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};

@@ -1,4 +1,6 @@
 //! The properties of the path between two sites of a topology, for the simulated and the emulated network. Pure.
+//!
+//! Of two paths with equal latency, packets take the one with fewer hops.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! The driver's part in following steps: turns calls of sockets into steps, and begins faults between them.
+//!
+//! A write is a step when bytes leave the buffer of its file. If a node takes fewer steps than a rule names,
+//! the fault begins after that microsecond. A node that is paused at a step computes until it waits, and the
+//! pause holds back the messages that it sends meanwhile.
 
 use std::io;
 use std::net::SocketAddr;

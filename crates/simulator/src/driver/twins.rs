@@ -1,5 +1,7 @@
 //! Twins: two instances with the address of one node. On the network the twin has an address of its own, so that faults and
 //! recordings tell the two apart. The driver translates it at the sockets, and programs see only the node's address.
+//!
+//! If a connection can reach both instances, even nodes connect to the first one, and odd nodes to the twin.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

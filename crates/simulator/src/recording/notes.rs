@@ -1,5 +1,9 @@
 //! Notes of a recording's file: the fate and the cause of each packet, and changes of the states that instances show. They follow
 //! from the entries, so they are in no hash. In the file they have the form of results.
+//!
+//! The note of a packet has its receiver, its delay in nanoseconds plus 1 (0: lost), and the number of
+//! packets back to its cause (0: none), each as LEB128. `--record` writes no notes, because they take far
+//! longer than a small run.
 
 use super::results::Results;
 use super::{EntryHead, EntryKind, read_number};

@@ -1,4 +1,6 @@
 //! Churn and faults of a simulation, at their virtual times.
+//!
+//! `slow` and `pause` also act on unfinished work, for as long as they last.
 
 use std::net::IpAddr;
 

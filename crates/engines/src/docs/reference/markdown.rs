@@ -86,8 +86,9 @@ fn page(name: &str, module: &Module, catalogue: &[Named]) -> String {
     let rpc = catalogue.iter().find(|(other, _)| *other == RPC && OTHER_TRANSPORTS.contains(&name));
     let mut own = module.clone();
     if let Some((_, rpc)) = rpc {
-        own.entries.retain(|entry| !rpc.entries.contains(entry));
-        own.types.retain(|kind| !rpc.types.contains(kind));
+        own.entries.retain(|entry| {
+            !rpc.entries.iter().any(|other| (&other.name, &other.source) == (&entry.name, &entry.source))
+        });
     }
     if !module.entries.is_empty() {
         text.push_str("| name | for |\n|---|---|\n");

@@ -2,6 +2,18 @@
 //! same check is still violated without it (delta debugging). Removal alone stops early, because each removed
 //! event shifts all later ones, and five lost messages never become the one pause with the same effect. So
 //! the shrinker also tries runs with fewer faults and other seeds.
+//!
+//! A hunt reduces a failing run while the same condition is still violated. The result never has more
+//! instances, rules, fault events or virtual time than the first failing run. It first tries each targeted
+//! fault alone, and replaces random nodes in rules by the nodes that were chosen. Then it tries less time,
+//! fewer rules (delta debugging) and fewer instances, each number with up to six seeds. A missed deadline or
+//! a wrong verdict keeps a majority of the instances, and at least three. It also tries shorter faults, each
+//! fault alone at nearby times, and single lost messages instead of a rule that loses many, if a few of them
+//! suffice. From a long script it cuts out stretches of time.
+//!
+//! Generated runs lack some rules, and have a fault of one node near the time of a removed one. Half of them
+//! have other seeds. Lost messages of one node become a partition if that breaks the same condition.
+//! Shrinking keeps the reason of a verdict, except for words that contain digits.
 
 mod drops;
 mod rules;

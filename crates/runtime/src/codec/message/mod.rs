@@ -1,4 +1,4 @@
-//! The wire format of `splay.messages`: a MessagePack array of the kind and the arguments. docs/reference/messages.md
+//! The wire format of `splay.messages`: a MessagePack array of the kind and the arguments. docs/reference/wire-formats.md
 //! describes it. Equal values have equal bytes, whatever the order of their tables in memory.
 
 mod decode;

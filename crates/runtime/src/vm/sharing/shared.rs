@@ -5,6 +5,19 @@
 //!
 //! Programs share, and can reach, library functions without state ([`super::common_functions`]), the metatables of files
 //! and of plain types other than strings, the debug hook and the registry.
+//!
+//! The instances also share
+//!
+//! * the standard functions that the libraries of SPLAY call. If a program replaces one, a library that is
+//!   already loaded keeps the original. `splay.utils`, `splay.cli` and `splay.proof` always write with the
+//!   program's `print`;
+//! * the types of `ffi`. All instances may make the same declaration; only one may call `ffi.metatype` for a
+//!   type;
+//! * the heap. `collectgarbage("count")` returns the instance's part of it. `collectgarbage("collect")`
+//!   collects only when there may be enough garbage. The collector cannot be stopped. Files that an ended
+//!   instance left open are closed at a later collection. The `__gc` of a `newproxy` runs as its instance if
+//!   that is live, and the proxy then loses its metatable. A function of `ffi.gc` runs as whichever instance
+//!   starts the collection.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::{CStr, c_int};

@@ -1,4 +1,10 @@
 //! The options of the handshake and their answers.
+//!
+//! The server knows EXPORT_NAME, ABORT, LIST, STARTTLS, INFO, GO, STRUCTURED_REPLY, LIST_META_CONTEXT and
+//! SET_META_CONTEXT, and answers others with "not supported". A client without fixed newstyle may use only
+//! EXPORT_NAME. If an export cannot be opened, INFO and GO get "unknown export", while EXPORT_NAME closes the
+//! connection. So do an option above 32 KiB, more than 1,024 options, and bytes that are not NBD. After
+//! STARTTLS the server forgets all that was negotiated, and treats all further data as TLS.
 
 use crate::nbd::protocol::buffer::{u16_at, u32_at};
 use crate::nbd::protocol::export::{Names, Tls};

@@ -1,4 +1,13 @@
 //! Requests and their replies.
+//!
+//! The requests are READ, WRITE, DISC, FLUSH, TRIM, CACHE, WRITE_ZEROES and BLOCK_STATUS, with the flags FUA,
+//! NO_HOLE, DF, REQ_ONE and FAST_ZERO. Reads, and errors of reads and of block status, get a structured reply
+//! of one chunk if the client negotiated that. Invalid requests get these errors:
+//!
+//! * EPERM for a write to a read-only export, whatever else is wrong with it.
+//! * EINVAL for a range that is empty or beyond the disk, but ENOSPC if the request writes or zeroes.
+//! * EINVAL for an unknown command or flag, FLUSH with a range, or an ability that was not offered.
+//! * ENOMEM for a read or write above 64 MiB. The server reads and drops the data of the write.
 
 use crate::nbd::protocol::buffer::{u16_at, u32_at, u64_at};
 use crate::nbd::protocol::session::{Event, ProtocolError, Session};

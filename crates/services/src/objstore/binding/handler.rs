@@ -1,5 +1,12 @@
 //! Runs one handler: a script in a fresh nested state, one of its functions, one transaction on one object.
 //! The result is a number, as for a RADOS client.
+//!
+//! A string or a float counts as a result if it is a whole number. In a simulation, `max_seconds` is at least
+//! 60 s of real time.
+//!
+//! N. Watkins's description of 2013 differs from Ceph in some points. `create(true)` of an existing object
+//! fails with EEXIST; the description says ENOENT, which its code never returned. `pcall` returns the number
+//! before the message, and a handler sees its own writes, because the description's examples need both.
 
 use std::cell::{OnceCell, RefCell, RefMut};
 use std::ffi::{CString, c_int};

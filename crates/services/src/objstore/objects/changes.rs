@@ -1,5 +1,16 @@
 //! The changes of a transaction as data: mutations in order, with the versions before and after. A store
 //! writes them to its directory, and a primary sends them to its replicas.
+//!
+//! In the encoding, numbers are little-endian, and a string follows its length of 4 bytes. The parts are:
+//!
+//! 1. the byte 1 (the format); the byte 0, or 1 for a whole object; the name;
+//! 2. the versions before and after, and the time in microseconds since 1970, 8 bytes each;
+//! 3. the number of mutations, 4 bytes;
+//! 4. the mutations, each a byte for its kind and then its fields.
+//!
+//! The kinds are 1 create, 2 remove, 3 write (offset of 8 bytes, data), 4 replace the data, 5 truncate (size
+//! of 8 bytes), 6 set an attribute, 7 remove an attribute, 8 set a key, 9 remove a key, 10 clear the map, and
+//! 11 set the header.
 
 use std::time::Duration;
 
@@ -198,7 +209,7 @@ impl Mutation {
 }
 
 impl Changes {
-    /// Encodes the changes; see docs/reference/objstore.md.
+    /// Encodes the changes; see the module's comment.
     pub fn encode(&self) -> Vec<u8> {
         let carried: u64 = self.mutations.iter().map(Mutation::encoded_bytes).sum();
         let mut out = Vec::with_capacity(carried as usize + self.oid.len() + 64);

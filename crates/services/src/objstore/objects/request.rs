@@ -1,5 +1,9 @@
 //! Arguments of the methods `eval_json`, `eval_bufferlist` and `eval` of the class `lua`: a script, the name
 //! of a handler and its input, encoded in one string.
+//!
+//! The input of `eval_bufferlist` is the bytes 1 and 1, the length of the rest, and then script, handler and
+//! input, each after its length. Lengths are four bytes, little-endian. In `eval_json`, the input is optional
+//! and a comma may precede the closing brace. A request that cannot be decoded gets EINVAL.
 
 use serde_json::Value;
 

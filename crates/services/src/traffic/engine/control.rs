@@ -1,5 +1,9 @@
 //! The control connection. The client sends the secret and gets the magic number when the server's threads
 //! are ready. At the end of the test it sends the number and closes its side.
+//!
+//! The secret is `neper control port secret` and a zero byte, and the number has 32 bits, big-endian. The
+//! server disconnects a client with another secret, and counts it in `invalid_secret_count`. It also
+//! disconnects a client that sends nothing within 5 s, and every client beyond `num_clients`.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};

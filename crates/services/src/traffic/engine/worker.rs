@@ -1,5 +1,12 @@
 //! One worker thread: its epoll, flows, hooks and counters. The workloads are in [`stream`], [`exchange`] and
 //! [`datagram`].
+//!
+//! Flows are spread evenly over the threads. All threads of a TCP server listen on the data port, with
+//! SO_REUSEPORT. Sockets never block, because a blocked thread could not be stopped. A thread makes up to 16
+//! reads or writes of a stream before it serves other flows. After a response, a client writes its next
+//! request without waiting for EPOLLOUT. A reset ends a server's flow, but is an error for a client. In
+//! `tcp_crr`, the connections of a thread count as one flow on the server. A last interval shorter than half
+//! an interval gives no sample.
 
 mod counter;
 mod datagram;

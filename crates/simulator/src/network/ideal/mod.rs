@@ -1,5 +1,12 @@
 //! Ideal connections: a handshake of two packets, a fixed window, and no acknowledgements. A write travels as one
 //! message. Recordings of the releases before 0.3.0 need their exact timing.
+//!
+//! * `accept` returns when the request arrives. The client asks again after 1, 3, 7 ... s, for 127 s.
+//! * A lost segment arrives one round trip later if three others follow it. Otherwise the timeout is one
+//!   round trip plus 200 ms, and doubles.
+//! * There is no congestion window, no delay of small writes, and no TIME_WAIT. Packets for a paused instance
+//!   wait outside its machine.
+//! * A queue drops only datagrams.
 
 mod sender;
 

@@ -1,5 +1,8 @@
 //! The functions behind `S`. Each works on the socket and the message of the hook that runs in this thread.
 //! Outside a hook, and for other descriptors, they return that the call is not permitted.
+//!
+//! In a TCP workload, `recvmsg` is the cheaper `recv(2)` until a hook sets an option, because there are no
+//! control messages without one.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
