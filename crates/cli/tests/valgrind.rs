@@ -28,6 +28,16 @@ if arg[1] and job.position == 1 then collectgarbage() collectgarbage() end
 if job.position == 1 then print(bytes[3]) end
 "#;
 
+/// Only the call has the name of the host while the collector runs.
+const COMPUTED_NAME: &str = r#"
+require "splay.base"
+local rpc = require "splay.urpc"
+rpc.settings.default_timeout = nil
+setmetatable(rpc.settings, { __index = function() collectgarbage() collectgarbage() return 1 end })
+local node = setmetatable({ port = 9 }, { __index = function() return ("x"):rep(40) end })
+events.run(function() print(rpc.ping(node)) end)
+"#;
+
 fn under(tool: &str, program: &str, words: &str) -> Outcome {
     let workspace = Workspace::with(program);
     let mut command = Command::new("valgrind");
@@ -47,7 +57,7 @@ fn a_simulation_runs_under_valgrind() {
     // More than 64 instances share a Lua state.
     assert_eq!(under("callgrind", PROGRAM, "sim app.lua -n65 --record=app.rec").ended(0).lines(), ["true"]);
     // Last, because it fills the machine's memory if the process maps too much.
-    assert_eq!(under("memcheck", PROGRAM, "sim app.lua -n2").ended(0).lines(), ["true"]);
+    under("memcheck", COMPUTED_NAME, "sim app.lua").ended(0);
 }
 
 #[test]

@@ -86,7 +86,7 @@ fn address_at(stack: Stack, index: i32) -> Result<SocketAddr, String> {
     {
         (Host::Address(ip), port, _) => Ok(SocketAddr::new(ip, port)),
         (Host::Name(name), ..) => {
-            Err(format!("`{}` is no IP address; socket.dns.toip looks it up", name.escape_ascii()))
+            Err(format!("`{}` is no IP address; socket.dns.toip looks it up", name.escape_debug()))
         }
     }
 }

@@ -258,19 +258,20 @@ pub fn port_at(stack: Stack, index: i32) -> Option<u16> {
 }
 
 /// A host as a program names it.
-pub enum Host<'a> {
+pub enum Host {
     Address(IpAddr),
-    Name(&'a [u8]),
+    /// A copy, because nothing keeps a string that the `__index` of a node has made.
+    Name(String),
 }
 
-impl Host<'_> {
-    fn of(text: &[u8]) -> Host<'_> {
-        literal(text).map_or(Host::Name(text), Host::Address)
+impl Host {
+    fn of(text: &[u8]) -> Host {
+        literal(text).map_or_else(|| Host::Name(String::from_utf8_lossy(text).into_owned()), Host::Address)
     }
 }
 
 /// Reads `node` or `ip, port` at `index`: the host, the port, the index that follows.
-pub fn host_at<'a>(stack: Stack<'a>, index: i32) -> Result<(Host<'a>, u16, i32), &'static str> {
+pub fn host_at(stack: Stack, index: i32) -> Result<(Host, u16, i32), &'static str> {
     const INCOMPLETE: &str = "parameter array without ip or port";
     if let Some(address) = stack.node(index) {
         return Ok((Host::Address(address.ip()), address.port(), index + 1));
@@ -284,10 +285,9 @@ pub fn host_at<'a>(stack: Stack<'a>, index: i32) -> Result<(Host<'a>, u16, i32),
         stack.get(index);
     }
     let port = port_at(stack, -1);
-    // The node keeps the string alive.
-    let host = if stack.kind(-2) == LuaType::String { stack.bytes(-2) } else { None };
+    let host = if stack.kind(-2) == LuaType::String { stack.bytes(-2).map(Host::of) } else { None };
     stack.pop(2);
-    Ok((Host::of(host.ok_or(INCOMPLETE)?), port.ok_or(INCOMPLETE)?, index + 1))
+    Ok((host.ok_or(INCOMPLETE)?, port.ok_or(INCOMPLETE)?, index + 1))
 }
 
 /// Makes a call: `node, call[, timeout]` or `ip, port, call[, timeout]`; a ping has no `call`.
@@ -346,9 +346,7 @@ pub fn make<C: Carrier>(carrier: Rc<C>, cx: &Ctx, stack: Stack, style: Style) ->
     cx.totals.activity.count_call();
     let known = match host {
         Host::Address(address) => Ok(address),
-        Host::Name(name) => {
-            common.names.borrow().get(std::str::from_utf8(name).unwrap_or_default()).copied().ok_or(name)
-        }
+        Host::Name(name) => common.names.borrow().get(&name).copied().ok_or(name),
     };
     let mut answer = None;
     let stage = match known {
@@ -357,7 +355,6 @@ pub fn make<C: Carrier>(carrier: Rc<C>, cx: &Ctx, stack: Stack, style: Style) ->
             Stage::Queued
         }
         Err(name) => {
-            let name = String::from_utf8_lossy(name).into_owned();
             resolve(cx, thread, &name, Rc::clone(answer.insert(Rc::default())));
             Stage::Resolving(name, port)
         }
