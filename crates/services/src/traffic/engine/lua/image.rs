@@ -260,7 +260,7 @@ impl Capture<'_> {
             return Err("tables are nested too deeply".to_owned());
         }
         match stack.kind(index) {
-            LuaType::Nil | LuaType::None => return Ok(Portable::Nil),
+            LuaType::Nil => return Ok(Portable::Nil),
             LuaType::Boolean => return Ok(Portable::Boolean(stack.truth(index))),
             LuaType::Number => return Ok(Portable::Number(stack.number(index).unwrap_or_default())),
             LuaType::String => return Ok(Portable::Text(stack.bytes(index).unwrap_or_default().into())),
