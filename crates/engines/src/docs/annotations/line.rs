@@ -123,8 +123,7 @@ fn split_type(text: &str) -> (&str, &str) {
             (None, b' ') if depth == 0 => {
                 let before = text[..at].trim_end();
                 let after = text[at..].trim_start();
-                let has_more_results = before.ends_with(',') && before.contains("):");
-                if !has_more_results && !before.ends_with(['|', ':']) && !after.starts_with('|') {
+                if !before.ends_with(['|', ':']) && !after.starts_with('|') {
                     return (before, after);
                 }
             }
@@ -142,7 +141,6 @@ mod tests {
     fn types_end_where_they_should() {
         assert_eq!(split_type("table<string, integer> the counts"), ("table<string, integer>", "the counts"));
         assert_eq!(split_type("\"a b\" | \"c\" which"), ("\"a b\" | \"c\"", "which"));
-        assert_eq!(split_type("fun(): any, any? holds"), ("fun(): any, any?", "holds"));
         assert_eq!(split_type("number"), ("number", ""));
     }
 

@@ -193,7 +193,10 @@ fn section(text: &mut String, module_name: &str, module: &Module, entry: &Entry)
 fn shape(name: &str, entry: &Entry) -> String {
     let parameters = entry.parameters.iter().flatten().map(|parameter| {
         let param = entry.params.iter().find(|param| param.name.trim_end_matches('?') == parameter);
-        param.map_or_else(|| parameter.clone(), |param| format!("{}: {}", param.name, param.kind))
+        param.map_or_else(
+            || parameter.clone(),
+            |param| format!("{}: {}", param.name, param.kind.trim_end_matches(',')),
+        )
     });
     let parameters: Vec<String> = parameters.collect();
     let returns: Vec<String> = entry
