@@ -127,6 +127,88 @@ async fn the_cleanup_trims_each_user_and_machine_apart() {
     cleanup(Config { database: Some(server.url()), ..config(folder.path()) }).await;
 }
 
+/// The rows of the bounds in docs/reference/upkeep.md, in their order, each with the tests that reach its bound.
+const TESTS_OF_BOUNDS: &[(&str, &[&str])] = &[
+    (
+        "submitted files",
+        &["files_have_a_quota_and_go_when_no_job_needs_them", "submitted_files_leave_room_for_other_users"],
+    ),
+    ("job records with churn and topology", &["records_have_a_quota_and_deleted_jobs_make_room"]),
+    ("files of a submission whose request was cut", &["a_submission_that_became_no_job_leaves_nothing"]),
+    ("history", &["a_full_history_keeps_only_changes_of_state"]),
+    (
+        "log lines and the samples among them",
+        &["old_logs_make_room_for_new_ones", "a_user_with_much_does_not_cost_one_with_little"],
+    ),
+    ("result files", &["result_files_are_whole_or_absent"]),
+    (
+        "number of result files",
+        &[
+            "the_empty_files_of_all_jobs_of_a_user_count_together",
+            "a_job_has_a_bounded_number_of_result_files_and_of_missing_ones_by_name",
+        ],
+    ),
+    (
+        "growth of histories and views after their submission",
+        &["the_histories_and_views_of_a_user_share_half_of_the_room"],
+    ),
+    ("keys", &["a_store_has_its_bounds_and_goes_with_the_logs", "a_key_store_leaves_room_on_a_small_disk"]),
+    ("keys of all jobs", &["the_key_stores_of_a_user_share_a_quota"]),
+    ("counters", &["a_long_job_has_a_row_for_each_minute", "a_job_stays_available_after_it_leaves_memory"]),
+    ("views", &["long_views_lose_their_links_and_troubles_are_told_once"]),
+    ("kinds of messages", &["a_job_counts_a_bounded_number_of_kinds_and_loses_no_message"]),
+    ("ended jobs with logs and results", &["the_cleanup_trims_each_user_and_machine_apart"]),
+    ("API tokens and logins", &["tokens_logins_and_audit_entries_are_bounded"]),
+    ("audit log", &["tokens_logins_and_audit_entries_are_bounded"]),
+    ("changes of a machine's state", &["the_cleanup_trims_each_user_and_machine_apart"]),
+    ("machines", &["only_splayds_with_a_token_or_known_key_can_connect"]),
+    ("join tokens", &["the_cleanup_trims_each_user_and_machine_apart"]),
+    ("native libraries", &["a_library_stays_as_long_as_a_job_has_it"]),
+    ("users, their limits and the blacklist", &["users_can_access_only_their_own_jobs"]),
+    ("write-ahead log of SQLite", &["a_large_write_ahead_log_is_emptied"]),
+    ("the whole disk", &["without_a_free_byte_a_controller_answers_starts_and_deletes"]),
+    ("queued jobs", &["a_user_has_a_limited_number_of_queued_jobs"]),
+    ("seats", &["a_user_holds_no_more_seats_than_allowed", "seat_hours_of_30_days_are_limited"]),
+    ("jobs with their schedules of churn", &["a_job_stays_available_after_it_leaves_memory"]),
+    ("submissions in transfer", &["a_user_waits_for_own_slots_alone"]),
+    ("streams of logs, events and results", &["open_streams_are_bounded"]),
+    (
+        "connections",
+        &["a_full_address_loses_its_oldest_connection", "a_standby_bounds_connections_like_the_leader"],
+    ),
+    ("connections to key stores", &["the_jobs_of_a_user_share_their_connections_to_key_stores"]),
+    ("other requests", &["slow_and_oversized_requests"]),
+    ("failed logins", &["passwords_and_tokens"]),
+    ("sessions", &["a_copied_machine_is_refused_while_the_other_is_there"]),
+    (
+        "messages to a machine",
+        &[
+            "a_full_queue_closes_its_session_alone_and_an_ended_session_is_no_overflow",
+            "many_steps_of_churn_go_in_several_messages",
+            "an_order_that_is_too_long_costs_no_other_job",
+        ],
+    ),
+    (
+        "reports from a machine",
+        &["no_report_ends_a_controller_with_sqlite", "decompression_bombs_are_harmless"],
+    ),
+    (
+        "file cache",
+        &["the_cache_is_bounded", "the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused"],
+    ),
+    ("files of a job", &["the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused"]),
+    ("files in transfer", &["a_transfer_that_no_job_waits_for_leaves_nothing"]),
+    ("memory, files, sockets, traffic and log of an instance", &["every_reached_limit_is_reported"]),
+    ("files of all instances of a job", &["a_job_leaves_as_much_disk_space_as_it_holds"]),
+    ("last free space of the disk", &["many_jobs_leave_each_seat_its_part_of_the_disk"]),
+    ("seats and ports", &["invalid_jobs_are_refused"]),
+    (
+        "reports that the controller does not have",
+        &["log_lines_that_do_not_fit_are_counted", "jobs_that_flood_the_spool_leave_each_seat_its_part"],
+    ),
+    ("folders of jobs after a crash", &["jobd_dies_with_splayd_and_the_lost_instances_are_reported"]),
+];
+
 /// Returns the text of all Rust files below a folder.
 fn sources(folder: &Path) -> String {
     let read = |entry: std::fs::DirEntry| match entry.path() {
@@ -141,12 +223,20 @@ fn sources(folder: &Path) -> String {
 async fn the_list_of_bounds_has_every_table_and_its_tests_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = std::fs::read_to_string(root.join("docs/reference/upkeep.md")).unwrap();
-    let rows: Vec<&str> =
-        page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| test |")).collect();
+    let resources: Vec<&str> = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("| ")?.split(['|', '(']).next())
+        .map(str::trim)
+        .filter(|resource| *resource != "resource")
+        .collect();
+    let tested: Vec<&str> = TESTS_OF_BOUNDS.iter().map(|(resource, _)| *resource).collect();
+    assert_eq!(resources, tested, "each row of the page needs an entry in TESTS_OF_BOUNDS");
     let code = sources(&root.join("controller")) + &sources(&root.join("splayd"));
-    for row in &rows {
-        let tests: Vec<&str> = row.rsplit('|').nth(1).unwrap().split('`').skip(1).step_by(2).collect();
-        assert!(!tests.is_empty() && tests.iter().all(|test| code.contains(&format!("fn {test}("))), "{row}");
+    for (resource, tests) in TESTS_OF_BOUNDS {
+        assert!(!tests.is_empty(), "{resource} has no test");
+        for test in *tests {
+            assert!(code.contains(&format!("fn {test}(")), "{resource}: there is no test {test}");
+        }
     }
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

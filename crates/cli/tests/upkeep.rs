@@ -37,6 +37,8 @@ fi
 #[test]
 fn upgrades_backups_and_moves_lose_nothing() {
     let page = include_str!("../../../docs/reference/upkeep.md");
+    // The opening example has a testbed of its own, and runs with those of the other pages.
+    let (_, page) = page.split_once("\n## ").expect("the page has sections");
     let blocks: Vec<&str> =
         page.split("```sh\n").skip(1).map(|rest| rest.split("```").next().expect("a block ends")).collect();
     let workspace = Workspace::new();
