@@ -1,5 +1,9 @@
 //! Watches the free space of the disks for the database and for result files. Without room, log lines and result files are
 //! no longer stored, so that the rest of the database can still grow and the controller goes on.
+//!
+//! Other programs can take the rest of the disk. For that case the data folder has two files of up to 16 MiB
+//! each. The controller removes `ballast` and goes on with its space. It borrows the space of `ballast-spare`
+//! only to start, to log users in and to delete data.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,7 @@
 //! The files that one session still has to send. Users take turns, so the large input of one does not hold up the others.
+//!
+//! Input files: users take turns of 256 KiB, and orders go between them. The jobs of one user get their files
+//! in order.
 
 use std::collections::VecDeque;
 

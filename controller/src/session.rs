@@ -1,5 +1,9 @@
 //! Sessions of splayds. One task per session authenticates the splayd and then exchanges messages.
 //! It checks everything that a splayd sends before the state sees it.
+//!
+//! The controller closes the session of a splayd that sends malformed or oversized messages, or nothing for
+//! `silence_seconds`, and sends it the reason. A report with a value out of range counts, and the history of
+//! its job says so.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

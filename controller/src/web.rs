@@ -1,5 +1,8 @@
 //! Web pages, which are part of the executable. They use the API like the command line, and contain
 //! no data of their own.
+//!
+//! The pages load nothing from other hosts. Each has an address of its own, such as `/#/jobs/ID`. While the
+//! page of a job is open, splayds read the global `view` of its instances, at most once a second.
 
 use axum::Router;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};

@@ -1,5 +1,19 @@
 //! Identity of this splayd: its Ed25519 key and the controller that it has joined. Both are in the
 //! data folder, and only splayd's user can read them.
+//!
+//! At the first `join` splayd creates an Ed25519 key in `key.pk8` in its data folder, which only its user can
+//! read. In every session it signs a fresh number together with the fingerprint of the controller, and so
+//! proves that it has the key.
+//!
+//! The join token has the fingerprint of the controller's certificate authority. splayd accepts only
+//! certificates that this authority has signed and that have not expired. With a token without a fingerprint,
+//! splayd checks the certificate against the root certificates of the system.
+//!
+//! `controller.json` names the controller that splayd has joined. `splayd join` with a token of another one
+//! replaces it, and deletes the reports for the first one. If the key was revoked, `join` makes a new one.
+//!
+//! If two machines have one key, the connected one keeps its session. The other tries again every 30 s, and
+//! all three logs name both addresses.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,6 +1,8 @@
 //! The connection to the controller. It dials, proves the identity of this splayd, exchanges
 //! messages, and reconnects after a failure. It sends reports in order from the spool, which keeps
 //! them until the controller acknowledges them. It makes no decisions about jobs.
+//!
+//! splayd reconnects with exponential backoff from 0.2 s to 30 s, with jitter.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

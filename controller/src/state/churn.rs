@@ -4,6 +4,14 @@
 //! Step numbers increase on every splayd. Event `n` of the schedule (from 1) has the number `n *
 //! 1024`. The extra steps of an instance that moved get numbers after the last event that was
 //! sent.
+//!
+//! The controller may ask a splayd whose jobd died again, up to three times per job. After that, the job
+//! fails if no other splayd can run it. `strict` concerns only the time before the start.
+//!
+//! `churn.sent` counts the events whose time has come, or is at most `timing.ahead` away. `churn.done` leaves
+//! out the stop of an instance that had already ended. `churn.moved` includes instances that are down, which
+//! move without being started. `start_skew` includes the initial starts of instances that restarted or moved
+//! later.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;

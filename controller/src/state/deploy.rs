@@ -1,4 +1,17 @@
 //! Places queued jobs, and replaces splayds that refuse or do not answer.
+//!
+//! The controller asks for `ceil(instances x factor)` seats, at most as many as there are. The job uses the
+//! first `instances` seats in placement order, as soon as all of these have answered. If one does not answer
+//! within 30 s (`timing.deploy`), the next seat in placement order replaces it. Response time does not affect
+//! placement, so nearby splayds are not favoured.
+//!
+//! The other seats are spares until the start, or under churn until the end. If too few seats remain, the
+//! controller replaces splayds that refuse or do not answer by others, up to five times.
+//!
+//! A job survives the loss of a splayd while it deploys or loads. A splayd counts as lost if it is killed,
+//! restarts, is offline for 10 s (`timing.absent`), or has not loaded within 60 s (`timing.load`). A spare
+//! seat takes over its instances, or the controller asks another splayd. The other instances keep their
+//! positions and load again with the new node list.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,8 @@
 //! Exclusive jobs: no other job gets seats on their machines. All of these jobs together may keep a fraction of the
 //! testbed, and a job counts with all seats of its machines towards the limits of its user.
+//!
+//! When an exclusive job has waited for `timing.overtake`, the splayds with the fewest instances get no new
+//! jobs, as many as it needs. The others still do.
 
 use std::collections::{BTreeMap, BTreeSet};
 

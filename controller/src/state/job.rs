@@ -1,5 +1,11 @@
 //! Data of one job: its description, its progress, and the splayds that host its instances. The
 //! decisions are in `deploy`, `run` and `churn`.
+//!
+//! From `queued` a job goes to one of `deploying`, `refused`, `queue_timeout`, `killed`. From `deploying` a
+//! job goes to one of `loading`, `queued`, `failed`, `killed`. From `loading` a job goes to one of
+//! `starting`, `deploying`, `queued`, `failed`, `killed`. From `starting` a job goes to one of `running`,
+//! `stopping`. From `running` a job goes to one of `ended`, `failed`, `stopping`. From `stopping` a job goes
+//! to one of `killed`, `ended`, `failed`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,8 @@
 //! From reserved seats to loaded instances: assigns positions, and replaces splayds that are lost
 //! on the way.
+//!
+//! Two measures keep other work away from the instant of the start: libraries that the program requires by a
+//! literal name are loaded before it, and splayds report the starts together 0.1 s later.
 
 use std::collections::{BTreeMap, BTreeSet};
 

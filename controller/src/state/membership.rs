@@ -1,5 +1,7 @@
 //! Sends the list of live nodes to the splayds of a job. Changes are batched. The larger the job,
 //! the longer the interval, so that the traffic stays limited.
+//!
+//! Changes within 0.2 s are batched. Every splayd of the job gets the complete list.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

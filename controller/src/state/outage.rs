@@ -1,5 +1,7 @@
 //! Splayds that the controller cannot reach while their instances run on. If most splayds are offline, the controller's own
 //! network is the likely cause, and it waits. If a lost splayd returns, the controller takes its instances back.
+//!
+//! When half of the splayds are back, the others have at least `timing.offline_grace` to return.
 
 use splay_protocol::api::InstanceState;
 use splay_protocol::session::{Ending, JobRef, Phase, StopOrder};

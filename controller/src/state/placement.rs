@@ -3,6 +3,9 @@
 //! A seat goes to the matching splayd with the lowest occupancy, including the seats just given.
 //! The job's seed breaks ties. Mandatory splayds come first and count towards the number of
 //! instances.
+//!
+//! A job uses the splayds on loopback only if they suffice and the others do not, or if one of them is
+//! mandatory.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};

@@ -1,4 +1,8 @@
 //! The queue of jobs that wait for seats: in which order they get them, and how many a user may hold.
+//!
+//! Jobs with the same files, number of instances, filters and limits are of one kind. Seats are kept for the
+//! first job of at most 8 kinds of a user. If more than 32 kinds of a user wait, the later ones are tried
+//! every 10 s.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

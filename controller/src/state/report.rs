@@ -1,5 +1,10 @@
 //! Applies reports of splayds exactly once: the number of a report is stored together with its
 //! effects.
+//!
+//! The controller acknowledges a report only after that commit.
+//!
+//! A controller that was killed reads its state back and waits for the splayds. Each splayd says what it
+//! hosts, and the controller sends the missing orders again. Orders are idempotent.
 
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{

@@ -5,6 +5,9 @@
 //! after the leader's end. A leader that was stopped for a while writes before it notices that it has lost the lock. So
 //! each change of the data checks the term, which the next leader raises. The check locks the row until the change ends, so the
 //! next leader first ends the open transactions of a silent one.
+//!
+//! A standby takes over when the leader's last heartbeat is 10 s old. Among themselves the controllers trust
+//! the certificate that the leader writes into the database.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

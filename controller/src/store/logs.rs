@@ -1,4 +1,7 @@
 //! Blocks of log lines.
+//!
+//! Splayds send blocks of lines, which are stored as they are. Reading merges the blocks of all splayds by
+//! time.
 
 use sqlx::{AnyConnection, Row as _};
 

@@ -1,5 +1,15 @@
 //! The controller's database: SQLite in a file, or PostgreSQL, with the same statements. It makes
 //! no decisions. Each change of the state is one transaction.
+//!
+//! Every commit reaches the disk before a splayd learns of it.
+//!
+//! * Schema 4 (release 0.1.0): the first released schema.
+//! * Schema 5 (release 0.2.0): the order in which blocks of log lines arrived, which event streams use.
+//! * Schema 6 (release 0.2.0): the counters of each job.
+//! * Schema 7 (release 0.2.0): the `view` of the instances of a job.
+//! * Schema 8 (release 0.2.0): the submission time of ended jobs, by which lists are sorted.
+//! * Schema 9 (release 0.2.0): the leader's term, and sizes of results.
+//! * Schema 10 (release 0.3.0): the owners of submitted files, and the names of missing results.
 
 mod accounts;
 mod counters;

@@ -1,4 +1,9 @@
 //! Deploys a job, starts its jobd process, and handles the messages of jobd.
+//!
+//! In the sandbox, `require "name"` reads the file from the job's folder, which nothing in jobd can change.
+//! It compares the digest again, checks that the file is an ELF object for this machine, and calls
+//! `luaopen_name`; dots become underscores. An error names the library. For any other library, `require`
+//! returns `nil, "not permitted"`. The executable provides the functions of Lua 5.1.
 
 use std::io::{self, Cursor};
 use std::os::unix::fs::DirBuilderExt as _;

@@ -1,4 +1,19 @@
 //! One job on this splayd: its phase, its seats, its jobd, and how it is stopped.
+//!
+//! Seats and ports are reserved from the deployment on, spare ones too; a running job keeps spare seats only
+//! for churn. splayd reports `Deployed` when it has the files, and removes them when it forgets the job. A
+//! loaded instance has an open Lua state and a compiled program, and nothing runs.
+//!
+//! If another splayd is lost before the start, the node list changes, and splayd loads all instances again
+//! with the new list. While the job runs, the controller sends the live instances (`Live`) and changed
+//! addresses (`Nodes`). Programs see both in `job.nodes()` and `job.get_live_nodes()`.
+//!
+//! The start is an instant on the controller's clock. splayd measures the offset of that clock as NTP does,
+//! and corrects steps of its own clock at once. Reports carry the time of the controller, and the time at
+//! which an instance really started.
+//!
+//! An instance ends in three steps. Its `job.on_stop` hook gets the grace time of the job, then jobd gets
+//! SIGTERM, and after another grace time SIGKILL. splayd also ends a job by itself after `max_seconds`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,4 +1,8 @@
 //! A worker of jobd: one event loop, its instances, and the planned starts and stops.
+//!
+//! `cpu_permille` is a token bucket that holds the share of 100 ms. While an instance is paused, its events
+//! wait, and the other instances of its thread run. Overuse extends the pause. The instances of a job share
+//! twice as many threads as the machine has cores, at least eight.
 
 mod handle;
 

@@ -1,4 +1,12 @@
 //! Keeps few result files and log lines in flight. Reports go in order, so each one delays the reports of all jobs.
+//!
+//! Result files and log lines: at most 2 MiB are in flight, and for each job one more block of both. Each
+//! report of another job waits behind them, 1.7 s at 10 Mbit/s. A short job has three or four such waits.
+//!
+//! Further results wait in the folders of their instances, and further lines in the spool. Their job ends
+//! when they have arrived.
+//!
+//! After an outage or a restart of splayd, its stored reports go first, up to `spool_bytes`.
 
 use std::collections::{BTreeMap, VecDeque};
 

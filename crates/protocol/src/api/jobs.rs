@@ -11,7 +11,7 @@ use crate::submission::Submission;
 /// How the controller begins the reason of a job that it has stopped after `max_time`.
 pub const TIME_LIMIT: &str = "it reached its time limit";
 
-/// States of a job in their order; docs/reference/jobs.md has the table.
+/// States of a job in their order; docs/reference/jobs.md describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
