@@ -28,7 +28,7 @@ pub enum EntryKind {
     Sample = 11,
     /// A result: what `math.random` gave an instance until its end; bytes: a digest (8).
     Drawn = 12,
-    /// A note (see `notes`); bytes: a [`PacketNote`].
+    /// A note (see `notes`); bytes: a `PacketNote`.
     Packet = 13,
     /// A note; bytes: the fields of an instance's state that have changed, as JSON.
     State = 14,

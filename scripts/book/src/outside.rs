@@ -30,7 +30,7 @@ impl Preprocessor for OutsideLinks {
 
 /// Browsers show a file with this ending, and do not download it.
 fn copy_of(path: &Path) -> String {
-    format!("sources/{}.txt", path.display())
+    format!("sources/{}.txt", path.to_string_lossy().trim_end_matches(".md"))
 }
 
 /// Copies a file of the repository into the built book. A folder becomes the list of its files.
@@ -113,7 +113,7 @@ mod tests {
         );
         assert_eq!(
             rewrite("[x](../README.md", Path::new("docs"), Path::new("docs"), &linked),
-            "[x](sources/README.md.txt"
+            "[x](sources/README.txt"
         );
         assert_eq!(paths.try_iter().collect::<Vec<_>>(), ["apps/c.lua", "README.md"].map(Path::new));
     }

@@ -38,3 +38,10 @@ fn an_order_of_messages_and_a_permanent_cut() {
 fn all() {
     hunt(|_| true);
 }
+
+#[test]
+fn no_permanent_cut_keeps_a_client_from_a_working_leader() {
+    let workspace = Workspace::with(include_str!("../../../../scripts/bench/bugs/election.lua"));
+    Outcome::of(workspace.splay(&["hunt", "app.lua", "-n6", "--permanent", "--seed=90001", "--seeds=60"]))
+        .ended(0);
+}

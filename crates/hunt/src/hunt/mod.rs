@@ -169,7 +169,10 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         assumptions::apply(&first.assumptions, &options.groups, &mut pool.generator)?;
     }
     let generator = pool.generator.clone();
-    let permanent = args.permanent.then(|| PermanentFaults::new(&generator, &options.groups)).transpose();
+    let permanent = args
+        .permanent
+        .then(|| PermanentFaults::new(&generator, &options.groups, &first.waiting_nodes))
+        .transpose();
     let permanent = permanent.map_err(|error| Failure::Usage(format!("--permanent: {error}")))?;
     if args.permanent && first.longest_wait.is_none() {
         note(

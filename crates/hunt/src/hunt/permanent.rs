@@ -1,6 +1,6 @@
 //! Generates the faults of `--permanent`: crashes and cuts that never end, around a connected majority. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splay_model::faults::{CrashMode, Fault, LinkSet};
 use splay_model::groups::Groups;
@@ -8,19 +8,30 @@ use splay_model::script::{Core, FaultRule, NodeGroup, NodeSelector, RuleTime, Sc
 use splay_model::seed::SplitMix64;
 
 use super::draw::{one_of, some_of};
-use super::generate::{FaultGenerator, node_set, round_to_millis};
+use super::generate::{FaultGenerator, listed_nodes, node_set, round_to_millis};
 use super::kind::FaultKind;
 
 pub struct PermanentFaults {
     /// For each group: the nodes that are not spared, and how many of them can be outside the core.
     candidates: Vec<(Vec<u32>, u32)>,
     kinds: Vec<FaultKind>,
+    /// They keep their links to servers outside the core. Such a server can be a working leader, and few protocols serve a client
+    /// that cannot reach the leader.
+    clients: BTreeSet<u32>,
 }
 
 impl PermanentFaults {
-    pub fn new(generator: &FaultGenerator, groups: &Groups) -> Result<PermanentFaults, &'static str> {
+    /// `waiting`: the nodes with deadlines. They are clients if other nodes are as many, or fill a group.
+    pub fn new(
+        generator: &FaultGenerator,
+        groups: &Groups,
+        waiting: &BTreeSet<u32>,
+    ) -> Result<PermanentFaults, &'static str> {
         let mut members: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
         (1..=generator.nodes).for_each(|node| members.entry(groups.number(node)).or_default().push(node));
+        let has_servers = 2 * waiting.len() as u32 <= generator.nodes
+            || members.values().any(|nodes| !nodes.iter().any(|node| waiting.contains(node)));
+        let clients = if has_servers { waiting.clone() } else { BTreeSet::new() };
         let mut candidates = Vec::new();
         for mut nodes in members.into_values() {
             let minority = (nodes.len() as u32 - 1) / 2;
@@ -37,7 +48,7 @@ impl PermanentFaults {
                 "a majority of each group stays, so it needs three instances of one group, and one that is not spared",
             );
         }
-        Ok(PermanentFaults { candidates, kinds })
+        Ok(PermanentFaults { candidates, kinds, clients })
     }
 
     /// The faults begin within a period, in seconds.
@@ -60,22 +71,30 @@ impl PermanentFaults {
             // A node that is cut off from some others can crash later, when it has told only the rest.
             for _ in 0..1 + random.below(2) {
                 let at = round_to_millis(from + random.unit() * (to - from));
-                let fault = self.fault(node, generator, random);
-                generator.add_if_allowed(script, FaultRule::new(RuleTime::At(at), fault));
+                if let Some(fault) = self.fault(node, generator, random) {
+                    generator.add_if_allowed(script, FaultRule::new(RuleTime::At(at), fault));
+                }
             }
         }
     }
 
-    fn fault(&self, node: u32, generator: &FaultGenerator, random: &mut SplitMix64) -> Fault<NodeSelector> {
-        let (one, others) = (node_set([node]), generator.others_than(node, random));
-        match (one_of(&self.kinds, random), random.below(2)) {
+    fn fault(
+        &self,
+        node: u32,
+        generator: &FaultGenerator,
+        random: &mut SplitMix64,
+    ) -> Option<Fault<NodeSelector>> {
+        let mut others = listed_nodes(&generator.others_than(node, random));
+        others.retain(|other| self.clients.contains(&node) || !self.clients.contains(other));
+        let (one, others) = (node_set([node]), (!others.is_empty()).then(|| node_set(others)));
+        Some(match (one_of(&self.kinds, random), random.below(2)) {
             (FaultKind::Crash, 0) => Fault::Crash { nodes: one, mode: CrashMode::Killed, keeps_files: true },
             (FaultKind::Crash, _) => {
                 Fault::Crash { nodes: one, mode: CrashMode::Silently, keeps_files: true }
             }
-            (FaultKind::Partition, _) => Fault::Drop(LinkSet { from: one, to: others, both_ways: true }),
-            (_, 0) => Fault::Drop(LinkSet { from: one, to: others, both_ways: false }),
-            (_, _) => Fault::Drop(LinkSet { from: others, to: one, both_ways: false }),
-        }
+            (FaultKind::Partition, _) => Fault::Drop(LinkSet { from: one, to: others?, both_ways: true }),
+            (_, 0) => Fault::Drop(LinkSet { from: one, to: others?, both_ways: false }),
+            (_, _) => Fault::Drop(LinkSet { from: others?, to: one, both_ways: false }),
+        })
     }
 }

@@ -91,6 +91,7 @@ struct RunMonitor {
     histories: BTreeMap<String, bool>,
     /// See [`RunOutcome`].
     longest_wait: Option<Duration>,
+    waiting_nodes: BTreeSet<u32>,
     /// See [`RunOutcome`].
     assumptions: BTreeSet<(String, String)>,
     /// See [`FaultEvents`].
@@ -155,6 +156,7 @@ impl RunMonitor {
             histories: self.histories.into_iter().collect(),
             undecided: self.check_results.undecided().to_vec(),
             longest_wait: self.longest_wait,
+            waiting_nodes: self.waiting_nodes,
             still_awaited: self.check_results.still_awaited().into_iter().map(str::to_owned).collect(),
             verdict: self.check_results.verdict(),
             assumptions: self.assumptions.into_iter().collect(),
@@ -274,6 +276,7 @@ impl RunMonitor {
             CheckReport::Decided { .. } => self.check_results.apply(at, instance, &check),
             CheckReport::Awaited { within, .. } => {
                 self.longest_wait = self.longest_wait.max(Some(within));
+                self.waiting_nodes.insert(instance);
                 self.check_results.apply(at, instance, &check);
             }
             CheckReport::Operation { ref history, ref phase, .. } => {

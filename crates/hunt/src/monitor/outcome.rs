@@ -67,6 +67,8 @@ pub struct Outcome<Injections = ()> {
     pub undecided: Vec<Undecided>,
     /// The longest time that `check.eventually` gives a condition.
     pub longest_wait: Option<Duration>,
+    /// The nodes that have such conditions.
+    pub waiting_nodes: BTreeSet<u32>,
     /// The names of such conditions whose time had not ended with the run.
     pub still_awaited: Vec<String>,
     pub verdict: VerdictState,

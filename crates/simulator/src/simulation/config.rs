@@ -45,7 +45,7 @@ pub struct SimulationConfig {
     pub environment: BTreeMap<String, String>,
     /// Number of instances, with the twins of the scenario.
     pub instances: u32,
-    /// Port of every instance (`job.me.port`). Each has an address of its own, see [`address`].
+    /// Port of every instance (`job.me.port`). Each has an address of its own, see [`super::address`].
     pub port: u16,
     /// How node lists are chosen.
     pub list_type: ListType,
