@@ -90,6 +90,7 @@ pub struct HuntArgs {
     pub seeds: Option<u64>,
     /// Start no run after this much real time, such as 10m.
     #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = "Search")]
+    #[arg(hide_short_help = true)]
     pub budget: Option<Duration>,
     /// Inject only these kinds of faults, such as crash,partition.
     ///
@@ -135,6 +136,7 @@ pub struct HuntArgs {
     pub from_start: bool,
     /// Print the result as JSON.
     #[arg(long, help_heading = "Output")]
+    #[arg(hide_short_help = true)]
     pub json: bool,
     /// Read requests for runs from standard input: this process is a runner of a hunt.
     #[arg(long = "worker", hide = true)]
