@@ -182,8 +182,8 @@ function M.new(settings)
     if messages.node(contact) ~= me then send(contact, "join") else self:set_ready() end
   end
 
-  local function round()
-    join()
+  local function round(contact)
+    join(contact)
     active:grow_older()
     for _, node, silence in active:entries() do
       if silence > 3 then links.broken(node) end
@@ -202,12 +202,20 @@ end
 function M.join_time(position) return math.log(position) / 2 end
 
 -- Concurrent joins through one node would give a long chain of clusters. So a node first tries one
--- that has joined before.
+-- that has joined before. If that one has not, it is silent, or the two would form an island.
 function M.start(settings)
   local self, steps = M.new(settings)
+  local welcome = self.on.join
+  function self.on.join(new) return self.is_ready and welcome(new) end
+  -- The first node may be down, so half of the later attempts go to another one.
+  local function round()
+    local tries_other = not self.is_ready and math.random(2) == 1
+    local other = tries_other and nodes.random(1)[1]
+    steps.round(other)
+  end
   self:after(2 * M.join_time(job.position), function()
     steps.join(nodes.in_job(math.random(math.ceil(job.position / 2))))
-    self:every(self.p.period, steps.round, self.p.period)
+    self:every(self.p.period, round, self.p.period)
   end)
   return self
 end

@@ -32,3 +32,14 @@ fn the_bench_rejects_each_planted_bug_for_its_reason() {
         says(&workspace, &format!("sim app.lua -n 12 -- limit=5 wrong.bug={bug}"), 1, reason);
     }
 }
+
+#[test]
+fn hyparview_stays_whole_if_the_first_node_crashes_during_the_joins() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local overlay = require('hyparview').start {}
+         events.run(function() events.sleep(30) print(#overlay:neighbours() >= 3) end)",
+    );
+    let words = ["sim", "app.lua", "-n10", "--seed=1", "--for=31s", "--faults=at 1.2s crash {1}"];
+    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["true"; 9]);
+}
