@@ -56,6 +56,7 @@ fn a_step_that_finds_nothing_stays() {
     let workspace = recorded(&["-n3"]);
     for (command, error) in [
         (":next ad", "no such event until the end of the run at 9s"),
+        (":go 60s", "the recorded run ends at 9s"),
         (":back 1 add", "no such event so far"),
         (":until sum > 99", "it does not hold"),
         (":watch job.position", "it does not change"),

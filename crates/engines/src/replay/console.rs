@@ -100,7 +100,9 @@ pub fn open(
             Ok(run) => run,
             Err(failure) => return drop(ready.send(Err(failure))),
         };
-        let ran = run.go_to(until);
+        let ran = run
+            .go_to(until)
+            .and_then(|()| beyond_end(&mut run).map_or(Ok(()), |text| Err(Failure::Usage(text))));
         let _ = ready.send(ran.map(|()| (run.simulation().now(), difference(run.simulation()))));
         let paused = PausedSimulation { run, instance, events, evaluations: 0, cancellation };
         paused.serve(&received);
@@ -122,6 +124,11 @@ pub fn open(
         duration_text(now)
     );
     prompt::run_prompt(Arc::new(console), received_events, &banner)
+}
+
+/// Says so if the run has passed the end of its recording.
+fn beyond_end(run: &mut Stepper) -> Option<String> {
+    run.passed_end().map(|end| format!("the recorded run ends at {}", duration_text(end)))
 }
 
 /// Describes the difference between run and recording.
@@ -240,8 +247,12 @@ impl PausedSimulation {
     }
 
     fn go(&mut self, from_now: impl FnOnce(Duration) -> Duration) -> Result<Answer, Failure> {
-        let time = from_now(self.run.simulation().now());
-        self.run.go_to(time)?;
+        let start = self.run.simulation().now();
+        self.run.go_to(from_now(start))?;
+        if let Some(text) = beyond_end(&mut self.run) {
+            self.run.go_to(start)?;
+            return Ok(Err(text));
+        }
         Ok(difference(self.run.simulation()).map_or(Ok(Vec::new()), Err))
     }
 
@@ -294,7 +305,7 @@ impl PausedSimulation {
         if self.run.is_cancelled() {
             return Ok(Err(format!("interrupted at {at}")));
         }
-        if let Some(text) = difference(self.run.simulation()).filter(|_| !self.run.is_past_recording()) {
+        if let Some(text) = difference(self.run.simulation()).filter(|_| self.run.passed_end().is_none()) {
             return Ok(Err(text));
         }
         self.run.go_to(start)?;

@@ -150,9 +150,12 @@ impl Stepper {
         self.is_cancelled.load(Ordering::Relaxed)
     }
 
-    /// Whether a violation or the user has stopped the recorded run before this time.
-    pub fn is_past_recording(&mut self) -> bool {
-        self.simulation().recorder().borrow().difference().is_some_and(stopped_early)
+    /// The time at which the recorded run was stopped, if this one has gone on beyond it.
+    pub fn passed_end(&mut self) -> Option<Duration> {
+        let recorder = self.simulation().recorder();
+        let recorder = recorder.borrow();
+        let stop = recorder.difference().filter(|difference| stopped_early(difference))?.earlier.as_ref()?;
+        Some(Duration::from_nanos(stop.at))
     }
 
     /// Goes to a later or an earlier time.
