@@ -23,7 +23,7 @@ pub fn whole_payload(bytes: &[u8]) -> String {
     let decoded = decoded(bytes).or_else(|| {
         let end = bytes.iter().position(|&byte| byte == b'\n')?;
         let length: usize = std::str::from_utf8(&bytes[..end]).ok()?.parse().ok()?;
-        let block = bytes.get(end + 1..end + 1 + length)?;
+        let block = bytes[end + 1..].get(..length)?;
         decoded(block).map(|text| format!("block {text}"))
     });
     decoded.unwrap_or_else(|| format!("\"{}\"", bytes.escape_ascii()))

@@ -53,6 +53,8 @@ pub const TARGETS: [Target; 6] = [
         examples: &[
             b"\x02{}\x05\x02\x01\x02\x01x\0\x0d\x01\x04\x01\x02\x03\x04\0\x05\x01\x04\x92\xa1m\x07",
             b"\0\0\x06\x01\x0dd4:calll1:fee",
+            // The end of this frame overflows.
+            b"\0\0\x06\x01\x1518446744073709551615\n",
         ],
     },
 ];
