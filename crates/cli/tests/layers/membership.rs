@@ -1,7 +1,7 @@
 //! Tests the membership protocols and their bench.
 
 use super::{bench_with, says, two_layers_stop};
-use crate::support::Workspace;
+use crate::support::{Outcome, Workspace};
 
 const PROTOCOLS: [&str; 3] = ["cyclon", "hyparview", "peersampling"];
 const WRONG: &str = include_str!("membership_wrong.lua");
