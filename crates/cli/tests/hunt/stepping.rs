@@ -56,7 +56,6 @@ fn a_step_that_finds_nothing_stays() {
     let workspace = recorded(&["-n3"]);
     for (command, error) in [
         (":next ad", "no such event until the end of the run at 9s"),
-        (":go 60s", "the recorded run ends at 9s"),
         (":back 1 add", "no such event so far"),
         (":until sum > 99", "it does not hold"),
         (":watch job.position", "it does not change"),
@@ -76,4 +75,13 @@ fn a_restart_is_an_event() {
     assert_eq!(outcome.out, "1.750000 s  end of 2\n1.750000 s  start of 2\n0\n0.000000 s  start of 2\n");
     let words = ["replay", "a.rec", "--until=0s", "-e", ":next add"];
     assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).out, "1.020000 s  1 > 2  add(1)\n");
+}
+
+#[test]
+fn a_run_does_not_differ_beyond_its_recording() {
+    let workspace = Workspace::with(RELAY);
+    Outcome::of(workspace.splay(&["sim", "app.lua", "-n3", "--for=2.5s", "--record=a.rec"])).ended(0);
+    let outcome = replay(&workspace, &[":go 60s", ":time"]).ended(1);
+    assert!(outcome.err.contains("the recorded run ends at 2.5s") && outcome.out == "1.5s\n", "{outcome:?}");
+    Outcome::of(workspace.splay(&["replay", "a.rec", "--until=60s"])).ended(2);
 }
