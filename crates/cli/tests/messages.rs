@@ -149,6 +149,29 @@ fn calls_count_apart_from_their_retransmissions() {
 }
 
 #[test]
+fn a_reply_after_the_timeout_counts_as_received() {
+    for library in ["urpc", "rpcq"] {
+        let workspace = Workspace::with(&format!(
+            r#"require "splay.base"
+            local rpc = require "splay.{library}"
+            function echo() end
+            events.run(function()
+              rpc.server(job.me)
+              if job.position == 2 then return end
+              rpc.call(job.nodes[2], "echo", 1)
+              for _ = 1, 10 do assert(not rpc.acall(job.nodes[2], "echo", 0.03)) end
+            end)"#
+        ));
+        simulate(&workspace, &["-n", "2", "--for", "5s", "--latency", "20ms"]).ended(0);
+        let counts = &workspace.summary()["messages"];
+        let (replies, repeated) =
+            (&counts[format!("{library}.reply")], &counts[format!("{library}.retransmission")]);
+        assert_eq!([&replies["sent"], &replies["received"]], [11, 11], "{counts}");
+        assert_eq!(repeated["sent"], repeated["received"], "{counts}");
+    }
+}
+
+#[test]
 fn recordings_pages_and_traces_name_the_kinds() {
     let workspace = Workspace::with(RING);
     simulate(&workspace, &["-n", "2", "--record", "ring.rec", "--trace", "ring.trace", "--page"]).ended(0);

@@ -8,6 +8,7 @@
 //! the carriers, each with its server in a file of its own. On a testbed, [`caller`] recognises the calls of other jobs, and
 //! [`outsider`] limits them.
 
+mod abandoned;
 mod call;
 mod caller;
 mod functions;

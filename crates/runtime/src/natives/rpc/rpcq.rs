@@ -324,8 +324,8 @@ impl Peer {
 
     fn answered(&self, cx: &Ctx, frame: &[u8]) {
         let Some((number, reply, error)) = read_reply(frame) else { return };
-        let Some(call) = self.calls.borrow_mut().remove(&number) else { return };
         cx.kinds.count_received(Kind::RPCQ_REPLY);
+        let Some(call) = self.calls.borrow_mut().remove(&number) else { return };
         self.in_flight.set(self.in_flight.get().saturating_sub(1));
         cx.complete(call.thread, |stack| match (call.style, error, reply) {
             (Style::Ping, None, _) => {

@@ -13,6 +13,7 @@ use splay_drivers::driver::{SocketId, SocketOption, Transport, WatchMode};
 use splay_model::seed::SplitMix64;
 use splay_scheduler::threads::ThreadId;
 
+use super::abandoned::AbandonedCalls;
 use super::call::{Carrier, Common, Outgoing, encode_call, literal};
 use super::caller::{Origin, PROOF_FIELD};
 use super::functions::shared_functions;
@@ -85,6 +86,7 @@ pub(super) struct Urpc {
     seed: Cell<u64>,
     next: Cell<u64>,
     waiting: RefCell<SmallMap<u64, Waiting>>,
+    abandoned: RefCell<AbandonedCalls>,
     round_trips: RoundTrips,
     /// The calls that this instance serves or has served.
     received: ReceivedCalls,
@@ -245,7 +247,8 @@ impl Urpc {
             })
         });
         let Some(waiting) = number.and_then(|number| self.waiting.borrow_mut().remove(number)) else {
-            return cx.kinds.count_received(Kind::URPC_RETRANSMISSION);
+            let late = number.and_then(|number| self.abandoned.borrow_mut().take(number));
+            return cx.kinds.count_received(late.unwrap_or(Kind::URPC_RETRANSMISSION));
         };
         cx.kinds.count_received(waiting.reply);
         self.round_trips.record(cx.pass_start().saturating_sub(waiting.sent));
@@ -432,9 +435,10 @@ impl Carrier for Urpc {
     }
 
     fn forget(&self, cx: &Ctx, outgoing: &Outgoing) {
-        let unanswered = self.waiting.borrow_mut().remove(outgoing.number).is_some();
-        if let Some(to) = outgoing.to
-            && !unanswered
+        let unanswered = self.waiting.borrow_mut().remove(outgoing.number);
+        if let Some(waiting) = unanswered {
+            self.abandoned.borrow_mut().add(outgoing.number, waiting.reply);
+        } else if let Some(to) = outgoing.to
             && outgoing.style != Style::Ping
         {
             let urpc = cx.extension::<Urpc>();
