@@ -121,14 +121,15 @@ function M.new(settings)
   -- zips both rings. The first node gets about one lookup a round, and those of isolated nodes.
   function self.check_ring()
     local alone = N.successors[1].id == n.id
-    if job.position > 1 and (alone or math.random(total) == 1) then
-      stranger = N.find_successor(n.id, job.nodes()[1])
-    end
+    if job.position == 1 or not alone and math.random(total) > 1 then return end
+    stranger = N.find_successor(n.id, job.nodes()[1])
   end
 
   function self.join()
-    while job.position > 1 and N.successors[1].id == n.id do
-      N.successors = { N.find_successor(n.id, job.nodes()[1]) or n }
+    while N.successors[1].id == n.id do
+      local known = job.position > 1 and job.nodes()[1] or rpc.find_member "successors"
+      if not known then break end -- the first node creates the ring, unless it has restarted
+      N.successors = { N.find_successor(n.id, known) or n }
     end
     rpc.open() -- not before the join: the node would claim every key
     N.stabilize() -- makes the node known

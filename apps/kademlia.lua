@@ -265,7 +265,6 @@ function M.new(settings)
   end
 
   local function join(known)
-    repeat until rpc.ping(known)
     update(known)
     lookup(n.id, "find_node")
     for index = 0, nearest_index() - 1 do lookup(random_id_at(index), "find_node") end
@@ -274,7 +273,12 @@ function M.new(settings)
   function self.run()
     events.sleep(M.join_time(job.position))
     local first = job.list_type == "random" and nodes.in_job(1) or job.first
-    if job.position > 1 then join(M.contact_of(first)) end
+    if job.position > 1 then
+      repeat until rpc.ping(first)
+    end
+    -- The first node creates the overlay, unless it has restarted.
+    local known = job.position > 1 and first or rpc.find_member { "find_node", n, n.id }
+    if known then join(M.contact_of(known)) end
     self:thread(function()
       repeat refresh() until not events.sleep(p.refresh / 4)
     end)

@@ -239,6 +239,8 @@ function M.new(given)
 
   -- Arrival: each node on the way to the newcomer sends it rows, the last its leafs ---
 
+  function N.has_joined() return joined end
+
   function N.admit(newcomer, row)
     if not joined then return false end
     local hop = next_hop(newcomer.id, {})
@@ -279,6 +281,7 @@ function M.new(given)
       if ok and result[1] and not joined then events.wait(welcomed, settings.timeout) end
       if not joined then
         events.sleep(settings.period)
+        if job.position == 1 and not rpc.find_member "has_joined" then return end
         known = M.identify(require("splay.nodes").random(1)[1])
       end
     end
@@ -325,11 +328,13 @@ function M.new(given)
       N.greet(node)
       exchange(node)
     end)
-    joined = job.position == 1
-    if not joined then
+    -- The first node creates the ring, unless it has restarted.
+    local known = job.position > 1 and job.first or rpc.find_member "has_joined"
+    if known then
       events.sleep(N.join_time(job.position))
-      join(M.identify(job.first))
+      join(M.identify(known))
     end
+    joined = true
     self:periodic(settings.period, keep_alive)
     self:periodic(4 * settings.period, refresh, true)
     self:set_ready()

@@ -60,6 +60,9 @@ local find = M.find
 ---@field close function ceases to answer
 ---@field suspects fun(period: number, recovered: function): function as `suspects.watch`, until
 --- the layer stops
+---@field find_member fun(call: string|table): splay.Node? makes a call to eight random nodes, and
+--- returns one whose answer is true, within a second. With it, a first node that restarts finds its
+--- overlay. In the first second of the job it asks none.
 
 --- One running instance of a protocol. It is a plain table, to which the protocol adds the
 --- functions of its interface.

@@ -5,6 +5,8 @@ local base, core = require "splay.base_core", require "splay.layer_core"
 local now, urpc = require("splay.misc_core").now, require "splay.urpc"
 local acall, call, ping, maxn = urpc.acall, urpc.call, urpc.ping, table.maxn
 
+local START_SECONDS, ASKED_NODES, ANSWER_SECONDS = 1, 8, 1
+
 -- Returns the table that keeps a layer's functions, and the prefix of their names.
 ---@param name string
 ---@param plain boolean|string
@@ -67,6 +69,17 @@ return function(layer, plain, default_timeout)
     return require("splay.suspects").watch(pings, period, function(node)
       if not layer.is_stopped then recovered(node) end
     end)
+  end
+
+  -- At the start of a job, no other node can have joined before this one.
+  function rpc.find_member(request)
+    local time = require("splay.misc").time()
+    if time - (job.started or time) < START_SECONDS then return nil end
+    local others = require("splay.nodes").random(ASKED_NODES)
+    local answers = require("splay.parallel").ask(rpc, others, request, ANSWER_SECONDS)
+    for i, node in ipairs(others) do
+      if answers[i] then return node end
+    end
   end
 
   layer:on_stop(rpc.close)

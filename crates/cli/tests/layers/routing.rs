@@ -47,3 +47,32 @@ fn the_bench_rejects_each_planted_bug_for_its_reason() {
         );
     }
 }
+
+#[test]
+fn a_first_node_that_restarts_joins_the_others() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local ring = require(arg[1]).start {}
+         local is_back = misc.time() - job.started > 20
+         events.run(function()
+           if job.position == 1 and is_back then
+             ring:wait_ready()
+             events.sleep(tonumber(arg[2]))
+             print(#ring:replicas('key', 3) .. ' replicas')
+           end
+         end)",
+    );
+    // If all nodes restart, the first one has to create the overlay again.
+    for (faults, seconds) in [
+        ("at 25s crash {1} for 10s", 0),
+        ("at 25s restart {1}", 0),
+        ("at 25s restart all", 20),
+        ("at 25s restart {1}\nat 25.05s restart {2, 3, 4, 5, 6}", 20),
+    ] {
+        workspace.write("faults", faults);
+        for protocol in PROTOCOLS {
+            let command = format!("sim app.lua -n 6 --for 80s --faults faults -- {protocol} {seconds}");
+            says(&workspace, &command, 0, "3 replicas");
+        }
+    }
+}
