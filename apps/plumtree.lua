@@ -30,6 +30,7 @@ function M.start(settings)
   local lazy = {} -- neighbours that get announcements only; the others are eager
   local announced = {} -- by missing message: array of { node, hops }
   local got, payloads, old_payloads = {}, {}, {} -- by message: its hops, and its content
+  local unsent = {} -- own messages that have found no neighbour yet
   links.broken = layer.ignore -- failures are the business of the membership
 
   -- Only the links to neighbours stay open.
@@ -92,7 +93,10 @@ function M.start(settings)
     announced[id] = nil -- one that comes later starts anew
   end
 
-  local function neighbour_up(node) is_neighbour[node], lazy[node] = true, nil end
+  local function neighbour_up(node)
+    is_neighbour[node], lazy[node] = true, nil
+    while unsent[1] do on.graft(node, table.remove(unsent, 1)) end
+  end
 
   local function neighbour_down(node)
     is_neighbour[node], lazy[node] = nil, nil
@@ -112,7 +116,11 @@ function M.start(settings)
     local fits, reason = pcall(links.broadcast, {}, "gossip", id, payload, 0)
     if not fits then error("plumtree cannot broadcast this value: " .. reason, 2) end
     payload = misc.dup(payload)
-    self:thread(function() return self:wait_ready() and spread(id, payload, 0, me) end)
+    self:thread(function()
+      if not self:wait_ready() then return end
+      if not next(is_neighbour) then unsent[#unsent + 1] = id end
+      spread(id, payload, 0, me)
+    end)
     return id
   end
 

@@ -27,6 +27,8 @@ return function(p)
   local function deliver(value, origin)
     if not is_intact(value) then
       check.unreachable("no creation", "a delivered value was never broadcast")
+    elseif value.is_changed then
+      check.unreachable("a copy", "`broadcast` has kept the caller's table instead of a copy")
     elseif origin ~= value.origin then
       local text = "a value of %s has the origin %s"
       check.unreachable("right origin", text:format(tostring(value.origin), tostring(origin)))
@@ -48,7 +50,9 @@ return function(p)
     posted = posted + 1
     local id, has_waited = ("%d/%d/%.3f"):format(me.position, posted, misc.time() % 1e5), false
     events.thread(function() has_waited = true end)
-    channel:broadcast { id = id, origin = me, time = misc.time(), data = data_of(id) }
+    local value = { id = id, origin = me, time = misc.time(), data = data_of(id) }
+    channel:broadcast(value)
+    value.is_changed = true
     if has_waited then check.unreachable("no waiting", "`broadcast` has waited") end
     return id
   end

@@ -52,6 +52,7 @@ fn the_bench_rejects_each_planted_bug_for_its_reason() {
         ("cut", "a delivered value was never broadcast"),
         ("origin", "has the origin"),
         ("waits", "`broadcast` has waited"),
+        ("alias", "instead of a copy"),
         ("deaf", "broadcast wrong: reliability below 99 %"),
         ("selfless", "does not deliver its own broadcast"),
         ("unready", "broadcast wrong: node 1 is not ready"),
@@ -107,4 +108,16 @@ fn the_bench_runs_on_real_sockets() {
         bench().run(5, &["--", "protocol=gossipsub", "gossipsub.heartbeat=0.3", "settle=0", "rate=50"]);
     let printed = outcome.ended(0).out;
     assert!(printed.contains("broadcast correct: 5 nodes"), "{printed}");
+}
+
+/// HyParView is ready before the first node has a neighbour, and a node can lose its only one at once.
+#[test]
+fn plumtree_keeps_a_value_until_it_has_a_neighbour() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('plumtree').start { deliver = function(text) print(text) end }
+         if job.position == 1 then channel:broadcast 'early' end
+         events.run()",
+    );
+    assert_eq!(splay(&workspace, "sim app.lua -n 2 --for 10s").ended(0).lines(), ["early"; 2]);
 }

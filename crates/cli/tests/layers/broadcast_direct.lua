@@ -17,6 +17,7 @@ function M.start(settings)
     local id = math.random()
     if bug == "waits" then events.sleep(0.1) end
     for _ = 1, self.p.copies do self.multicast(messages.nodes(job.total), "value", id, value) end
+    if bug == "alias" then return self:after(0, function() self.p.deliver(value, me) end) end
     if bug ~= "selfless" then self.p.deliver(value, me) end
   end
 
