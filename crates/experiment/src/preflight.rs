@@ -50,10 +50,13 @@ impl Loaded {
     pub fn check_levels(&self) -> Result<(), Failure> {
         let (experiment, engine) = (&self.experiment, self.experiment.engine);
         let is_group = |factor: &Factor| factor.role == Role::Group || factor.name == "groups";
+        let is_queue = |factor: &Factor| ["queue", "queueing"].contains(&factor.name.as_str());
+        let may_limit_rates =
+            |factor: &Factor| ["bandwidth", "topology", "faults"].contains(&factor.name.as_str());
         self.check_metrics_of_groups()?;
         let mut examples = examples(experiment);
-        // Other keys are checked beside the groups, and must not get the blame for them.
-        examples.sort_by_key(|example| !is_group(example.factor()));
+        // Other keys are checked beside the groups, and queues beside the network. They must not get the blame for these.
+        examples.sort_by_key(|example| (!is_group(example.factor()), is_queue(example.factor())));
         let all: Vec<&Setting> = examples
             .iter()
             .filter(|example| example.factor().name == "instances")
@@ -79,7 +82,10 @@ impl Loaded {
             // Groups decide the number of instances, and need the topology for their regions.
             let has_groups = example.options.iter().any(|(other, _)| is_group(other));
             let is_needed = |other: &Factor| {
-                other.is_key(factor) || is_group(other) || (has_groups && other.name == "topology")
+                other.is_key(factor)
+                    || is_group(other)
+                    || (has_groups && other.name == "topology")
+                    || (is_queue(factor) && may_limit_rates(other))
             };
             let needed = example.options.iter().filter(|(other, _)| is_needed(other));
             words.extend(needed.filter_map(|(other, level)| option_word(engine, other, level)));

@@ -229,7 +229,9 @@ fn a_message_that_never_leaves_is_no_traffic() {
 fn a_queue_needs_a_bandwidth() {
     let workspace = Workspace::with("");
     workspace.write("e.toml", "app = 'app.lua'\nqueueing = 'fifo'");
+    workspace.write("limited.toml", "app = 'app.lua'\nqueueing = 'fifo'\nbandwidth = '1Mbps'");
     for (command, warns) in [
+        ("experiment run limited.toml", false),
         ("sim app.lua --queueing fifo", true),
         ("experiment run e.toml", true),
         ("sim app.lua --queueing fifo --bandwidth 1Mbps", false),
