@@ -279,11 +279,25 @@ fn a_slow_disk_takes_its_time() {
         events.sleep(5)
         local file = io.open('data', 'w')
         for _ = 1, 99 do file:write('x') end
-        events.yield()
         log('done')
     end)";
     let reported = with_files(program, "at 1s slow disk by 10ms of all", 20);
     assert_eq!(times(&reported, 1, "done"), [6.0], "a hundred accesses of 10 ms");
+}
+
+#[test]
+fn a_message_after_an_access_waits_for_the_slow_disk() {
+    let program = "local messages = require 'splay.messages'
+        function messages.on.put(from) io.open('data', 'w') messages.send(from, 'ack', misc.time()) end
+        function messages.on.ack(_, sent) if misc.time() - sent < 0.1 and sent > job.started + 7 then log('done') end end
+        events.run(function()
+          events.sleep(5)
+          messages.send(job.me, 'put')
+        end)";
+    for later in ["", "at 6s slow {1} by 10 times"] {
+        let reported = with_files(program, &format!("at 1s slow disk by 2s of all\n{later}"), 20);
+        assert_eq!(times(&reported, 1, "done").len(), 1, "{later}: {reported:?}");
+    }
 }
 
 #[test]

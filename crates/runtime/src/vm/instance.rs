@@ -240,11 +240,6 @@ impl Instance {
         self.context.counters.resumes.replace(0)
     }
 
-    /// Time of the disk since the last call.
-    pub fn take_disk_time(&self) -> Duration {
-        self.context.take_disk_time()
-    }
-
     /// See [`crate::worker::Worker::set_conditions`].
     pub fn set_conditions(&self, conditions: MachineConditions) {
         self.context.set_conditions(conditions);

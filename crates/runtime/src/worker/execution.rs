@@ -114,7 +114,7 @@ impl Worker {
             let slowed = if slowness > 1.0 { SLOWED_RESUME_COST } else { Duration::ZERO };
             let cost = self.resume_cost.unwrap_or(slowed).mul_f64(slowness);
             let resumes = u32::try_from(instance.take_resumes()).unwrap_or(u32::MAX);
-            let spent = cost * resumes + instance.take_disk_time();
+            let spent = cost * resumes;
             instance.charge(spent);
             let busy_until = entry.throttle().busy_until.max(self.since) + spent;
             entry.throttle().busy_until = busy_until;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use splay_model::scenario::MachineConditions;
 use splay_model::seed::{Purpose, SplitMix64};
 
+use super::spending::Device;
 use crate::vm::Ctx;
 
 /// Access of a program to a file.
@@ -24,8 +25,6 @@ pub(in crate::vm) struct MachineState {
     /// Start of the clock's drift, in the driver's time.
     since: Cell<Duration>,
     random: RefCell<SplitMix64>,
-    /// Time of the disk that the instance has not been charged for.
-    disk_time: Cell<Duration>,
 }
 
 impl MachineState {
@@ -35,7 +34,6 @@ impl MachineState {
             conditions: Cell::new(MachineConditions::default()),
             since: Cell::default(),
             random: RefCell::new(random),
-            disk_time: Cell::default(),
         }
     }
 }
@@ -85,21 +83,16 @@ impl Ctx {
         if off < 0 { wall.saturating_sub(by) } else { wall.saturating_add(by) }
     }
 
-    /// The operating system's error that a fault gives to an access.
+    /// Charges the time of an access, and returns the operating system's error that a fault gives to it.
     pub fn disk_fault(&self, access: FileAccess) -> Option<std::io::Error> {
         let machine = self.machine()?;
         let conditions = machine.conditions.get();
-        machine.disk_time.set(machine.disk_time.get() + conditions.disk_delay);
+        self.charge_for(Device::Disk, conditions.disk_delay);
         if access == FileAccess::Grow && conditions.disk_full {
             return Some(std::io::Error::from_raw_os_error(libc::ENOSPC));
         }
         let share = if access == FileAccess::Read { conditions.read_errors } else { conditions.write_errors };
         let fails = share > 0.0 && machine.random.borrow_mut().unit() < share;
         fails.then(|| std::io::Error::from_raw_os_error(libc::EIO))
-    }
-
-    /// Time of the disk since the last call.
-    pub(in crate::vm) fn take_disk_time(&self) -> Duration {
-        self.machine().map_or(Duration::ZERO, |machine| machine.disk_time.take())
     }
 }

@@ -3,7 +3,7 @@
 //! A thread waits for a piece of `cpu.spend`. A *charge*, such as the cost of a signature, is a piece for which the thread does
 //! not wait. The thread goes on with a clock that is ahead, and its packets, lines and samples are held until the piece ends. No
 //! other thread runs before that, so a handler stays atomic. Suspending the thread instead would show half of a handler to global
-//! checks and observers.
+//! checks and observers. An access to a slow disk is a charge too, because it blocks the whole instance.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -32,7 +32,15 @@ enum Purpose {
     Charge(Vec<HeldOutput>),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Device {
+    Cpu,
+    /// Its time is no CPU time, and does not depend on the processor's speed.
+    Disk,
+}
+
 struct Piece {
+    device: Device,
     /// The time that it still needs, at the present speed.
     left: Duration,
     purpose: Purpose,
@@ -50,7 +58,7 @@ struct Processor {
 }
 
 impl Processor {
-    /// Works until `now`, or to the end of a piece. Returns the time of that work, and the piece if it has ended.
+    /// Works until `now`, or to the end of a piece. Returns the CPU time of that work, and the piece if it has ended.
     fn advance(&mut self, now: Duration) -> (Duration, Option<Purpose>) {
         let Some(piece) = self.pieces.front_mut().filter(|_| !self.is_paused) else {
             self.counted_until = now;
@@ -59,9 +67,10 @@ impl Processor {
         let worked = piece.left.min(now.saturating_sub(self.counted_until));
         piece.left -= worked;
         self.counted_until += worked;
+        let cpu = if piece.device == Device::Cpu { worked } else { Duration::ZERO };
         let ended = self.pieces.pop_front_if(|piece| piece.left.is_zero());
         self.charges = self.charges.saturating_sub(ended.is_some().into());
-        (worked, ended.map(|piece| piece.purpose))
+        (cpu, ended.map(|piece| piece.purpose))
     }
 }
 
@@ -75,7 +84,7 @@ impl Ctx {
     }
 
     /// Prepares the processor for more work, and returns the time that it takes at the present speed.
-    fn begin_work(&self, work: Duration) -> Duration {
+    fn begin_work(&self, device: Device, work: Duration) -> Duration {
         self.totals.spends.set(true);
         let now = self.driver.borrow().now();
         self.processor(|processor| {
@@ -83,17 +92,16 @@ impl Ctx {
                 processor.counted_until = now;
             }
         });
-        work.mul_f64(self.conditions().slowness.max(1.0))
+        if device == Device::Cpu { work.mul_f64(self.conditions().slowness.max(1.0)) } else { work }
     }
 
     /// Queues a piece of work. Its end becomes the deadline of a thread.
     pub(crate) fn spend(&self, work: Duration, thread: ThreadId) -> PieceNumber {
-        let left = self.begin_work(work);
+        let left = self.begin_work(Device::Cpu, work);
         self.processor(|processor| {
             processor.last_number += 1;
-            processor
-                .pieces
-                .push_back(Piece { left, purpose: Purpose::Spend(processor.last_number, thread) });
+            let purpose = Purpose::Spend(processor.last_number, thread);
+            processor.pieces.push_back(Piece { device: Device::Cpu, left, purpose });
             processor.last_number
         })
     }
@@ -111,12 +119,18 @@ impl Ctx {
 
     /// Charges the running thread for work, in virtual time. Checks and views run in no thread, and cost nothing.
     pub(crate) fn charge(&self, work: Duration) {
+        self.charge_for(Device::Cpu, work);
+    }
+
+    pub(super) fn charge_for(&self, device: Device, work: Duration) {
         if work.is_zero() || matches!(self.running.get(), Running::Nothing) || !self.driver().is_virtual() {
             return;
         }
-        let left = self.begin_work(work);
+        let left = self.begin_work(device, work);
         self.processor(|processor| {
-            processor.pieces.insert(processor.charges, Piece { left, purpose: Purpose::Charge(Vec::new()) });
+            processor
+                .pieces
+                .insert(processor.charges, Piece { device, left, purpose: Purpose::Charge(Vec::new()) });
             processor.charges += 1;
         });
         self.rare().clock_floor.set(self.now() + left);
@@ -178,7 +192,8 @@ impl Ctx {
 
     fn warn_of_long_charges(&self) {
         let left: Duration = self.processor(|processor| {
-            processor.pieces.iter().take(processor.charges).map(|piece| piece.left).sum()
+            let charges = processor.pieces.iter().take(processor.charges);
+            charges.filter(|piece| piece.device == Device::Cpu).map(|piece| piece.left).sum()
         });
         if left > MAX_UNNOTICED_WORK {
             self.warn("long charges", || {
@@ -194,7 +209,9 @@ impl Ctx {
     /// Multiplies the time that the unfinished work needs.
     pub(in crate::vm) fn stretch_work(&self, factor: f64) {
         self.change_processor(|processor| {
-            processor.pieces.iter_mut().for_each(|piece| piece.left = piece.left.mul_f64(factor));
+            for piece in processor.pieces.iter_mut().filter(|piece| piece.device == Device::Cpu) {
+                piece.left = piece.left.mul_f64(factor);
+            }
         });
     }
 
