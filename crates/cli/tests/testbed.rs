@@ -167,7 +167,7 @@ fn all_engines_write_the_same_tables() {
     let workspace = Workspace::new();
     workspace.write(
         "app.lua",
-        "require 'splay.base'\nprint 'measured no samples'\n\
+        "require 'splay.base'\nprint 'measured latency 20 ms'\n\
          events.run(function() require 'splay.measure'('round trip', tonumber(io.open('data/size'):read()), 'a\\nb') end)\n",
     );
     std::fs::create_dir(workspace.path().join("data")).expect("a folder");

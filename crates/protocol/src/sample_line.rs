@@ -16,6 +16,11 @@ pub struct SampleLine {
 }
 
 impl SampleLine {
+    /// Whether a line that a program has printed reads as a sample.
+    pub fn resembles(line: &[u8]) -> bool {
+        line.starts_with(PREFIX.as_bytes()) && SampleLine::parse(&String::from_utf8_lossy(line)).is_some()
+    }
+
     /// Returns `None` if the line is no sample.
     pub fn parse(line: &str) -> Option<SampleLine> {
         let text = line.strip_prefix(PREFIX)?;

@@ -208,7 +208,7 @@ impl ReportWriter {
     pub fn handle_report(&mut self, report: Report) {
         match report {
             Report::Started { instance, at } => self.instance_started(instance, micros(at)),
-            Report::Output { instance, at, stream, level, line } => {
+            Report::Output { instance, at, stream, level, mut line } => {
                 let kind = match (stream, level) {
                     (OutputStream::Err, _) => LineKind::Err,
                     (OutputStream::Out, 1) => LineKind::Debug,
@@ -217,6 +217,10 @@ impl ReportWriter {
                     (OutputStream::Out, 4) => LineKind::Error,
                     (OutputStream::Out, _) => LineKind::Out,
                 };
+                if SampleLine::resembles(&line) {
+                    // The readers of the log would take it for a sample.
+                    line.insert(0, b' ');
+                }
                 self.add_line(micros(at), instance, kind, &line);
             }
             Report::ThreadDied { instance, at, error, cut, lives_on, .. } => {
