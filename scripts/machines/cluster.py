@@ -81,7 +81,7 @@ class Cluster:
         (self.study / name).write_text(text)
 
     def leftovers(self) -> list[str]:
-        """The processes of the user and of pods on all machines, and the folders of agents."""
+        """The processes of the user and of pods on all machines, and the temporary folders."""
         processes = self.as_root("pgrep --list-full --uid tester,10001 || true").splitlines()
-        folders = [str(path) for path in self.folder.glob("*/tmp/splay-agent-*")]
+        folders = [str(path) for name in ("agent", "up") for path in self.folder.glob(f"*/tmp/splay-{name}-*")]
         return [line for line in processes if "<defunct>" not in line] + folders

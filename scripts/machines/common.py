@@ -72,7 +72,7 @@ class Machines(unittest.TestCase):
         shutil.copytree(ROOT / "packaging", cls.cluster.folder / "packaging")
 
     def setUp(self):
-        self.cluster.as_root("pkill -KILL --uid tester || true; rm -rf /tmp/study/* /mnt/*/tmp/splay-agent-*")
+        self.cluster.as_root("pkill -KILL --uid tester || true; rm -rf /tmp/study/* /mnt/*/tmp/splay-{agent,up}-*")
         self.cluster.run("mkdir data; echo 2 >'data/weight 0'; echo 3 >'data/weight 1'; echo 'return 7' >step.lua")
         for name, text in {"swept.lua": SWEPT, "sweep.toml": SWEEP, "count.lua": COUNTER, "stay.lua": STAY}.items():
             self.cluster.write(name, text)

@@ -1,7 +1,9 @@
 //! The settings and the folder of a testbed that this command starts.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
 use splay_engines::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
@@ -64,7 +66,8 @@ impl TestbedPlan {
 #[derive(Debug)]
 pub struct Folder {
     pub path: PathBuf,
-    keep: bool,
+    /// It removes the folder when its input closes, and so also after `kill -9` of this process.
+    remover: Option<Child>,
 }
 
 impl Folder {
@@ -76,14 +79,24 @@ impl Folder {
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
         let path =
             made.and_then(|()| path.canonicalize()).map_err(|source| Failure::Write { path, source })?;
-        Ok(Folder { path, keep: keep.is_some() })
+        let remover = keep.is_none().then(|| start_remover(&path)).transpose();
+        Ok(Folder { path, remover: remover.map_err(Failure::system("start sh"))? })
     }
+}
+
+fn start_remover(folder: &Path) -> std::io::Result<Child> {
+    // The programs of a killed testbed can write to the folder for a moment.
+    let script = r#"read -r _; sleep 2; rm -rf -- "$0""#;
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", script]).arg(folder).process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
 }
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        if !self.keep {
+        if let Some(remover) = &mut self.remover {
             let _ = std::fs::remove_dir_all(&self.path);
+            let _ = remover.kill().and_then(|()| remover.wait());
         }
     }
 }
