@@ -149,6 +149,16 @@ class Ssh(common.Machines):
         self.cluster.as_root("sleep 9; nft flush ruleset", "node2")
         self.assertRegex(self.cluster.wait_for_status(0), r"2 instances in [5-7]\.\d+ s")
 
+    def test_churn_that_an_outage_prevents_is_reported(self):
+        self.cluster.write("trace", "0 8 9\n0 8 9\n")
+        self.cluster.start("splay run stay.lua --churn trace --for 15s --on ssh:node1,node2")
+        wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
+        self.drop("node2", "iifname eth0")
+        self.cluster.as_root("sleep 15; nft flush ruleset", "node2")
+        output = self.cluster.wait_for_status(0)
+        self.assertIn("the churn differed from its schedule", output)
+        self.assertIn("has lost its files", output)
+
     def test_failures_end_a_run(self):
         for fault, message in [
             ('require("splay.check").unreachable("far") events.sleep(1000)', "violated in"),

@@ -17,6 +17,7 @@ mod links;
 mod loading;
 mod matching;
 mod membership;
+mod missed_churn;
 mod outage;
 mod owners;
 mod placement;
@@ -628,6 +629,7 @@ impl State {
         if job.progress.state == to && job.progress.why == why {
             return;
         }
+        let stopped = if job.progress.state == JobState::Stopping { job.progress.since_us } else { now };
         job.progress.state = to;
         job.progress.why.clone_from(&why);
         job.progress.since_us = now;
@@ -647,6 +649,9 @@ impl State {
         };
         if let Some(deadline) = deadline {
             self.set_timer(deadline, Timer::Job(id.to_owned()));
+        }
+        if to.is_final() {
+            self.note_missed_churn(now, id, stopped);
         }
         self.add_event(now, id, JobEventKind::State { state: to, why });
         if to.is_final() {

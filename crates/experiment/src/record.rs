@@ -69,10 +69,8 @@ pub fn store_run(
         } else if status != 0 && !collected.why.is_empty() {
             why = Some(collected.why);
         }
-        if status == 0 && collected.lost > 0 {
-            status = STATUS_INSTANCE_FAILED;
-            let lost = collected.lost;
-            why = Some(format!("{lost} lines of the log were lost, and samples may have been among them"));
+        if status == 0 && collected.flaw.is_some() {
+            (status, why) = (STATUS_INSTANCE_FAILED, collected.flaw);
         }
     }
     let results = results_in(folder, &run.app);

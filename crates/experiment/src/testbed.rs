@@ -15,7 +15,9 @@ use splay_engines::report::counters;
 use splay_engines::report::views::VIEW_FILE;
 use splay_model::groups::Groups;
 use splay_overlay_svg::Overlay;
-use splay_protocol::api::{Job, JobCounters, JobEvent, JobState, JobSummary, LogLine, TIME_LIMIT};
+use splay_protocol::api::{
+    CHURN_NOT_KEPT, Job, JobCounters, JobEvent, JobEventKind, JobState, JobSummary, LogLine, TIME_LIMIT,
+};
 use splay_protocol::sample_line::SampleLine;
 
 /// File with the output of the command.
@@ -24,8 +26,8 @@ pub const OUTPUT: &str = "output.jsonl";
 /// Facts about a job that the files do not have.
 #[derive(Debug, Default, PartialEq)]
 pub struct Collected {
-    /// Lines of its log that were lost: samples may have been among them.
-    pub lost: u64,
+    /// The reason why its measurements do not count, even if it has ended well.
+    pub flaw: Option<String>,
     /// How it ended.
     pub why: String,
     /// It ran as long as the experiment asks for, and nothing failed: `splay sim --for` ends with status 0 too.
@@ -74,9 +76,16 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
                         .is_some_and(|names| !names.is_empty());
         }
     }
-    let lost = lines.values().map(|(highest, count)| u64::from(highest.saturating_sub(*count))).sum();
+    let lost: u64 = lines.values().map(|(highest, count)| u64::from(highest.saturating_sub(*count))).sum();
+    let missed_churn = events.iter().find_map(|event| match &event.what {
+        JobEventKind::Note { text } if text.starts_with(CHURN_NOT_KEPT) => Some(text.clone()),
+        _ => None,
+    });
+    let flaw = (lost > 0)
+        .then(|| format!("{lost} lines of the log were lost, and samples may have been among them"))
+        .or(missed_churn);
     // Without a job there is nothing to evaluate: the command has said why.
-    let Some(job) = job else { return Ok(Collected { lost, ..Collected::default() }) };
+    let Some(job) = job else { return Ok(Collected { flaw, ..Collected::default() }) };
     let started = job.started_at.unwrap_or(job.submitted_at);
     let details: Option<Job> = ask(variables, &job.id, "--instances");
     let groups = details
@@ -111,7 +120,7 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     } else {
         job.why
     };
-    Ok(Collected { lost, why, reached_its_time: was_stopped && !broken && !lacks_results })
+    Ok(Collected { flaw, why, reached_its_time: was_stopped && !broken && !lacks_results })
 }
 
 fn write_samples(
@@ -169,15 +178,26 @@ mod tests {
                 "finished": 3, "failed": 0, "submitted_at": 9.0, "started_at": 10.0, "ended_at": 14.0 } }),
         ];
         fs::write(folder.path().join(OUTPUT), lines.map(|line| line.to_string()).join("\n")).unwrap();
+        let flaw = Some("1 lines of the log were lost, and samples may have been among them".to_owned());
         assert_eq!(
             collect(folder.path(), &[]).unwrap(),
-            Collected { lost: 1, why: "done".into(), reached_its_time: false }
+            Collected { flaw, why: "done".into(), reached_its_time: false }
         );
         let table = fs::read_to_string(folder.path().join("samples.csv")).unwrap();
         assert_eq!(table, "seconds,instance,measure,value,key\n2.5,3,hops,2.0,a key\n2.5,3,hops,4.0,\n");
         let summary: Value =
             serde_json::from_slice(&fs::read(folder.path().join("summary.json")).unwrap()).unwrap();
         assert_eq!((&summary["instances"], &summary["duration_seconds"]), (&json!(3), &json!(4.0)));
+    }
+
+    #[test]
+    fn churn_that_was_not_kept_is_a_flaw() {
+        let folder = tempfile::tempdir().unwrap();
+        for (text, is_flaw) in [(CHURN_NOT_KEPT, true), ("another note", false)] {
+            let event = JobEvent { number: 1, at: 1.0, what: JobEventKind::Note { text: text.to_owned() } };
+            fs::write(folder.path().join(OUTPUT), json!({ "event": event }).to_string()).unwrap();
+            assert_eq!(collect(folder.path(), &[]).unwrap().flaw.is_some(), is_flaw);
+        }
     }
 
     #[test]
@@ -193,6 +213,6 @@ mod tests {
         assert!(collected(0, &[]).reached_its_time);
         assert!(!collected(0, &["lab-1"]).reached_its_time);
         let why = "result files are missing: `splay results j1` says why".to_owned();
-        assert_eq!(collected(2, &[]), Collected { lost: 0, why, reached_its_time: false });
+        assert_eq!(collected(2, &[]), Collected { flaw: None, why, reached_its_time: false });
     }
 }

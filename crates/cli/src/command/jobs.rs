@@ -395,6 +395,11 @@ fn instances(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     if shown < chosen.len() {
         let _ = writeln!(text, "... and {} more (--instances shows all)", chosen.len() - shown);
     }
+    if job.churn.is_some() {
+        text.push_str(
+            "Each row counts from the last start of its instance; --counters has the sums of the job.\n",
+        );
+    }
     text
 }
 

@@ -11,6 +11,9 @@ use crate::submission::Submission;
 /// How the controller begins the reason of a job that it has stopped after `max_time`.
 pub const TIME_LIMIT: &str = "it reached its time limit";
 
+/// How the controller begins the note that events of a job's churn were far too late, or never happened.
+pub const CHURN_NOT_KEPT: &str = "the churn differed from its schedule";
+
 /// States of a job in their order; docs/reference/jobs.md describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

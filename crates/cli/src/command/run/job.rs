@@ -1,5 +1,6 @@
 //! Makes a job from the options of `splay run --on`, and refuses those that cannot work on other machines.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_engines::failure::{Failure, print_status};
@@ -10,7 +11,7 @@ use splay_engines::report::options::Options;
 use splay_engines::run::{self, args::Jit, args::RunArgs};
 use splay_machines::Target;
 use splay_model::Limits;
-use splay_model::churn::NodeAction;
+use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
 use splay_protocol::submission::Submission;
@@ -69,14 +70,18 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
     let mut environment = options.groups.environment();
     let topology = options.topology.as_deref().map(|name| run::placed_topology(name, options)).transpose()?;
     let topology = topology.map(|placed| placed.submit(&mut environment));
+    let schedule = scenario.schedule();
+    let events = schedule.as_ref().map(ChurnSchedule::events).unwrap_or_default();
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
-    let has_leaves = scenario
-        .schedule()
-        .is_some_and(|schedule| schedule.events().iter().any(|event| event.action == NodeAction::Leave));
+    let has_leaves = events.iter().any(|event| event.action == NodeAction::Leave);
     if has_leaves && options.time_limit.is_some() {
         print_status(
             "note: if the program has job.on_stop, it also runs at the end of --for, unlike in a local run",
         );
+    }
+    let mut started = BTreeSet::new();
+    if events.iter().any(|event| event.action == NodeAction::Start && !started.insert(event.node)) {
+        print_status("note: an instance that churn starts again has lost its files, unlike in a local run");
     }
     Ok(Submission {
         name: options.name.clone(),
