@@ -343,3 +343,27 @@ fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
         ITEMS.replace("events.run", "check.always('true', function() return true end) events.run");
     Outcome::of(Workspace::with(&with_invariant).splay(&words)).ended(0);
 }
+
+#[test]
+fn a_stale_read_has_the_message_that_wrote_its_value() {
+    let lines = explain(include_str!("stale_chain.lua"), "from 0.5s to 0.6s delay 2.5s from {2} to {3}", &[]);
+    assert_has(&lines, r#"2 > 3  update(1, "first"), sent at"#, r#"value = "first""#);
+}
+
+#[test]
+fn a_missed_deadline_has_the_last_loss() {
+    let program = r#"
+        require "splay.base"
+        local messages, check = require "splay.messages", require "splay.check"
+        local answered = {}
+        function messages.on.ask(from, id) messages.send(from, "answer", id) end
+        function messages.on.answer(_, id) answered[id] = true end
+        events.run(function()
+          for id = 1, job.position == 4 and 3 or 0 do
+            events.sleep(1)
+            messages.send(job.nodes[1], "ask", id)
+          end
+          if job.position == 4 then check.eventually("any", function() return next(answered) end, 1) end
+        end)"#;
+    assert_has(&explain(program, "from 0s to 9s drop from {4} to {1}", &[]), "4 > 1  ask(3)", "is lost");
+}

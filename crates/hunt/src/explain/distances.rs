@@ -25,8 +25,8 @@ const TO_SENDER: u32 = 1;
 /// To an earlier message of the same kind whose write was read, as among the votes of a quorum.
 const TO_PEER: u32 = 1;
 
-/// To a message that carries a value of the violation.
-const TO_CARRIER: u32 = 1;
+/// To a message that carries a value of the violation. It is as near as the event that has read the value.
+const TO_CARRIER: u32 = 0;
 
 /// To the writer of a field. Its key was chosen by the reader, so both concern the same slot, name or request.
 const TO_FIELD: u32 = 2;
@@ -38,7 +38,7 @@ const TO_VARIABLE: u32 = 3;
 const TO_SAME_KEY: u32 = 1;
 const TO_OTHER_KEY: u32 = 5;
 
-/// From the violation to the event that a crash or pause has interrupted, to the first lost message of each kind, and to the
+/// From the violation to the event that a crash or pause has interrupted, to one lost message of each kind, and to the
 /// first message of each kind that carries one of its values.
 const TO_VICTIM: u32 = 2;
 const TO_ORIGIN: u32 = 2;
@@ -162,6 +162,11 @@ struct Walk<'a> {
     landmarks: Vec<(EventId, u32)>,
 }
 
+/// Whether `check.eventually` has reported the violation.
+fn is_missed_deadline(found: &FoundViolation) -> bool {
+    found.within.is_some() && !found.is_global && found.name != VERDICT
+}
+
 /// Returns the candidates, in the order in which the walk finds them.
 pub fn candidates(
     trace: &Trace,
@@ -188,10 +193,8 @@ pub fn candidates(
             .for_each(|&point| walk.add_point(0, point)),
     }
     walk.add_interrupted(found.at);
-    walk.add_lost(found.at);
-    if let Some(node) =
-        found.instance.filter(|_| found.within.is_some() && !found.is_global && found.name != VERDICT)
-    {
+    walk.add_lost(found);
+    if let Some(node) = found.instance.filter(|_| is_missed_deadline(found)) {
         trace
             .last_receipt(node, found.at)
             .into_iter()
@@ -324,8 +327,8 @@ impl Walk<'_> {
     }
 
     /// Adds messages that faults have lost. The drop of a single message has its line in any case.
-    fn add_lost(&mut self, until: Duration) {
-        let trace = self.trace;
+    fn add_lost(&mut self, found: &FoundViolation) {
+        let (trace, until) = (self.trace, found.at);
         let has_line = |message: &Message| {
             trace.faults.iter().any(|fault| is_single_drop(fault) && message.is_lost_in(fault))
         };
@@ -333,6 +336,10 @@ impl Walk<'_> {
         let mut lost: Vec<&Message> = lost
             .filter(|message| message.sent <= until && !message.content.is_upkeep() && !has_line(message))
             .collect();
+        // At a missed deadline, the last losses concern the operation that still waits.
+        if is_missed_deadline(found) {
+            lost.reverse();
+        }
         // A message that was in flight at a crash tells less than one that was sent to the dead node.
         let was_in_flight = |message: &Message| !trace.faults.iter().any(|fault| message.is_lost_in(fault));
         lost.sort_by_key(|message| {
