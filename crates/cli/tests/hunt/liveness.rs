@@ -82,3 +82,25 @@ fn permanent_faults_that_cannot_work_are_refused() {
     }
     says("hunt chord -n3 --permanent --seeds=6", 0, "demands no progress");
 }
+
+#[test]
+fn a_hunt_counts_the_runs_with_excused_deadlines() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local rpc, check = require 'splay.urpc', require 'splay.check'
+         rpc.server(job.me.port)
+         events.run(function()
+           while job.position == 1 and job.total > 1 do
+             local answered
+             check.eventually('answer', function() return answered end, 0.5)
+             answered = rpc.ping(job.nodes[2], 0.4)
+             events.sleep(0.2)
+           end
+         end)",
+    );
+    for (runs, is_excused) in [("--seeds=1", false), ("--seeds=10", true)] {
+        let words = ["hunt", "app.lua", "-n2", "--kinds=pause", "--latency=20ms", runs];
+        let said = Outcome::of(workspace.splay(&words)).ended(0).err;
+        assert_eq!(said.contains("faults excuse a missed deadline in"), is_excused, "{said}");
+    }
+}

@@ -33,7 +33,7 @@ use splay_simulator::SimulationConfig;
 use splay_simulator::simulation::choices::Move;
 
 use crate::explain::{self, Explained, explain};
-use crate::hunt::STATUS_UNCHECKED;
+use crate::hunt::{STATUS_UNCHECKED, has_unreachable_places};
 use crate::monitor::FoundViolation;
 use args::ExploreArgs;
 use files::BranchFiles;
@@ -60,6 +60,7 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     let files = InstanceFolders::temporary("explore", true)?;
     let config = configuration(&options, program.clone(), &files)?;
     let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
+    shared.has_checks.store(has_unreachable_places(&program), SeqCst);
     let exploration = Exploration {
         shared,
         config,

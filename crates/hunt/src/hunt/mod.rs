@@ -232,7 +232,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         bar.finish_and_clear();
     }
     drop(pool);
-    report.print()?;
+    report.print(control.is_interrupted())?;
     Ok(ExitCode::from(match () {
         () if report.is_violated() => STATUS_INSTANCE_FAILED,
         () if control.is_interrupted() => STATUS_INTERRUPTED,
@@ -242,7 +242,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Whether a program uses `check.unreachable`, which a correct run never calls.
-fn has_unreachable_places(program: &Program) -> bool {
+pub(crate) fn has_unreachable_places(program: &Program) -> bool {
     String::from_utf8_lossy(&program.text).contains("check.unreachable")
 }
 

@@ -199,7 +199,7 @@ impl<'a> HuntReport<'a> {
     }
 
     /// Prints the report and writes hunt.json.
-    pub fn print(&self) -> Result<(), Failure> {
+    pub fn print(&self, is_interrupted: bool) -> Result<(), Failure> {
         let unreached: Vec<&String> = self.stats.unreached().collect();
         let all = json!({
             "runs": self.stats.runs,
@@ -208,6 +208,7 @@ impl<'a> HuntReport<'a> {
             "shared_virtual_seconds": 0.0,
             "states": self.stats.states.len(),
             "verdicts": self.stats.verdicts,
+            "excused_runs": self.stats.excused,
             "permanent": self.args.permanent,
             "never_reached": unreached,
             "violation": self.violation,
@@ -222,12 +223,12 @@ impl<'a> HuntReport<'a> {
             self.violation.as_ref().map_or(String::new(), |violation| violation.faults.clone())
         };
         if !self.args.json {
-            self.print_summary(&unreached);
+            self.print_summary(&unreached, is_interrupted);
         }
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)
     }
 
-    fn print_summary(&self, unreached: &[&String]) {
+    fn print_summary(&self, unreached: &[&String], is_interrupted: bool) {
         let SearchStats { runs, virtual_time, states, verdicts, .. } = &self.stats;
         let seconds = virtual_time.as_secs_f64();
         let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
@@ -238,8 +239,14 @@ impl<'a> HuntReport<'a> {
         }
         let Some(violation) = &self.violation else {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
-            print_status(&format!("{done}{none}"));
+            print_status(&format!("{done}{none}{}", if is_interrupted { " (interrupted)" } else { "" }));
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
+            if self.stats.excused > 0 {
+                print_status(&format!(
+                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, call check.eventually again",
+                    self.stats.excused
+                ));
+            }
             if !self.args.permanent {
                 print_status("not tried: crashes and cuts that never end (--permanent)");
             }

@@ -86,7 +86,10 @@ struct RunMonitor {
     failure: Option<(u32, String)>,
     check_results: CheckResults,
     goals: BTreeMap<String, bool>,
+    /// The program has reported a check without a deadline.
     checked: bool,
+    /// A condition with a deadline was met or missed.
+    has_decided: bool,
     /// Whether an operation of a history succeeded, by the history's name.
     histories: BTreeMap<String, bool>,
     /// See [`RunOutcome`].
@@ -141,6 +144,7 @@ impl RunMonitor {
         if let Some(detail) = &mut detail {
             detail.faults = self.faults;
         }
+        let has_only_deadlines = self.longest_wait.is_some() && !simulation.has_invariants() && !self.checked;
         Outcome {
             found: self.found,
             excused: self.excused,
@@ -151,8 +155,9 @@ impl RunMonitor {
             now: simulation.now(),
             recording: format!("{:032x}", simulation.fingerprint().1),
             goals: self.goals.into_iter().collect(),
-            checks: simulation.has_checks() || self.checked,
-            ends_too_early: self.longest_wait.is_some() && !simulation.has_invariants() && !self.checked,
+            checks: simulation.has_checks() || self.checked || self.has_decided,
+            has_only_deadlines,
+            ends_too_early: has_only_deadlines && !self.has_decided,
             histories: self.histories.into_iter().collect(),
             undecided: self.check_results.undecided().to_vec(),
             longest_wait: self.longest_wait,
@@ -248,10 +253,13 @@ impl RunMonitor {
     }
 
     fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
-        self.checked |= !matches!(
-            check,
-            CheckReport::Assumed { .. } | CheckReport::Awaited { .. } | CheckReport::VerdictAwaited { .. }
-        );
+        match check {
+            CheckReport::Assumed { .. }
+            | CheckReport::Awaited { .. }
+            | CheckReport::VerdictAwaited { .. } => {}
+            CheckReport::Decided { .. } | CheckReport::Excused { .. } => self.has_decided = true,
+            _ => self.checked = true,
+        }
         match check {
             CheckReport::Assumed { faults, reason } => drop(self.assumptions.insert((faults, reason))),
             CheckReport::VerdictAwaited { .. } | CheckReport::VerdictGiven => {

@@ -59,7 +59,9 @@ pub struct Outcome<Injections = ()> {
     pub goals: Vec<(String, bool)>,
     /// Whether the program checked anything.
     pub checks: bool,
-    /// All of its checks have a deadline, and none was decided.
+    /// All of its checks have a deadline.
+    pub has_only_deadlines: bool,
+    /// Besides, none of them was decided.
     pub ends_too_early: bool,
     /// Histories of operations, and whether an operation succeeded.
     pub histories: Vec<(String, bool)>,
