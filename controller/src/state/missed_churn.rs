@@ -14,9 +14,15 @@ use super::*;
 /// A busy machine can execute an event this late.
 const TOLERATED_DELAY: Micros = 5_000_000;
 
+/// The end of a job can overtake an event that is this close to it.
+const END_MARGIN: Micros = 1_000_000;
+
+/// Error of a splayd's estimate of the controller's clock.
+const CLOCK_MARGIN: Micros = 100_000;
+
 /// Whether the seat shows no effect of the last event of its instance.
 fn has_missed(seat: &Seat, action: NodeAction, due: Micros) -> bool {
-    let is_since_due = |at: Option<Micros>| at.is_some_and(|at| at + TOLERATED_DELAY >= due);
+    let is_since_due = |at: Option<Micros>| at.is_some_and(|at| at + CLOCK_MARGIN >= due);
     match (action, seat.ending) {
         (_, Some(Ending::Lost)) => false,
         (_, Some(Ending::Stopped)) => !is_since_due(seat.started_us),
@@ -30,7 +36,7 @@ fn count_missing(job: &Job, stopped: Micros) -> usize {
     let (Some(start), Some(replay)) = (job.progress.start_at_us, &job.churn) else { return 0 };
     let is_overdue = |event: &&ChurnEvent| {
         let grace = if event.action == NodeAction::Leave { job.grace_us() } else { 0 };
-        step_time(start, event.at).saturating_add(grace + TOLERATED_DELAY) < stopped
+        step_time(start, event.at).saturating_add(grace + END_MARGIN) < stopped
     };
     let overdue = replay.schedule().events().iter().filter(is_overdue);
     let last_events: BTreeMap<u32, &ChurnEvent> = overdue.map(|event| (event.node, event)).collect();

@@ -160,30 +160,33 @@ fn an_ephemeral_splayd_is_forgotten_when_it_leaves_or_is_lost() {
 
 #[test]
 fn churn_that_a_splayd_gets_late_or_never_is_noted() {
-    // Instance 1 restarts, 2 leaves, 3 joins, and the event of 4 is too close to the end to count.
+    // Instance 1 restarts, 2 leaves, 3 joins, and 5 returns. The event of 4 is too close to the end to count.
     for (is_cut, late_seconds, note) in [
         (false, 0.0, None),
-        (true, 0.0, Some("3 instances missed events")),
+        (true, 0.0, Some("4 instances missed events")),
         (true, 8.0, Some("an event was 8 s late")),
     ] {
-        let mut sim = Simulation::new(1, 4);
-        let churn = Some("0 15 17\n0 15\n16\n0 28\n".to_owned());
+        let mut sim = Simulation::new(1, 5);
+        let churn = Some("0 15 17\n0 15\n16\n0 29.5\n0 1 28\n".to_owned());
         sim.submit("j", Submission { churn, factor: 1.0, max_time: 30.0, grace_time: 0.0, ..ask(1) });
         let start = sim.state.jobs()["j"].progress.start_at_us.unwrap();
+        sim.sleep(3.0);
         sim.silent.extend(is_cut.then(|| "s1".to_owned()));
-        sim.sleep(27.0);
+        sim.sleep(24.0);
         if late_seconds > 0.0 {
             let steps = sim.messages.iter().flat_map(|(_, message)| match message {
                 ToSplayd::Agenda(agenda) => agenda.steps.clone(),
                 _ => Vec::new(),
             });
-            for AgendaStep { number, at_us, position, action, .. } in steps.take(4).collect::<Vec<_>>() {
+            let missed: Vec<_> = steps.filter(|step| step.at_us > start + 1_000_000).collect();
+            for AgendaStep { number, at_us, position, action, .. } in missed {
                 let started = InstanceStarted { job: "j".into(), position, planned_us: at_us, step: number };
                 let event = match action {
                     StepAction::Start => Event::Started(started),
                     _ => Event::Ended(ended("j", position, Ending::Churn, number, at_us)),
                 };
-                sim.report("s1", at_us + micros(late_seconds), event);
+                let is_late = at_us < start + 20_000_000;
+                sim.report("s1", at_us + if is_late { micros(late_seconds) } else { 0 }, event);
             }
         }
         sim.silent.push("s1".into());
