@@ -289,6 +289,19 @@ fn invalid_hunts_are_rejected() {
 }
 
 #[test]
+fn a_crash_during_a_slow_write_warns() {
+    let workspace = Workspace::with(
+        "require 'splay.base' events.run(function() events.sleep(1) io.open('data', 'w') events.sleep(9) end)",
+    );
+    for (crash, is_early) in [("1.5s", true), ("2.5s", false)] {
+        workspace.write("faults", &format!("at 0.5s slow disk by 1s of {{1}}\nat {crash} crash {{1}}"));
+        let words = ["sim", "app.lua", "-n1", "--sandbox", "--faults=faults"];
+        let said = Outcome::of(workspace.splay(&words)).ended(0).err;
+        assert_eq!(said.contains("waits for a slow disk"), is_early, "{said}");
+    }
+}
+
+#[test]
 fn faults_of_disks_warn_without_the_sandbox() {
     let workspace = Workspace::with("");
     workspace.write("full", "at 0s full disk of {1}");

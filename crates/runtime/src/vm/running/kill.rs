@@ -15,6 +15,7 @@ impl Instance {
     /// Discards the buffers of its files and the finalisers of its program. The instance is about to be closed.
     pub(crate) fn prepare_kill(&self) {
         let cx = self.context();
+        cx.warn_of_early_accesses();
         cx.abandon_charges(false);
         if let Some(disk) = cx.disk() {
             disk.kill_program();

@@ -215,6 +215,18 @@ impl Ctx {
         });
     }
 
+    /// Warns that a crash cannot undo the accesses that follow the one in progress.
+    pub(in crate::vm) fn warn_of_early_accesses(&self) {
+        let is_access = |piece: &Piece| piece.device == Device::Disk;
+        if self.is_charged.get() && self.processor(|processor| processor.pieces.iter().any(is_access)) {
+            self.warn("early accesses", || {
+                "an instance crashes while it waits for a slow disk, but its files have all that its thread has written since its \
+                 last wait; to crash between two writes, use `before step`"
+                    .to_owned()
+            });
+        }
+    }
+
     /// Gives up the charges of an instance that ends. `keeps_lines`: their lines are reported, because they can explain a
     /// violation. Their samples would count work that was not done.
     pub(in crate::vm) fn abandon_charges(&self, keeps_lines: bool) {
