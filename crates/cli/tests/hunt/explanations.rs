@@ -367,3 +367,34 @@ fn a_missed_deadline_has_the_last_loss() {
         end)"#;
     assert_has(&explain(program, "from 0s to 9s drop from {4} to {1}", &[]), "4 > 1  ask(3)", "is lost");
 }
+
+#[test]
+fn the_answers_to_a_duplicate_are_copies() {
+    let program = r#"
+        require "splay.base"
+        local messages, check, votes = require "splay.messages", require "splay.check", 0
+        function messages.on.ask(from) messages.send(from, "vote") end
+        function messages.on.vote() votes = votes + 1 end
+        check.always("one vote", function() return votes < 2 end)
+        events.run(function()
+          events.sleep(1)
+          if job.position == 1 then messages.send(job.nodes[2], "ask") end
+        end)"#;
+    let lines = explain(program, "from 0.9s to 1.01s duplicate 100% from {1} to {2}", &[]);
+    assert_has(&lines, "2 (2 copies) > 1  vote()", "votes = 2");
+}
+
+#[test]
+fn the_last_of_many_faults_has_a_line() {
+    let program = r#"
+        require "splay.base"
+        local journal, starts = require("splay.journal").open "starts"
+        journal:append(true)
+        if #starts == 7 then require("splay.check").unreachable("too often") end
+        events.run(function() events.sleep(9) end)"#;
+    let faults: String =
+        (1..=7).map(|tenths| format!("from 0.{tenths}s to 0.{tenths}5s crash {{1}}\n")).collect();
+    let lines = explain(program, &faults, &[]);
+    assert_has(&lines, "3 more faults", "");
+    assert_has(&lines, "crash {1} until 0.7", "");
+}

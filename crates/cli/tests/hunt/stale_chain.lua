@@ -1,4 +1,4 @@
--- Nodes 1 to 3 are a chain of replicas, which apply updates in any order. Node 4 writes twice and reads.
+-- Nodes 1 to 3 are a chain of replicas, which apply updates in any order. Node 4 is the client.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 local on, send, history = messages.on, messages.send, check.history("chain", "register")

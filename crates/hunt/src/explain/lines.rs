@@ -20,8 +20,9 @@ use crate::monitor::{FaultPeriod, FoundViolation};
 /// It stands before a value that a judge has read in an answer.
 pub const READ: &str = "read ";
 
-/// Further faults share one line.
+/// Lines of faults. If there are more faults, those after the first two share a line, because the last ones often decide.
 const MAX_FAULTS: usize = 5;
+const FIRST_FAULTS: usize = 2;
 
 /// Further changes of an event are left out: the nearest readers have named theirs first.
 const MAX_CHANGES: usize = 3;
@@ -245,9 +246,9 @@ fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
     );
     groups.sort_by_key(|group| group.line.at);
     if groups.len() > MAX_FAULTS {
-        let (at, more) = (groups[MAX_FAULTS - 1].line.at, groups.len() - (MAX_FAULTS - 1));
-        groups.truncate(MAX_FAULTS - 1);
-        groups.push(Group::new(at, LineKind::Fault, Vec::new(), format!("{more} more faults from here on")));
+        let (at, more) = (groups[FIRST_FAULTS].line.at, groups.len() - (MAX_FAULTS - 1));
+        let folded = Group::new(at, LineKind::Fault, Vec::new(), format!("{more} more faults from here on"));
+        groups.splice(FIRST_FAULTS..FIRST_FAULTS + more, [folded]);
     }
     groups
 }

@@ -12,10 +12,17 @@ pub fn is_equal(one: &Message, other: &Message, trace: &Trace) -> bool {
     (one.kind(), &one.content.text, call(one)) == (other.kind(), &other.content.text, call(other))
 }
 
-/// Returns the receipts of the round that ends with this one. A sender is in it once, or else with duplicates.
+/// Returns the receipts of the round that ends with this one. A sender is in it once, or else with duplicates and its answers to them.
 pub fn round_of(trace: &Trace, last: EventId) -> Vec<EventId> {
     let Some(message) = trace.received(last) else { return Vec::new() };
     let (mut round, mut next) = (vec![(last, message)], 0);
+    let answers_duplicate = |message: &Message| {
+        !trace.duplicated.is_empty()
+            && trace
+                .last_events(message.from, message.sent)
+                .into_iter()
+                .any(|event| trace.is_duplicate(event))
+    };
     while let Some(&(reader, _)) = round.get(next) {
         for read in trace.event(reader).reads.iter().rev() {
             let writer = trace.writer(read).activation as usize;
@@ -24,7 +31,8 @@ pub fn round_of(trace: &Trace, last: EventId) -> Vec<EventId> {
                 continue;
             };
             let is_new = round.iter().all(|&(event, other)| {
-                event != writer && (other.from != earlier.from || other.packet == earlier.packet)
+                let is_copy = || other.packet == earlier.packet || answers_duplicate(other);
+                event != writer && (other.from != earlier.from || is_copy())
             });
             round.extend(is_new.then_some((writer, earlier)));
         }
