@@ -34,8 +34,8 @@ subjects! {
         patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20", &["shared"]),
     ]),
     chord: application("apps/chord.lua", &[
-        patched("a node that stays alone", "(alone or math.random(total) == 1)", "false", &[SILENCE, "successors"]),
-        patched("rings do not merge", "(alone or math.random(total) == 1)", "alone", &[SILENCE]),
+        patched("a node that stays alone", "not alone and math.random(total) > 1", "true", &[SILENCE, "successors"]),
+        patched("rings do not merge", "not alone and math.random(total) > 1", "not alone", &[SILENCE]),
     ]),
     cyclon: application("apps/cyclon.lua", &[
         patched("a silent partner never returns", "if q and p.rejoin then", "if false then", &[SILENCE]),

@@ -346,7 +346,11 @@ fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
 
 #[test]
 fn a_stale_read_has_the_message_that_wrote_its_value() {
-    let lines = explain(include_str!("stale_chain.lua"), "from 0.5s to 0.6s delay 2.5s from {2} to {3}", &[]);
+    let lines = explain(
+        include_str!("explanations/stale_chain.lua"),
+        "from 0.5s to 0.6s delay 2.5s from {2} to {3}",
+        &[],
+    );
     assert_has(&lines, r#"2 > 3  update(1, "first"), sent at"#, r#"value = "first""#);
 }
 
