@@ -25,8 +25,10 @@ const TO_SENDER: u32 = 1;
 /// To an earlier message of the same kind whose write was read, as among the votes of a quorum.
 const TO_PEER: u32 = 1;
 
-/// To a message that carries a value of the violation. It is as near as the event that has read the value.
+/// To a message that carries a value of the violation. It is as near as the event that has read the value. A judge also reads many
+/// values that are right, so their carriers are further.
 const TO_CARRIER: u32 = 0;
+const TO_JUDGED_CARRIER: u32 = 1;
 
 /// To the writer of a field. Its key was chosen by the reader, so both concern the same slot, name or request.
 const TO_FIELD: u32 = 2;
@@ -432,6 +434,7 @@ impl Walk<'_> {
             (Some(false), _) if self.subject.tables.contains(table) => return None,
             _ if is_peer => TO_PEER,
             (Some(true), _) => TO_SAME_KEY,
+            _ if is_carrier && self.verdict.is_some() => TO_JUDGED_CARRIER,
             _ if is_carrier => TO_CARRIER,
             (Some(false), _) if trace.event(reader).reads.iter().any(is_of_table) => return None,
             (Some(false), _) => TO_OTHER_KEY,
