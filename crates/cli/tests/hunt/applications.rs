@@ -151,6 +151,12 @@ subjects! {
     splitstream: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/splitstream.lua", &[
+            patched("a restart is not repaired", "      repair(open)\n", "", &["starts again", "\"incomplete\""]),
+        ])
+    },
+    splitstream_under_loss: Subject {
+        words: &["-n", "5", "--failures", "--kinds", "partition,drop,loss"],
+        ..application("apps/splitstream.lua", &[
             patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|\"multicast\""]),
         ])
     },
