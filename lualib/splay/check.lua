@@ -266,7 +266,7 @@ end
 --- command says so.
 ---
 --- In a hunt, the time also counts from the end of the last fault. As with `check.global`, only a
---- simulation checks it, and at least once a second.
+--- simulation checks it, and at least once a second. Other engines warn that they do not.
 ---
 --- ```lua
 --- local items, rounds = {}, 0
@@ -285,8 +285,8 @@ function M.converges(name, within, field)
   if type(name) ~= "string" or type(within) ~= "number" or type(field or "") ~= "string" then
     error("bad argument to 'converges' (a name, seconds and perhaps a field's name expected)", 2)
   end
-  if not core.simulated() then return false end
   core.agree_within(name, within)
+  if not core.simulated() then return false end
   local condition = require "splay.check_agreement"(name, field)
   install()
   if not converging[condition] then core.look(judge, name, condition) end

@@ -39,7 +39,7 @@ fn nodes_must_agree_in_time_and_stay_so() {
     says("sim app.lua -n3 --for=20s -- field=itmes", 1, "no instance exposes `itmes`");
     says("sim app.lua -n3 --for=10s", 0, "all have all");
     says("hunt app.lua --churn=early --for=20s --seeds=2", 5, "`all have all` is not checked");
-    splay("run app.lua -n3 --for=200ms", 0);
+    says("run app.lua -n3 --for=200ms", 0, "`all have all` is not checked");
 }
 
 #[test]

@@ -298,9 +298,13 @@ native! {
         Ok(Return::Values(2))
     }
 
-    /// `agree_within(name, seconds)`: the nodes have at least this time to agree.
+    /// `agree_within(name, seconds)`: the nodes have at least this time to agree. In real time it only warns.
     fn agree_within(cx, stack) {
         let (name, time) = (text(stack, 1)?, deadline(cx, stack.check_number(2)?));
+        if !cx.driver().is_virtual() {
+            cx.warn("convergence", || format!("`{name}` is not checked: check.converges needs a simulation"));
+            return Ok(Return::Values(0));
+        }
         let mut all = cx.totals.agreement_due.borrow_mut();
         all.entry(name).and_modify(|due| *due = time.max(*due)).or_insert(time);
         cx.run_at(time, false, Box::new(move |cx| {
