@@ -70,6 +70,19 @@ pub struct Value {
     pub text: String,
 }
 
+impl Value {
+    /// The value as people read it. The `kind` of a function with several results ends after the first one, and the others
+    /// begin the `text`, because `splay doc --json` was released so.
+    pub fn with_whole_type(&self) -> Value {
+        let (mut kind, mut text) = (self.kind.clone(), self.text.as_str());
+        while kind.ends_with(',') && !text.is_empty() {
+            let (result, rest) = text.split_once(' ').unwrap_or((text, ""));
+            (kind, text) = (format!("{kind} {result}"), rest);
+        }
+        Value { name: self.name.clone(), kind, text: text.to_owned() }
+    }
+}
+
 impl Text {
     /// The first sentence, without its full stop.
     pub fn summary(&self) -> String {
@@ -342,6 +355,15 @@ return M
         assert_eq!(lines, ["M.wait(\"a\")  --> true", "M.wait(\"b\", 1)  --> false, \"timeout\""]);
         assert_eq!(wait.source.len(), 11, "{:?}", wait.source);
         assert_eq!(wait.summary(), "Waits for something");
+    }
+
+    #[test]
+    fn the_type_of_a_function_has_all_its_results() {
+        let source = "local M\n---@param f fun(): any, string?, any what to call\n\
+                      ---@return fun(): table?, string?\nfunction M.g(f) end";
+        let entry = parse(&format!("--- About.\n{source}")).entries.remove(0);
+        assert_eq!(entry.params[0].with_whole_type(), value("f", "fun(): any, string?, any", "what to call"));
+        assert_eq!(entry.returns[0].with_whole_type(), value("", "fun(): table?, string?", ""));
     }
 
     #[test]

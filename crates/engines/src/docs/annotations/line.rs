@@ -99,6 +99,8 @@ pub fn result_value(text: &str) -> Value {
     let (kind, rest) = split_type(text);
     let (name, text) = match rest.strip_prefix('#') {
         Some(text) => ("", text),
+        // Further results of a function follow.
+        None if kind.ends_with(',') => ("", rest),
         None => rest.split_once(' ').unwrap_or((rest, "")),
     };
     Value { name: name.to_owned(), kind: kind.to_owned(), text: meaning(text) }

@@ -193,18 +193,21 @@ fn section(text: &mut String, module_name: &str, module: &Module, entry: &Entry)
 fn shape(name: &str, entry: &Entry) -> String {
     let parameters = entry.parameters.iter().flatten().map(|parameter| {
         let param = entry.params.iter().find(|param| param.name.trim_end_matches('?') == parameter);
-        param.map_or_else(
-            || parameter.clone(),
-            |param| format!("{}: {}", param.name, param.kind.trim_end_matches(',')),
-        )
+        let Some(Value { name, kind, .. }) = param.map(Value::with_whole_type) else {
+            return parameter.clone();
+        };
+        if param.is_some_and(|param| param.kind != kind) {
+            format!("{name}: ({kind})")
+        } else {
+            format!("{name}: {kind}")
+        }
     });
     let parameters: Vec<String> = parameters.collect();
     let returns: Vec<String> = entry
         .returns
         .iter()
-        .map(|value| {
-            if value.name.is_empty() { value.kind.clone() } else { format!("{}: {}", value.name, value.kind) }
-        })
+        .map(Value::with_whole_type)
+        .map(|Value { name, kind, .. }| if name.is_empty() { kind } else { format!("{name}: {kind}") })
         .collect();
     let results = if returns.is_empty() { String::new() } else { format!(" -> {}", returns.join(", ")) };
     format!("{name}({}){results}", parameters.join(", "))
@@ -231,7 +234,7 @@ fn values(text: &mut String, title: &str, values: &[Value]) {
         return;
     }
     writeln!(text, "| {title} | type | |\n|---|---|---|").expect("to a string");
-    for value in values {
+    for value in values.iter().map(Value::with_whole_type) {
         let code = |part: &str| if part.is_empty() { String::new() } else { format!("`{}`", cell(part)) };
         writeln!(text, "| {} | {} | {} |", code(&value.name), code(&value.kind), cell(&value.text))
             .expect("to a string");
