@@ -11,10 +11,15 @@
 --- records  --> { { term = 3, vote = 1 } }
 --- ```
 ---
+--- Each instance needs a file of its own. A simulation and the sandbox see to that. The instances
+--- of a plain `splay run` share the current folder, so put `job.position` into the name there.
+--- `open` warns of a shared file, and of one that simulated instances find in the current folder.
+---
 --- The bytes of the file are in [wire formats](../wire-formats.md#splayjournal-a-file-of-records).
 ---
 --- Since: 0.1
 local benc, md5 = require "splay.benc", require("splay.md5_core").hex
+local claim = require("splay.disk_core").claim_journal
 
 local M = {}
 
@@ -135,6 +140,7 @@ end
 ---@return table|string records in the order of their `append`, or the reason of an error
 ---@return string? damage description of the unreadable bytes and of the file that keeps them
 function M.open(name)
+  claim(name)
   local text, reason = read(name)
   if not text then return nil, reason end
   local version, at = version_of(text)
@@ -210,7 +216,6 @@ function Journal:replace(records)
 end
 
 --- Closes the file of the journal.
----
 ---
 --- `log:close()`
 function Journal:close()

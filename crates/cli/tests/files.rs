@@ -235,3 +235,26 @@ fn branches_of_an_exploration_read_a_file_independently() {
     workspace.write("input", "abc");
     Outcome::of(workspace.splay(&["explore", "app.lua", "-n", "3", "--for", "100ms"])).ended(0);
 }
+
+#[test]
+fn a_journal_warns_of_the_records_of_others() {
+    let workspace = Workspace::with(
+        r#"local log = require("splay.journal").open(arg[1] or "own" .. job.position)
+        log:append(job.position)"#,
+    );
+    let said = |words: &[&str]| Outcome::of(workspace.splay(words)).ended(0).err;
+    let simulation = ["sim", "app.lua", "-n3", "--", "state"];
+    for quiet in [
+        said(&simulation),
+        workspace.run(3, &[]).ended(0).err,
+        workspace.run(3, &["--sandbox", "--", "state"]).ended(0).err,
+    ] {
+        assert!(!quiet.contains("journal"), "{quiet}");
+    }
+    let shared = workspace.run(2, &["--workers=2", "--", "state"]).ended(0).err;
+    assert!(shared.contains("share the journal `state`"), "{shared}");
+    for words in [&simulation[..], &["hunt", "app.lua", "-n3", "--failures", "--seeds=1", "--", "state"]] {
+        assert!(said(words).contains("begin with the journal `state`"), "{words:?}");
+    }
+    assert!(!said(&["sim", "app.lua", "-n3", "--sandbox", "--", "state"]).contains("journal"));
+}

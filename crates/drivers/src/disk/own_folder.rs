@@ -106,6 +106,12 @@ impl OwnFolder {
         self.own_path(name).filter(|own| !self.sees_shared(own)).unwrap_or_else(|| name.to_owned())
     }
 
+    /// Whether a name leads to a file of the current folder that is not empty.
+    pub fn inherits(&self, name: &Path) -> bool {
+        self.own_path(name).is_some_and(|own| self.sees_shared(&own))
+            && std::fs::metadata(name).is_ok_and(|metadata| metadata.len() > 0)
+    }
+
     fn sees_shared(&self, own: &Path) -> bool {
         !own.exists() && !self.hidden.borrow().contains(own)
     }

@@ -1,18 +1,21 @@
 //! `splay.disk_core`: makes files durable, and connects the functions of `io` and `os` to the disk of a
 //! simulated instance.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::{Mutex, PoisonError};
 
 use splay_drivers::disk::{Access, Buffering, Movement, SimulatedDisk};
 use splay_drivers::driver::{FileChange, Step};
 
 use super::function_table;
 use super::socket::text;
+use crate::host::{InstanceMode, InstanceNumber};
 use crate::native;
 use crate::vm::raw::layout::LuaFile;
 use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack, upvalue};
@@ -24,6 +27,7 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"sync", sync_name),
+                (c"claim_journal", claim_journal),
                 (c"tell", tell),
                 (c"path", path),
                 (c"open", open),
@@ -109,7 +113,35 @@ fn sync_file_and_name(path: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
+/// Says why the journal with a name would have records that are not those of this instance.
+fn foreign_records(cx: &Ctx, name: &Path) -> Option<String> {
+    /// Instances on real sockets have the same current folder, also those of different workers.
+    static OWNERS: Mutex<BTreeMap<PathBuf, InstanceNumber>> = Mutex::new(BTreeMap::new());
+    if matches!(cx.mode(), InstanceMode::Sandboxed(_)) {
+        return None;
+    }
+    let shown = name.display();
+    if cx.driver().is_virtual() {
+        return cx.disk()?.own_folder.as_ref()?.inherits(name).then(|| {
+            format!("instances begin with the journal `{shown}` of the current folder: remove it, or add --sandbox")
+        });
+    }
+    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let (owner, own) = (*owners.entry(name.to_owned()).or_insert(cx.number()), cx.number());
+    (owner != own).then(|| {
+        format!("instances {owner} and {own} share the journal `{shown}`: put job.position into its name, or add --sandbox")
+    })
+}
+
 native! {
+    /// `claim_journal(name)`: warns if the instance is about to read records of others.
+    fn claim_journal(cx, stack) {
+        if let Some(text) = foreign_records(cx, path_at(stack, 1)?) {
+            cx.warn("journal", || text);
+        }
+        Ok(Return::Values(0))
+    }
+
     /// `file:sync()`; the metatable of files is the upvalue.
     fn sync(cx, stack) {
         let is_file = stack.metatable(1) && stack.raw_equal(-1, upvalue(1));
