@@ -1,6 +1,9 @@
---- Checks properties while a program runs, in every engine. The first violation ends the run with
---- exit status 1. On a testbed the job goes on, and the instance counts as failed when it ends.
---- Each call adds a check, also if an earlier one has the same name.
+--- Checks properties while a program runs. The first violation ends the run with exit status 1.
+--- A job of `splay submit` goes on, and the instance counts as failed when it ends. Each call adds
+--- a check, also if an earlier one has the same name.
+---
+--- All engines check `always`, `eventually` and `unreachable`. `global` and `converges` need a
+--- simulation. A testbed does not check `history` and `reachable` either.
 ---
 --- ```lua
 --- local holding = 0
@@ -197,20 +200,18 @@ function M.expose(fn)
 end
 
 local converging = {} -- by the conditions of `converges`: their seconds
-local judged = {} -- their names, after the first deadline
+local agreed = {} -- by their names: the last verdict
 
 -- A hunt can excuse a disagreement, so each is reported.
 local function judge_agreement(name, condition, nodes)
   if not core.must_agree(name) then return end
-  if not judged[name] then
-    judged[name] = true
-    core.decided(name)
-  end
   local compared = {}
   for _, node in ipairs(nodes) do
     if node.state ~= nil and core.is_in_core(node.position) then compared[#compared + 1] = node end
   end
   local held, reason = holds(condition, compared)
+  if held and not agreed[name] then core.decided(name) end
+  agreed[name] = held
   if not held then violate(name, reason, converging[condition], true) end
 end
 
@@ -229,8 +230,9 @@ end
 --- ignore it.
 ---
 --- If several instances declare a condition, and the variables that it uses are equal in all of
---- them, only one evaluates it. A condition may remember what it has seen: when that instance ends,
---- the next one first gets the earlier states. The program must not depend on such variables.
+--- them, only one evaluates it. A condition may remember what it has seen, such as the leader of
+--- each term. When its instance ends, another one takes over, and its condition first gets all the
+--- earlier states. Only the condition should use its memory, because most instances never fill it.
 ---
 --- ```lua
 --- check.expose(function() return { leader = false } end)
@@ -258,8 +260,8 @@ function M.global(name, condition)
 end
 
 --- Requires that all live instances expose equal states after a time, and from then on. This is the
---- promise of gossip protocols and of CRDTs. Tables are equal if their contents are. Instances that
---- expose nothing, such as clients, are left out.
+--- promise of gossip protocols and of CRDTs. Tables are equal if their contents are, and NaN equals
+--- NaN. Instances that expose nothing, such as clients, are left out.
 ---
 --- The time counts from the last call with this name in any instance. So call it at the start, and
 --- again with each update. If updates go on until the end of the run, nothing is checked, and the

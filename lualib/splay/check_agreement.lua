@@ -1,8 +1,17 @@
 --- Makes the conditions of `check.converges`. They read nothing of their instance, so that one
 --- instance evaluates them for all.
 
+local function is_utf8(text)
+  return not text:gsub("[\194-\244][\128-\191]+", ""):find "[\128-\255]"
+end
+
+local function escape(character) return ("\\x%02x"):format(character:byte()) end
+
 local function shown(value)
-  if type(value) == "string" then return ("%q"):format(value) end
+  if type(value) == "string" then
+    local quoted = ("%q"):format(value)
+    return is_utf8(value) and quoted or (quoted:gsub("[\128-\255]", escape))
+  end
   if type(value) == "number" and tonumber(tostring(value)) ~= value then
     return ("%.17g"):format(value)
   end
@@ -16,7 +25,7 @@ end
 
 -- Returns the path to a difference, and both values there.
 local function difference(a, b)
-  if a == b then return nil end
+  if a == b or (a ~= a and b ~= b) then return nil end
   if type(a) ~= "table" or type(b) ~= "table" then return "", a, b end
   for key, value in pairs(a) do
     local path, in_a, in_b = difference(value, b[key])

@@ -218,7 +218,7 @@ pub enum CheckReport {
     /// Such a condition is true or late.
     Decided { name: String },
     /// A condition has missed its deadline, which a fault excuses.
-    Excused { within: Duration },
+    Excused { name: String, within: Duration, global: bool },
     /// An instance has called `proof.judge`, whose verdict counts after this time.
     VerdictAwaited { after: Duration },
     /// The judge has given the verdict. A wrong one is a violation, too.

@@ -43,6 +43,37 @@ fn nodes_must_agree_in_time_and_stay_so() {
 }
 
 #[test]
+fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
+    let excused = "sim app.lua -n3 --faults=cut --excuse-deadlines";
+    says(&format!("{excused} --for=30s -- to=once"), 0, "not checked: `all have all`");
+    assert!(!splay(&format!("{excused} --for=30s"), 0).err.contains("not checked"));
+    let hunt = "hunt app.lua -n3 --kinds=partition --seeds=60";
+    let said = splay(&format!("{hunt} --for=30s"), 0).err;
+    assert!(!said.contains("not counted"), "{said}");
+    says(&format!("{hunt} --for=16s -- to=once"), 0, "to demand recovery, raise --for");
+}
+
+#[test]
+fn values_of_states_are_compared_and_shown_exactly() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+           local check, values = require "splay.check", loadstring("return " .. arg[1])()
+           check.expose(function() return { v = values[job.position] } end)
+           check.converges("same", 1)
+           events.run(function() events.sleep(2) end)"#,
+    );
+    let compare = |values| Outcome::of(workspace.splay(&["sim", "app.lua", "-n2", "--", values]));
+    compare("{ 0/0, 0/0 }").ended(0);
+    for (values, text) in [
+        ("{ 0/0, 1 }", "is nan at node 1, and 1 at"),
+        (r#"{ "\255", "é" }"#, r#"is "\xff" at node 1, and "é" at"#),
+    ] {
+        let said = compare(values).ended(1).err;
+        assert!(said.contains(text), "{said}");
+    }
+}
+
+#[test]
 fn a_hunt_finds_an_update_that_is_never_repaired() {
     let found = violation("hunt app.lua -n3 --json --kinds=drop -- to=once");
     assert_eq!(found["after"]["events"]["messages"], 1, "{found:#}");

@@ -69,7 +69,7 @@ pub struct CheckResults {
     violations: Vec<Violation>,
     declared: BTreeSet<String>,
     reached: BTreeSet<String>,
-    /// The names of `check.eventually`, and whether any condition of that name is decided.
+    /// The names of `check.eventually` and `check.converges`, and whether any condition of that name is decided.
     awaited: BTreeMap<String, bool>,
     verdict: VerdictState,
     /// A run without a verdict is a violation.
@@ -118,6 +118,8 @@ impl CheckResults {
             CheckReport::Reached { name } => drop(self.reached.insert(name)),
             CheckReport::Awaited { name, .. } => drop(self.awaited.entry(name).or_default()),
             CheckReport::Decided { name } => drop(self.awaited.insert(name, true)),
+            // The nodes have to agree later.
+            CheckReport::Excused { name, global: true, .. } => drop(self.awaited.insert(name, false)),
             CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
                 self.verdict = VerdictState::Awaited(after);
             }

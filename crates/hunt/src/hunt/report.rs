@@ -242,8 +242,10 @@ impl<'a> HuntReport<'a> {
             print_status(&format!("{done}{none}{}", if is_interrupted { " (interrupted)" } else { "" }));
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
             if self.stats.excused > 0 {
+                let remedy =
+                    if self.stats.excuses_eventually { "call check.eventually again" } else { "raise --for" };
                 print_status(&format!(
-                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, call check.eventually again",
+                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, {remedy}",
                     self.stats.excused
                 ));
             }

@@ -82,6 +82,7 @@ struct RunMonitor {
     verdict_after: Option<Duration>,
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
+    excuses_eventually: bool,
     warnings: Vec<String>,
     failure: Option<(u32, String)>,
     check_results: CheckResults,
@@ -148,6 +149,7 @@ impl RunMonitor {
         Outcome {
             found: self.found,
             excused: self.excused,
+            excuses_eventually: self.excuses_eventually,
             warnings: self.warnings,
             failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
@@ -271,7 +273,9 @@ impl RunMonitor {
                 let found = FoundViolation { at, instance, name, message, within, is_global, operations };
                 self.found.get_or_insert(found);
             }
-            CheckReport::Excused { within } => {
+            CheckReport::Excused { within, global, .. } => {
+                self.check_results.apply(at, instance, &check);
+                self.excuses_eventually |= !global;
                 self.excused.get_or_insert(FoundViolation {
                     at,
                     within: Some(within),

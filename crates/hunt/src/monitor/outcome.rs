@@ -45,6 +45,8 @@ pub struct Outcome<Injections = ()> {
     pub found: Option<FoundViolation>,
     /// The first missed deadline that a fault has excused.
     pub excused: Option<FoundViolation>,
+    /// Some excused deadline was one of `check.eventually`. Those of `check.converges` only move.
+    pub excuses_eventually: bool,
     /// Warnings of the runtime.
     pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.

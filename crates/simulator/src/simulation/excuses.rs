@@ -40,11 +40,11 @@ impl Excuses {
     /// Replaces a violation if a disturbance fell into its time.
     pub fn apply(&self, report: &mut Report) {
         if let Report::Check { at, check, .. } = report
-            && let CheckReport::Violated { ref name, within: Some(within), .. } = **check
+            && let CheckReport::Violated { ref name, within: Some(within), global, .. } = **check
             && name != VERDICT
             && (self.active.get() > 0 || self.calm_since.get() > at.saturating_sub(EPOCH + within))
         {
-            **check = CheckReport::Excused { within };
+            **check = CheckReport::Excused { name: name.clone(), within, global };
         }
     }
 }
