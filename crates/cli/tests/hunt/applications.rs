@@ -125,6 +125,8 @@ subjects! {
     },
     rbd: Subject {
         limits: IN_MEMORY,
+        // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
+        limit_arguments: Some(&["size=327680"]),
         quick_runs: 2,
         ..application("apps/rbd.lua", &[
             patched(

@@ -12,7 +12,7 @@ use crate::support::{Outcome, Workspace};
 pub const LONG_RUNS: u64 = 1000;
 
 /// Greatest number of runs for a bug or a counterexample.
-const MAX_RUNS: u64 = 1500;
+const MAX_RUNS: &str = "1500";
 
 /// With the sentences about the nearest passing run.
 const MAX_EXPLANATION_LINES: usize = 15;
@@ -33,6 +33,8 @@ pub struct Subject {
     pub is_judged: bool,
     /// The faults that it names in `check.assume_no`.
     pub limits: &'static [&'static str],
+    /// The arguments of the hunts that show these limits, instead of `arguments`.
+    pub limit_arguments: Option<&'static [&'static str]>,
     pub bugs: &'static [Bug],
     /// Runs in the ordinary tests. The first has no faults.
     pub quick_runs: u64,
@@ -110,7 +112,16 @@ impl Bug {
 /// A program of five instances, none of which may fail.
 pub const fn program(file: &'static str) -> Subject {
     let words = &["-n", "5", "--failures"];
-    Subject { file, words, arguments: &[], is_judged: false, limits: &[], bugs: &[], quick_runs: 4 }
+    Subject {
+        file,
+        words,
+        arguments: &[],
+        is_judged: false,
+        limits: &[],
+        limit_arguments: None,
+        bugs: &[],
+        quick_runs: 4,
+    }
 }
 
 /// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT`, a quick test and two long ones.
@@ -228,26 +239,27 @@ impl Subject {
     }
 
     pub fn shows_bug(&self, bug: &Bug) {
-        self.finds(bug.name, Some(bug), &[]);
+        let hit = self.finds(bug.name, || self.hunt_known_run(Some(bug), &["--seeds", MAX_RUNS]));
+        bug.is_explained_by(&hit);
     }
 
     /// Checks that a declared fault alone breaks the program.
     pub fn shows_limit(&self, fault: &str) {
-        match fault.strip_suffix(":1") {
-            Some(kind) => self.finds(fault, None, &["--kinds", kind, "--spare", "2-5"]),
-            None => self.finds(fault, None, &["--kinds", fault]),
-        }
+        let words: &[&str] = match fault.strip_suffix(":1") {
+            Some(kind) => &["--seeds", MAX_RUNS, "--kinds", kind, "--spare", "2-5"],
+            None => &["--seeds", MAX_RUNS, "--kinds", fault],
+        };
+        let subject = Subject { arguments: self.limit_arguments.unwrap_or(self.arguments), ..*self };
+        self.finds(fault, || subject.hunt(None, words));
     }
 
-    /// Checks that a hunt finds a violation, and prints a row for a table.
-    fn finds(&self, what: &str, bug: Option<&Bug>, more: &[&str]) {
+    /// Returns the violation that a hunt must find, and prints a row for a table.
+    fn finds(&self, what: &str, hunt: impl FnOnce() -> (Outcome, Value)) -> Value {
         let begun = cpu_seconds();
-        let (outcome, report) =
-            self.hunt_known_run(bug, &[more, &["--seeds", &MAX_RUNS.to_string()]].concat());
+        let (outcome, report) = hunt();
         assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
         let hit = &report["violation"];
         assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);
-        bug.iter().for_each(|bug| bug.is_explained_by(hit));
         let (before, after) = (&hit["before"], &hit["after"]);
         let instances = format!("{} to {}", before["instances"], after["instances"]);
         let events = format!("{} to {}", events(before), events(after));
@@ -259,5 +271,6 @@ impl Subject {
             .into_iter()
             .flatten()
             .for_each(|line| println!("{}", line.as_str().unwrap()));
+        hit.clone()
     }
 }
