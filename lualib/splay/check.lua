@@ -200,18 +200,23 @@ function M.expose(fn)
 end
 
 local converging = {} -- by the conditions of `converges`: their seconds
-local agreed = {} -- by their names: the last verdict
+local agreed = {} -- by their names: whether the nodes had to agree at the last look, and did
+
+local function set_agreed(name, has_agreed)
+  if agreed[name] == has_agreed then return end
+  agreed[name] = has_agreed
+  if has_agreed then core.decided(name) else core.pending(name) end
+end
 
 -- A hunt can excuse a disagreement, so each is reported.
 local function judge_agreement(name, condition, nodes)
-  if not core.must_agree(name) then return end
+  if not core.must_agree(name) then return set_agreed(name, false) end
   local compared = {}
   for _, node in ipairs(nodes) do
     if node.state ~= nil and core.is_in_core(node.position) then compared[#compared + 1] = node end
   end
   local held, reason = holds(condition, compared)
-  if held and not agreed[name] then core.decided(name) end
-  agreed[name] = held
+  set_agreed(name, held)
   if not held then violate(name, reason, converging[condition], true) end
 end
 
@@ -264,8 +269,8 @@ end
 --- NaN. Instances that expose nothing, such as clients, are left out.
 ---
 --- The time counts from the last call with this name in any instance. So call it at the start, and
---- again with each update. If updates go on until the end of the run, nothing is checked, and the
---- command says so.
+--- again with each update. If the run ends within the time of the last call, its updates are not
+--- checked, and the command says so.
 ---
 --- In a hunt, the time also counts from the end of the last fault. As with `check.global`, only a
 --- simulation checks it, and at least once a second. Other engines warn that they do not.

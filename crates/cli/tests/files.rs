@@ -258,3 +258,24 @@ fn a_journal_warns_of_the_records_of_others() {
     }
     assert!(!said(&["sim", "app.lua", "-n3", "--sandbox", "--", "state"]).contains("journal"));
 }
+
+#[test]
+fn the_command_of_a_hunt_repeats_a_run_with_files_each_time() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local log, records = require("splay.journal").open("state")
+        log:append(1)
+        require("splay.check").always("no second start", function() return #records ~= 1 end)
+        events.run(function() events.sleep(60) end)"#,
+    );
+    let hunt =
+        Outcome::of(workspace.splay(&["hunt", "app.lua", "-n3", "--kinds=restart", "--json"])).ended(1);
+    let report: serde_json::Value = serde_json::from_str(&hunt.out).unwrap();
+    let words = report["violation"]["command_line"].as_array().unwrap();
+    let words: Vec<&str> = words.iter().flat_map(serde_json::Value::as_str).collect();
+    let repeat = || Outcome::of(workspace.splay(&words[1..])).ended(1).err;
+    let [_, _, said] = [repeat(), repeat(), repeat()];
+    assert!(!workspace.path().join("state").exists());
+    // The simulation has status 1, so `&&` would skip the replay.
+    assert!(said.contains("; splay replay "), "{said}");
+}

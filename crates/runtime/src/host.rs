@@ -218,7 +218,9 @@ pub enum CheckReport {
     /// Such a condition is true or late.
     Decided { name: String },
     /// A condition has missed its deadline, which a fault excuses.
-    Excused { name: String, within: Duration, global: bool },
+    Excused { within: Duration, global: bool },
+    /// The nodes of `check.converges` have yet to agree, because they differ or have got more time.
+    Pending { name: String },
     /// An instance has called `proof.judge`, whose verdict counts after this time.
     VerdictAwaited { after: Duration },
     /// The judge has given the verdict. A wrong one is a violation, too.

@@ -55,6 +55,11 @@ impl InstanceDisks {
         single.filter(is_result).collect()
     }
 
+    pub(crate) fn has_written_files(&self) -> bool {
+        let mut folders = self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref());
+        folders.any(|folder| folder.uses().iter().any(|(_, file_use)| file_use.writes))
+    }
+
     /// Loses a part of what the killed instance has not synced.
     pub(crate) fn fail_power(&mut self, position: u32) {
         let Some((disk, failures)) = self.disks.get_mut(&position) else { return };

@@ -421,6 +421,11 @@ impl Simulation {
         self.disks.borrow().results()
     }
 
+    /// Whether some instance has written to its own folder.
+    pub fn has_written_files(&self) -> bool {
+        self.disks.borrow().has_written_files()
+    }
+
     /// Number and hash of the entries so far.
     pub fn fingerprint(&self) -> (u64, u128) {
         let recorder = self.recorder.borrow();

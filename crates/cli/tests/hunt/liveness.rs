@@ -7,6 +7,7 @@ use crate::support::{Outcome, Workspace};
 fn splay(command: &str, status: i32) -> Outcome {
     let workspace = Workspace::with(include_str!("liveness/gossip_set.lua"));
     workspace.write("cut", "from 0s to 20s partition {3}");
+    workspace.write("restart", "at 20s restart {2}");
     workspace.write("early", "at 0s join 3\nat 10s join 1");
     workspace.write("late", "at 0s join 3\nat 20s join 1");
     Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(status)
@@ -50,7 +51,12 @@ fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     let hunt = "hunt app.lua -n3 --kinds=partition --seeds=60";
     let said = splay(&format!("{hunt} --for=30s"), 0).err;
     assert!(!said.contains("not counted"), "{said}");
-    says(&format!("{hunt} --for=16s -- to=once"), 0, "to demand recovery, raise --for");
+    says(&format!("{hunt} --for=16s -- to=once"), 0, "of the runs end before the nodes have to agree");
+    // The nodes have agreed at 15 s. Then a restart gives them more time than the run has.
+    says("sim app.lua -n3 --for=30s --faults=restart", 0, "not checked: `all have all`");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 0, "2 of the runs end before");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 0, "never end, beyond those of --faults");
+    assert!(!splay("sim app.lua -n3 --for=40s --faults=restart", 0).err.contains("not checked"));
 }
 
 #[test]

@@ -118,8 +118,7 @@ impl CheckResults {
             CheckReport::Reached { name } => drop(self.reached.insert(name)),
             CheckReport::Awaited { name, .. } => drop(self.awaited.entry(name).or_default()),
             CheckReport::Decided { name } => drop(self.awaited.insert(name, true)),
-            // The nodes have to agree later.
-            CheckReport::Excused { name, global: true, .. } => drop(self.awaited.insert(name, false)),
+            CheckReport::Pending { name } => drop(self.awaited.insert(name, false)),
             CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
                 self.verdict = VerdictState::Awaited(after);
             }

@@ -250,7 +250,7 @@ fn repeat_message(options: &Options, stopped: Duration, tail: &[&Entry]) -> Stri
     let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
     words.splice(end..end, recorded);
     text.push_str(&format!(
-        "splay: violated at {} with seed {}; to see it again: {} && splay replay {}.rec --until {}\n",
+        "splay: violated at {} with seed {}; to see it again: {}; splay replay {}.rec --until {}\n",
         duration_text(stopped),
         options.seed,
         shell_line(&words),

@@ -209,6 +209,7 @@ impl<'a> HuntReport<'a> {
             "states": self.stats.states.len(),
             "verdicts": self.stats.verdicts,
             "excused_runs": self.stats.excused,
+            "unagreed_runs": self.stats.unagreed,
             "permanent": self.args.permanent,
             "never_reached": unreached,
             "violation": self.violation,
@@ -242,15 +243,21 @@ impl<'a> HuntReport<'a> {
             print_status(&format!("{done}{none}{}", if is_interrupted { " (interrupted)" } else { "" }));
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
             if self.stats.excused > 0 {
-                let remedy =
-                    if self.stats.excuses_eventually { "call check.eventually again" } else { "raise --for" };
                 print_status(&format!(
-                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, {remedy}",
+                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, call check.eventually again",
                     self.stats.excused
                 ));
             }
+            if self.stats.unagreed > 0 {
+                print_status(&format!(
+                    "not counted: {} of the runs end before the nodes have to agree; raise --for, or end the updates earlier",
+                    self.stats.unagreed
+                ));
+            }
             if !self.args.permanent {
-                print_status("not tried: crashes and cuts that never end (--permanent)");
+                let has_script = self.args.world.scenario.faults.is_some();
+                let scope = if has_script { ", beyond those of --faults" } else { " (--permanent)" };
+                print_status(&format!("not tried: crashes and cuts that never end{scope}"));
             }
             return print_status(&format!(
                 "coverage: {}",

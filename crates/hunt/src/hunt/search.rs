@@ -41,10 +41,10 @@ pub struct SearchStats {
     pub checks: bool,
     /// Whether a run ended before any of its checks was due.
     pub ends_too_early: bool,
-    /// Number of runs in which a fault has excused a missed deadline, unless the nodes have agreed later.
+    /// Number of runs in which a fault has excused a missed deadline of `check.eventually`.
     pub excused: u64,
-    /// Whether some of these deadlines were those of `check.eventually`.
-    pub excuses_eventually: bool,
+    /// Number of runs that ended before the nodes had to agree.
+    pub unagreed: u64,
     /// Number of runs in which `proof.judge` gave its verdict.
     pub verdicts: u64,
     /// Histories of operations, and whether an operation succeeded in any run.
@@ -142,9 +142,8 @@ impl SearchStats {
         outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
         self.checks |= outcome.checks && !outcome.ends_too_early;
         self.ends_too_early |= outcome.ends_too_early;
-        let ends_excused = outcome.excused.is_some() && !outcome.still_awaited.is_empty();
-        self.excused += u64::from(outcome.excuses_eventually || ends_excused);
-        self.excuses_eventually |= outcome.excuses_eventually;
+        self.excused += u64::from(outcome.excuses_eventually);
+        self.unagreed += u64::from(outcome.ends_before_agreement && outcome.found.is_none());
         self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
         if let Some(history) = outcome.undecided.first() {
             if self.undecided == 0 {

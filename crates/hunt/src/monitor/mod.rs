@@ -83,6 +83,8 @@ struct RunMonitor {
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
+    /// The names of `check.converges` whose nodes have yet to agree.
+    pending: BTreeSet<String>,
     warnings: Vec<String>,
     failure: Option<(u32, String)>,
     check_results: CheckResults,
@@ -150,6 +152,8 @@ impl RunMonitor {
             found: self.found,
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
+            ends_before_agreement: !self.pending.is_empty(),
+            writes_files: simulation.has_written_files(),
             warnings: self.warnings,
             failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
@@ -258,6 +262,7 @@ impl RunMonitor {
         match check {
             CheckReport::Assumed { .. }
             | CheckReport::Awaited { .. }
+            | CheckReport::Pending { .. }
             | CheckReport::VerdictAwaited { .. } => {}
             CheckReport::Decided { .. } | CheckReport::Excused { .. } => self.has_decided = true,
             _ => self.checked = true,
@@ -273,8 +278,7 @@ impl RunMonitor {
                 let found = FoundViolation { at, instance, name, message, within, is_global, operations };
                 self.found.get_or_insert(found);
             }
-            CheckReport::Excused { within, global, .. } => {
-                self.check_results.apply(at, instance, &check);
+            CheckReport::Excused { within, global } => {
                 self.excuses_eventually |= !global;
                 self.excused.get_or_insert(FoundViolation {
                     at,
@@ -285,7 +289,14 @@ impl RunMonitor {
             // A declared state counts as reached if any run reaches it.
             CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),
             CheckReport::Reached { name } => drop(self.goals.insert(name, true)),
-            CheckReport::Decided { .. } => self.check_results.apply(at, instance, &check),
+            CheckReport::Decided { ref name } => {
+                self.pending.remove(name);
+                self.check_results.apply(at, instance, &check);
+            }
+            CheckReport::Pending { ref name } => {
+                self.pending.insert(name.clone());
+                self.check_results.apply(at, instance, &check);
+            }
             CheckReport::Awaited { within, .. } => {
                 self.longest_wait = self.longest_wait.max(Some(within));
                 self.waiting_nodes.insert(instance);

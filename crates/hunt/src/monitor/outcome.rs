@@ -47,6 +47,10 @@ pub struct Outcome<Injections = ()> {
     pub excused: Option<FoundViolation>,
     /// Some excused deadline was one of `check.eventually`. Those of `check.converges` only move.
     pub excuses_eventually: bool,
+    /// The run ended within the time that `check.converges` gives the nodes.
+    pub ends_before_agreement: bool,
+    /// Some instance has written to its own folder.
+    pub writes_files: bool,
     /// Warnings of the runtime.
     pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.

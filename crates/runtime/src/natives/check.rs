@@ -30,6 +30,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"reached", reached),
                 (c"awaits", awaits),
                 (c"decided", decided),
+                (c"pending", pending),
                 (c"assumes", assumes),
                 (c"judge_after", judge_after),
                 (c"awaits_verdict", awaits_verdict),
@@ -216,6 +217,12 @@ native! {
     /// `decided(name)`: such a condition is true or late.
     fn decided(cx, stack) {
         report(cx, CheckReport::Decided { name: text(stack, 1)? });
+        Ok(Return::Values(0))
+    }
+
+    /// `pending(name)`: the nodes have yet to agree.
+    fn pending(cx, stack) {
+        report(cx, CheckReport::Pending { name: text(stack, 1)? });
         Ok(Return::Values(0))
     }
 

@@ -44,7 +44,7 @@ impl Excuses {
             && name != VERDICT
             && (self.active.get() > 0 || self.calm_since.get() > at.saturating_sub(EPOCH + within))
         {
-            **check = CheckReport::Excused { name: name.clone(), within, global };
+            **check = CheckReport::Excused { within, global };
         }
     }
 }

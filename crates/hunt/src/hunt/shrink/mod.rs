@@ -88,6 +88,8 @@ pub struct Shrinker<'a> {
     pub user_faults: bool,
     /// Whether the number of instances may change. Churn, groups and twins fix it.
     pub may_reduce_instances: bool,
+    /// Whether the program writes files.
+    pub writes_files: bool,
     /// Runs so far, without those that started after the accepted one.
     pub runs: u32,
 }
@@ -324,9 +326,13 @@ impl Shrinker<'_> {
             return Ok(case);
         }
         let few = |instances: &u32| *instances < 8 || instances.is_power_of_two();
-        // Too few instances for a quorum miss every deadline.
-        let fewest =
-            if self.found.within.is_some() { smallest_cluster(self.pool.generator.nodes) } else { 1 };
+        let fewest = match self.found.within {
+            // Too few instances for a quorum miss every deadline.
+            Some(_) => smallest_cluster(self.pool.generator.nodes),
+            // A single instance of `splay sim` leaves its files in the current folder, so its next run would differ.
+            None if self.writes_files => 2,
+            None => 1,
+        };
         let smaller = (fewest..case.instances).filter(few);
         let candidates = smaller.flat_map(|instances| {
             let scripts = [without_nodes_above(&case.script, instances), folded(&case.script, instances)];
