@@ -195,18 +195,21 @@ function M.new(settings)
 
   function self:sample(k) return active:nodes(k) end
   function self:neighbours() return active:nodes() end
-  return self, { join = join, round = round, send = send, broken = links.broken }
+  local function is_dropped() return #active == 0 and #passive > 0 end
+  return self, {
+    join = join, round = round, send = send, broken = links.broken, is_dropped = is_dropped,
+  }
 end
 
 -- The overlay doubles in each third of a second.
 function M.join_time(position) return math.log(position) / 2 end
 
 -- Concurrent joins through one node would give a long chain of clusters. So a node first tries one
--- that has joined before. If that one has not, it is silent, or the two would form an island.
-function M.start(settings)
-  local self, steps = M.new(settings)
+-- that has joined before. If that one has not, or its neighbours have dropped it, it is silent,
+-- because the two would form an island.
+function M.begin(self, steps)
   local welcome = self.on.join
-  function self.on.join(new) return self.is_ready and welcome(new) end
+  function self.on.join(new) return self.is_ready and not steps.is_dropped() and welcome(new) end
   -- The first node may be down, so half of the later attempts go to another one.
   local function round()
     local tries_other = not self.is_ready and math.random(2) == 1
@@ -219,6 +222,8 @@ function M.start(settings)
   end)
   return self
 end
+
+function M.start(settings) return M.begin(M.new(settings)) end
 
 if not layer.is_required(...) then return require "hyparview.demo"(M) end
 return M

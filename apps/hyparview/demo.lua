@@ -1,6 +1,6 @@
 -- Runs Plumtree over HyParView. The first node checks them, or directs `hyparview/experiment.lua`.
 --
--- Run:    splay run apps/hyparview.lua -n 50        (a head list: all nodes join through the first)
+-- Run:    splay run apps/hyparview.lua -n 50        (a head list: nodes join through earlier ones)
 --    or:  splay lua apps/hyparview.lua POSITION TOTAL, once per node
 -- Parameters: active=5     nodes in the active view
 --             passive=30   nodes in the passive view
@@ -146,10 +146,8 @@ local function property()
     #alive, #ids, copies_sent / #ids / math.max(1, #alive - 1), degree, meanwhile)
 end
 
-local function check(round, join_time, settling)
-  events.sleep(join_time)
-  messages.every(p.period, round, 0)
-  events.sleep(settling - join_time)
+local function check(settling)
+  events.sleep(settling)
   cli.crash(p.crash, crash_time)
   if job.position == 1 and p.crash > 0 then
     local ids = send_some({ me }, crash_time)
@@ -174,6 +172,7 @@ return function(hyparview, plumtree)
   }
   events.run(function()
     if p.sample > 0 then return require("hyparview.experiment").run(p, steps, tree) end
-    check(steps.round, hyparview.join_time(job.position), hyparview.join_time(total) + 3 * p.period)
+    hyparview.begin(overlay, steps)
+    check(2 * hyparview.join_time(total) + 3 * p.period)
   end)
 end
