@@ -21,6 +21,8 @@ pub const TARGETS: [Target; 6] = [
         examples: &[
             b"\x95\xa1m\x07\x82\xa1a\xc3\x01\x92\xc0\xff\xcb\x3f\xf8\0\0\0\0\0\0\xc4\x02ab",
             b"\x92\xa1m\xc7\x06\x01\x0a\0\0\x01\x4e\x20",
+            // The key is a partial view.
+            b"\x92\xa1m\x81\xc9\0\0\0\x02\x03\0\0\x01",
         ],
     },
     Target {

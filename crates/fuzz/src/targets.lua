@@ -10,13 +10,14 @@ local datagrams, print = assert(socket.udp()), print
 local targets = {}
 local answer, received
 
--- JSON keeps 14 digits. Keys that are tables have no counterpart.
+-- JSON keeps 14 digits. Keys that are tables or partial views have no counterpart.
 local function contains(a, b)
   if type(a) ~= type(b) then return false end
   if type(a) == "number" then return a == b or not (math.abs(a - b) > math.abs(a) * 1e-13) end
   if type(a) ~= "table" then return type(a) == "userdata" or a == b end
   for key, value in pairs(b) do
-    if type(key) ~= "table" and not contains(a[key], value) then return false end
+    local is_copied = type(key) == "table" or type(key) == "userdata" and not key.ip
+    if not is_copied and not contains(a[key], value) then return false end
   end
   return true
 end
