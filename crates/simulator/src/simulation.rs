@@ -261,6 +261,11 @@ impl Simulation {
         self.advance(undisturbed)
     }
 
+    /// Whether the next step begins with churn or a fault.
+    pub fn is_scenario_due(&self) -> bool {
+        self.scenario.next_at().is_some_and(|at| at <= self.now())
+    }
+
     /// Executes all that is due apart from the programs, and returns the time until which nothing more is.
     fn prepare(&mut self, until: Duration) -> io::Result<Duration> {
         while self.unstarted() > 0 && !self.worker.is_halted() {

@@ -73,6 +73,9 @@ fn a_restart_is_an_event() {
     let workspace = recorded(&["-n3", "--faults=at 1.75s restart {2}"]);
     let outcome = replay(&workspace, &[":instance 2", ":watch sum", ":back 2 start"]).ended(0);
     assert_eq!(outcome.out, "1.750000 s  end of 2\n1.750000 s  start of 2\n0\n0.000000 s  start of 2\n");
+    let words = ["replay", "a.rec", "--until=1.75s", "-e", ":next", "-e", ":time"];
+    let out = Outcome::of(workspace.splay(&words)).ended(0).out;
+    assert!(out.ends_with("1.750000 s  start of 2\n1.750001s\n"), "{out}");
     let words = ["replay", "a.rec", "--until=0s", "-e", ":next add"];
     assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).out, "1.020000 s  1 > 2  add(1)\n");
 }

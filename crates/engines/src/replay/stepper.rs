@@ -180,7 +180,9 @@ impl Stepper {
         events.replace(Some(Vec::new()));
         // A step runs the nodes that are ready, and then advances the clock. After `go_to`, some may be.
         let now = simulation.now();
-        let is_due = simulation.unstarted() > 0 || simulation.worker().next_run().is_some_and(|at| at <= now);
+        let is_due = simulation.unstarted() > 0
+            || simulation.is_scenario_due()
+            || simulation.worker().next_run().is_some_and(|at| at <= now);
         let progress =
             if is_due { Progress::Going } else { simulation.step(end).map_err(Failure::Worker)? };
         let (instant, halt) = (simulation.now(), simulation.worker().halt());

@@ -8,7 +8,7 @@ use splay_overlay_svg::svg::shortened;
 
 use super::lines::{Item, MAX_CHANGE_CHARS, READ, message_text};
 use super::rounds::{is_equal, other_votes, round_of};
-use super::trace::{Message, Trace};
+use super::trace::{Message, Trace, whole_microseconds};
 
 /// Equal messages to one node belong to one round if they arrive within this time. A message that takes longer is late.
 const ROUND: Duration = Duration::from_millis(500);
@@ -46,6 +46,8 @@ pub struct Group<'a> {
 
 impl<'a> Group<'a> {
     pub fn new(at: Duration, kind: LineKind, nodes: Vec<u32>, text: String) -> Group<'a> {
+        // A replay up to a later time would have passed the event.
+        let at = whole_microseconds(at);
         let line = ExplanationLine { at, kind, nodes, text, changes: Vec::new(), packets: Vec::new() };
         Group { line, arrivals: Vec::new() }
     }
