@@ -55,9 +55,9 @@ impl InstanceDisks {
         single.filter(is_result).collect()
     }
 
-    pub(crate) fn has_written_files(&self) -> bool {
+    pub(crate) fn has_state_in_files(&self) -> bool {
         let mut folders = self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref());
-        folders.any(|folder| folder.uses().iter().any(|(_, file_use)| file_use.writes))
+        folders.any(|folder| folder.uses().iter().any(|(_, file_use)| file_use.writes && file_use.reads))
     }
 
     /// Loses a part of what the killed instance has not synced.

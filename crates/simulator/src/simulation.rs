@@ -426,9 +426,9 @@ impl Simulation {
         self.disks.borrow().results()
     }
 
-    /// Whether some instance has written to its own folder.
-    pub fn has_written_files(&self) -> bool {
-        self.disks.borrow().has_written_files()
+    /// Whether some instance has both written and read a file of its own folder.
+    pub fn has_state_in_files(&self) -> bool {
+        self.disks.borrow().has_state_in_files()
     }
 
     /// Number and hash of the entries so far.
