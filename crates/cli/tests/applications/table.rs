@@ -157,6 +157,7 @@ pub const APPLICATIONS: &[Application] = &[
     Application {
         details: &[(5, "16 pieces"), (50, "16 pieces")],
         variants: &[(&["crash=0.1"], 50, "file correct: ")],
+        largest: (1000, 300), // 500 nodes need more than 20,000 descriptors
         ..row("swarm", "file correct: ")
     },
     Application {
