@@ -45,7 +45,7 @@ pub struct Outcome<Injections = ()> {
     pub found: Option<FoundViolation>,
     /// The first missed deadline that a fault has excused.
     pub excused: Option<FoundViolation>,
-    /// Some excused deadline was one of `check.eventually`. Those of `check.converges` only move.
+    /// Some excused deadline was one of `check.eventually`. A fault only moves the deadline of `check.converges`.
     pub excuses_eventually: bool,
     /// The run ended within the time that `check.converges` gives the nodes.
     pub ends_before_agreement: bool,
