@@ -198,6 +198,7 @@ function M.new(settings)
   local function is_dropped() return #active == 0 and #passive > 0 end
   return self, {
     join = join, round = round, send = send, broken = links.broken, is_dropped = is_dropped,
+    suspect = suspect,
   }
 end
 
@@ -208,16 +209,28 @@ function M.join_time(position) return math.log(position) / 2 end
 -- that has joined before. If that one has not, or its neighbours have dropped it, it is silent,
 -- because the two would form an island.
 function M.begin(self, steps)
-  local welcome = self.on.join
+  local contact -- that earlier node, until it has answered
+  local welcome, connect = self.on.join, self.on.connect
   function self.on.join(new) return self.is_ready and not steps.is_dropped() and welcome(new) end
-  -- The first node may be down, so half of the later attempts go to another one.
+  function self.on.connect(from)
+    if from == contact then contact = nil end
+    connect(from)
+  end
   local function round()
+    -- Restarted nodes may have found only each other. Their contacts lead to the first node.
+    if contact and self.is_ready then
+      steps.suspect(contact)
+      contact = nil
+    end
+    -- The first node may be down, so half of the later attempts go to another one.
     local tries_other = not self.is_ready and math.random(2) == 1
     local other = tries_other and nodes.random(1)[1]
     steps.round(other)
   end
   self:after(2 * M.join_time(job.position), function()
-    steps.join(nodes.in_job(math.random(math.ceil(job.position / 2))))
+    local earlier = nodes.in_job(math.random(math.ceil(job.position / 2)))
+    contact = job.position > 1 and messages.node(earlier)
+    steps.join(earlier)
     self:every(self.p.period, round, self.p.period)
   end)
   return self
