@@ -1,6 +1,7 @@
 //! Tests the commands that move the prompt of `splay replay`.
 
-use crate::support::{Outcome, Workspace};
+use crate::support::terminal::Terminal;
+use crate::support::{Outcome, Workspace, eventually};
 
 /// At second N, node 1 sends N to node 2, which passes the sum on to node 3. A message takes 20 ms.
 const RELAY: &str = r#"
@@ -87,4 +88,37 @@ fn a_run_does_not_differ_beyond_its_recording() {
     let outcome = replay(&workspace, &[":go 60s", ":time"]).ended(1);
     assert!(outcome.err.contains("the recorded run ends at 2.5s") && outcome.out == "1.5s\n", "{outcome:?}");
     Outcome::of(workspace.splay(&["replay", "a.rec", "--until=60s"])).ended(2);
+}
+
+#[test]
+fn ctrl_c_names_the_endless_loop_of_any_instance_and_keeps_the_prompt() {
+    let workspace = Workspace::new();
+    let (switch, marker) = (workspace.path().join("switch"), workspace.path().join("marker"));
+    let source = format!(
+        r#"require "splay.base"
+        events.run(function()
+          events.sleep(job.position)
+          if job.position == 2 and io.open("{}") then
+            io.open("{}", "w"):close()
+            while true do end
+          end
+          events.sleep(9)
+        end)"#,
+        switch.display(),
+        marker.display()
+    );
+    workspace.write("app.lua", &source);
+    Outcome::of(workspace.splay(&["sim", "app.lua", "-n2", "--record=a.rec"])).ended(0);
+    workspace.write("switch", "");
+    let mut terminal = Terminal::start(workspace.path(), &["replay", "a.rec", "--until=1.5s"]);
+    for command in [":next\r", ":go 1s\r", ":until false\r"] {
+        terminal.shows("> ");
+        terminal.type_keys(command);
+        eventually("it loops", || std::fs::remove_file(&marker).is_ok());
+        terminal.type_keys("\x03");
+        terminal.shows("instance 2 was computing: app.lua:6: interrupted");
+        terminal.shows("> ");
+        terminal.type_keys(":time\r");
+        terminal.shows("1.5s");
+    }
 }

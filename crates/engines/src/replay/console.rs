@@ -1,16 +1,15 @@
 //! The prompt of `splay replay --until`. The simulation is paused, on an OS thread of its own.
 
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
 use splay_model::quantity::{duration_text, positive_duration};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
-use splay_runtime::vm::Interrupter;
 use splay_simulator::Simulation;
 
+use super::cancellation::{Cancellation, Target};
 use super::evaluate::evaluate;
 use super::inspect;
 use super::rerun::Setup;
@@ -37,17 +36,6 @@ const HELP: [&str; 14] = [
     "Anything else is Lua, evaluated in the instance.",
 ];
 
-/// After Ctrl-C, Lua code is cut if it does not yield within this time.
-const PATIENCE: Duration = Duration::from_millis(100);
-
-/// Lets Ctrl-C reach the thread of the simulation.
-#[derive(Clone, Default)]
-struct Cancellation {
-    is_requested: Arc<AtomicBool>,
-    /// That of the instance of the prompt.
-    interrupter: Arc<Mutex<Option<Interrupter>>>,
-}
-
 /// The lines that a command prints, or its error.
 type Answer = Result<Vec<String>, String>;
 
@@ -69,10 +57,7 @@ impl Session for Console {
     }
 
     fn cancel(&self) {
-        self.cancellation.is_requested.store(true, Ordering::Relaxed);
-        let interrupter =
-            self.cancellation.interrupter.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        interrupter.iter().for_each(|interrupter| interrupter.interrupt(PATIENCE));
+        self.cancellation.request();
     }
 
     fn complete(&self, line: &str) -> Completion {
@@ -96,7 +81,7 @@ pub fn open(
     let console = Console { requests, cancellation: Cancellation::default() };
     let cancellation = console.cancellation.clone();
     let body = move || {
-        let mut run = match Stepper::new(setup, cancellation.is_requested.clone()) {
+        let mut run = match Stepper::new(setup, cancellation.clone()) {
             Ok(run) => run,
             Err(failure) => return drop(ready.send(Err(failure))),
         };
@@ -150,9 +135,7 @@ struct PausedSimulation {
 impl PausedSimulation {
     fn serve(mut self, received: &Receiver<ConsoleRequest>) {
         for ask in received {
-            self.cancellation.is_requested.store(false, Ordering::Relaxed);
-            *self.cancellation.interrupter.lock().unwrap_or_else(PoisonError::into_inner) =
-                self.run.simulation().worker().interrupter(self.instance);
+            self.cancellation.reset();
             let served = match ask {
                 ConsoleRequest::Complete { line, answer } => {
                     drop(answer.send(self.run.simulation().worker().complete(self.instance, &line)));
@@ -190,6 +173,7 @@ impl PausedSimulation {
         let rest = rest.trim();
         let instance = self.instance;
         let gone = || Err(format!("instance {instance} has ended"));
+        let start = self.run.begin_command();
         let lines: Answer = match name {
             "help" => Ok(HELP.map(str::to_owned).to_vec()),
             "time" => {
@@ -236,7 +220,7 @@ impl PausedSimulation {
             "watch" => self.follow(rest, "it does not change", |first, value| first != Some(value))?,
             _ => Err(format!("no command :{name}; :help lists them")),
         };
-        match lines {
+        match self.run.end_command(start)?.map_or(lines, Err) {
             Ok(lines) => {
                 self.print_lines(lines);
                 self.end_evaluation(EvaluationOutcome::Values(Vec::new()));
@@ -314,6 +298,8 @@ impl PausedSimulation {
 
     fn evaluate(&mut self, code: &str) {
         self.evaluations += 1;
+        let interrupter = self.run.simulation().worker().interrupter(self.instance);
+        self.cancellation.set_target(interrupter.map(Target::Evaluation));
         let print = |stream, line| drop(self.events.send(SessionEvent::Line { stream, line }));
         let outcome = evaluate(self.run.simulation(), self.instance, self.evaluations, code, print);
         self.end_evaluation(outcome);

@@ -1,6 +1,7 @@
 //! `splay replay`: repeats a recorded simulation, compares it with the recording, and opens a prompt at any
 //! moment of it.
 
+mod cancellation;
 mod console;
 mod evaluate;
 mod inspect;
@@ -197,7 +198,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
         return console::open(setup, until, instance, &header, args.code.clone());
     }
     let limit = setup.limit();
-    let (mut simulation, scratch) = setup.begin()?;
+    let (mut simulation, scratch) = setup.begin(drop)?;
     let files = scratch.temporary_path();
     let leave = move || {
         // Nothing depends on the folder being gone.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::difference::Difference;
@@ -92,12 +93,15 @@ impl Setup {
     }
 
     /// Creates the simulation at its start.
-    pub(super) fn begin(&mut self) -> Result<(Simulation, InstanceFolders), Failure> {
+    pub(super) fn begin(
+        &mut self,
+        sink: impl FnMut(Report) + 'static,
+    ) -> Result<(Simulation, InstanceFolders), Failure> {
         let files = InstanceFolders::temporary("replay", false)?;
         let network = options::network(&self.options)?;
         let scenario = options::scenario(&self.options)?;
         let config = options::configuration(&self.options, &scenario, self.program.clone(), network, &files)?;
-        let simulation = Simulation::new(config, Recorder::checking(self.reader()?), |_| {})?;
+        let simulation = Simulation::new(config, Recorder::checking(self.reader()?), sink)?;
         Ok((simulation, files))
     }
 }

@@ -4,19 +4,19 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use splay_dissect::calls::Calls;
 use splay_drivers::driver::Step;
 use splay_model::message_kind;
+use splay_runtime::host::Report;
 use splay_simulator::Simulation;
 use splay_simulator::observer::{Observation, Packet};
 use splay_simulator::recording::EntryKind;
 use splay_simulator::simulation::Progress;
 use splay_simulator::steps::NodeStep;
 
+use super::cancellation::{Cancellation, Target};
 use super::rerun::{Setup, run_to, stopped_early};
 use crate::failure::Failure;
 use crate::sim::folders::InstanceFolders;
@@ -109,20 +109,31 @@ pub struct Stepper {
     run: Option<(Simulation, InstanceFolders)>,
     /// The events of the present instant; `None`: nobody asks for them.
     events: Rc<RefCell<Option<Vec<NodeEvent>>>>,
-    /// Set by Ctrl-C.
-    is_cancelled: Arc<AtomicBool>,
+    cancellation: Cancellation,
+    /// The message of a command that Ctrl-C has halted. It names the code that was computing.
+    interruption: Rc<RefCell<Option<String>>>,
 }
 
 impl Stepper {
-    pub fn new(setup: Setup, is_cancelled: Arc<AtomicBool>) -> Result<Stepper, Failure> {
-        let mut stepper = Stepper { setup, run: None, events: Rc::default(), is_cancelled };
+    pub fn new(setup: Setup, cancellation: Cancellation) -> Result<Stepper, Failure> {
+        let mut stepper =
+            Stepper { setup, run: None, events: Rc::default(), cancellation, interruption: Rc::default() };
         stepper.restart()?;
         Ok(stepper)
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
         self.run = None;
-        self.run = Some(self.setup.begin()?);
+        let (cancellation, interruption) = (self.cancellation.clone(), self.interruption.clone());
+        self.cancellation.set_target(None);
+        self.run = Some(self.setup.begin(move |report| {
+            if let Report::Warning { text, .. } = report
+                && cancellation.has_halted_run()
+            {
+                interruption.replace(Some(text));
+            }
+        })?);
+        self.begin_command();
         let (events, mut calls) = (self.events.clone(), Calls::default());
         self.simulation().follow_steps();
         self.simulation().recorder().borrow_mut().set_observer(Box::new(move |observation| {
@@ -147,7 +158,27 @@ impl Stepper {
     }
 
     pub fn is_cancelled(&self) -> bool {
-        self.is_cancelled.load(Ordering::Relaxed)
+        self.cancellation.is_requested()
+    }
+
+    /// Lets Ctrl-C halt the run, and returns its time.
+    pub fn begin_command(&mut self) -> Duration {
+        let halt = self.simulation().worker().halt();
+        self.cancellation.set_target(Some(Target::Run(halt)));
+        self.simulation().now()
+    }
+
+    /// A halted run has lost a thread, so it goes back to `start`. Returns the message for the user in that case.
+    pub fn end_command(&mut self, start: Duration) -> Result<Option<String>, Failure> {
+        loop {
+            self.cancellation.reset();
+            if !self.simulation().worker().is_halted() {
+                return Ok(self.interruption.take());
+            }
+            self.interruption.borrow_mut().get_or_insert_with(|| "interrupted".to_owned());
+            self.restart()?;
+            self.go_to(start)?;
+        }
     }
 
     /// The time at which the recorded run was stopped, if this one has gone on beyond it.
