@@ -97,6 +97,30 @@ fn a_hunt_without_a_violation_says_what_it_covered() {
     assert!(workspace.read(page).contains("acquire"));
 }
 
+#[test]
+fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        require "splay.check".always("true", function() return true end)
+        events.thread(function() assert(misc.time() == job.started, "started late") end)
+        events.run(function() events.sleep(100) end)"#,
+    );
+    let hunt = |words: &[&str]| {
+        Outcome::of(workspace.splay(&[&["hunt", "app.lua", "-n3", "--seeds=4"], words].concat())).ended(0).err
+    };
+    // The first run has no faults.
+    let restarts = hunt(&["--kinds=restart"]);
+    assert!(
+        restarts.contains("fails in 3 of the runs (--failures), first with: app.lua:3: started late"),
+        "{restarts}"
+    );
+    let disks = hunt(&["--kinds=disk"]);
+    assert!(disks.contains("; no faults") && !disks.contains("fails in"), "{disks}");
+    assert!(hunt(&["--kinds=disk", "--sandbox"]).contains("; runs with "));
+    let permanent = hunt(&["--permanent"]);
+    assert!((1..4).any(|runs| permanent.contains(&format!("permanent faults in {runs} of"))), "{permanent}");
+}
+
 /// The order of keys and the address depend on each allocation before them.
 const SENSITIVE: &str = r#"
 require "splay.base"

@@ -210,6 +210,7 @@ impl<'a> HuntReport<'a> {
             "verdicts": self.stats.verdicts,
             "excused_runs": self.stats.excused,
             "unagreed_runs": self.stats.unagreed,
+            "failed_runs": self.stats.failed,
             "permanent": self.args.permanent,
             "never_reached": unreached,
             "violation": self.violation,
@@ -254,7 +255,15 @@ impl<'a> HuntReport<'a> {
                     self.stats.unagreed
                 ));
             }
-            if !self.args.permanent {
+            if let Some(error) = &self.stats.first_error {
+                print_status(&format!(
+                    "not counted: an instance or a thread fails in {} of the runs (--failures), first with: {error}",
+                    self.stats.failed
+                ));
+            }
+            if self.args.permanent {
+                print_status(&format!("covered: permanent faults in {} of the runs", self.stats.permanent));
+            } else {
                 let has_script = self.args.world.scenario.faults.is_some();
                 let scope = if has_script { ", beyond those of --faults" } else { " (--permanent)" };
                 print_status(&format!("not tried: crashes and cuts that never end{scope}"));

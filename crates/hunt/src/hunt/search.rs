@@ -45,6 +45,12 @@ pub struct SearchStats {
     pub excused: u64,
     /// Number of runs that ended before the nodes had to agree.
     pub unagreed: u64,
+    /// Number of runs in which an instance failed or a thread died.
+    pub failed: u64,
+    /// The error of the first of them.
+    pub first_error: Option<String>,
+    /// Number of runs with permanent faults.
+    pub permanent: u64,
     /// Number of runs in which `proof.judge` gave its verdict.
     pub verdicts: u64,
     /// Histories of operations, and whether an operation succeeded in any run.
@@ -144,6 +150,11 @@ impl SearchStats {
         self.ends_too_early |= outcome.ends_too_early;
         self.excused += u64::from(outcome.excuses_eventually);
         self.unagreed += u64::from(outcome.ends_before_agreement && outcome.found.is_none());
+        if let Some((_, error)) = &outcome.failure {
+            self.failed += 1;
+            self.first_error.get_or_insert_with(|| error.clone());
+        }
+        self.permanent += u64::from(case.script.core().is_some());
         self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
         if let Some(history) = outcome.undecided.first() {
             if self.undecided == 0 {

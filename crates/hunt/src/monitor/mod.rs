@@ -14,7 +14,7 @@ use splay_engines::report::check_results::{CheckResults, VerdictState};
 use splay_history::Phase;
 use splay_model::faults::Fault;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
-use splay_runtime::host::{CheckReport, EndReason, Report, VERDICT};
+use splay_runtime::host::{CheckReport, EndReason, InstanceMode, Report, VERDICT};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -54,6 +54,7 @@ pub fn observe<I: Default>(
     recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
     let reports = Rc::new(RefCell::new(VecDeque::new()));
     let sink = reports.clone();
+    let is_sandboxed = matches!(config.modes.0(1), InstanceMode::Sandboxed(_));
     let mut simulation =
         Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
     prepare(&mut simulation);
@@ -61,6 +62,7 @@ pub fn observe<I: Default>(
     let mut monitor = RunMonitor {
         failures: judgement.failures,
         verdict_after: judgement.verdict_after,
+        is_sandboxed,
         ..RunMonitor::default()
     };
     monitor.check_results.needs_verdict = judgement.verdict_after.is_some_and(|after| after < limit);
@@ -80,6 +82,7 @@ struct RunMonitor {
     failures: bool,
     /// See [`Judgement`].
     verdict_after: Option<Duration>,
+    is_sandboxed: bool,
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
@@ -203,7 +206,9 @@ impl RunMonitor {
         match change {
             ScenarioChange::FaultBegan(fault) => {
                 self.strikes += affected_nodes(&fault, population);
-                self.fault_kinds.insert(fault.name().to_owned());
+                let stops_node = matches!(fault, Fault::Crash { .. } | Fault::Restart { .. });
+                let has_effect = stops_node || self.is_sandboxed || !fault.needs_sandbox();
+                self.fault_kinds.extend(has_effect.then(|| fault.name().to_owned()));
                 self.faults.push(FaultPeriod {
                     from: at,
                     to: None,
@@ -233,7 +238,7 @@ impl RunMonitor {
         let (at, instance, what) = match report {
             Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
             Report::Warning { text, .. } => return self.warnings.push(text),
-            Report::ThreadDied { instance, at, error, .. } => (at, instance, error),
+            Report::ThreadDied { instance, at, message, .. } => (at, instance, message),
             Report::Ended { instance, at, reason, .. } => match reason {
                 EndReason::Exit(status) if status != 0 => {
                     (at, instance, format!("exited with status {status}"))
