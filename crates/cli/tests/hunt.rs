@@ -106,19 +106,23 @@ fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
         events.run(function() events.sleep(100) end)"#,
     );
     let hunt = |words: &[&str]| {
-        Outcome::of(workspace.splay(&[&["hunt", "app.lua", "-n3", "--seeds=4"], words].concat())).ended(0).err
+        Outcome::of(workspace.splay(&[&["hunt", "app.lua", "-n3"], words].concat())).ended(0).err
     };
     // The first run has no faults.
-    let restarts = hunt(&["--kinds=restart"]);
+    let restarts = hunt(&["--kinds=restart", "--seeds=4"]);
     assert!(
         restarts.contains("fails in 3 of the runs (--failures), first with: app.lua:3: started late"),
         "{restarts}"
     );
-    let disks = hunt(&["--kinds=disk"]);
+    let disks = hunt(&["--kinds=disk", "--seeds=4"]);
     assert!(disks.contains("; no faults") && !disks.contains("fails in"), "{disks}");
-    assert!(hunt(&["--kinds=disk", "--sandbox"]).contains("; runs with "));
-    let permanent = hunt(&["--permanent"]);
-    assert!((1..4).any(|runs| permanent.contains(&format!("permanent faults in {runs} of"))), "{permanent}");
+    assert!(hunt(&["--kinds=disk", "--seeds=4", "--sandbox"]).contains("; runs with "));
+    // Each run has them with the probability 1/2; the range is three standard deviations.
+    let permanent = hunt(&["--permanent", "--seeds=40"]);
+    assert!(
+        (10..30).any(|runs| permanent.contains(&format!("permanent faults in {runs} of"))),
+        "{permanent}"
+    );
 }
 
 /// The order of keys and the address depend on each allocation before them.

@@ -195,6 +195,9 @@ pub enum CallStep {
 /// Name of the violation that a wrong or missing verdict is.
 pub const VERDICT: &str = "the verdict";
 
+/// Name of the violation that a failed instance or thread is, with `--failures`.
+pub const NO_FAILURE: &str = "no instance fails";
+
 /// Report of `splay.check`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckReport {

@@ -402,3 +402,27 @@ fn the_last_of_many_faults_has_a_line() {
     assert_has(&lines, "3 more faults", "");
     assert_has(&lines, "crash {1} until 0.7", "");
 }
+
+/// A single node fails too, but in `send`. The harmless message arrives at the instant of the error.
+#[test]
+fn an_error_keeps_its_line_and_follows_from_its_own_message() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local messages, is_open, count = require "splay.messages", true, 0
+        function messages.on.close() is_open = false end
+        function messages.on.use() assert(is_open, "closed") end
+        function messages.on.harmless() count = count + 1 end
+        events.run(function()
+          events.sleep(1)
+          for _, kind in ipairs(job.position == 1 and { "close", "use", "harmless" } or {}) do
+            messages.send(job.nodes[2], kind)
+          end
+        end)"#,
+    );
+    let err = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n2", "--failures"])).ended(1).err;
+    assert!(err.contains("no instance fails: app.lua:4: closed"), "{err}");
+    assert!(
+        err.contains("close(): is_open = false") && err.contains("1 > 2  use()") && !err.contains("harmless"),
+        "{err}"
+    );
+}

@@ -14,7 +14,7 @@ use splay_engines::report::check_results::{CheckResults, VerdictState};
 use splay_history::Phase;
 use splay_model::faults::Fault;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
-use splay_runtime::host::{CheckReport, EndReason, InstanceMode, Report, VERDICT};
+use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report, VERDICT};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -252,7 +252,7 @@ impl RunMonitor {
         let message = what.lines().next().unwrap_or_default().to_owned();
         self.failure.get_or_insert_with(|| (instance, message.clone()));
         if self.failures && self.found.is_none() {
-            let name = "no instance fails".to_owned();
+            let name = NO_FAILURE.to_owned();
             self.found = Some(FoundViolation {
                 at: since(at),
                 instance: Some(instance),

@@ -13,7 +13,7 @@
 //!
 //! Generated runs lack some rules, and have a fault of one node near the time of a removed one. Half of them
 //! have other seeds. Lost messages of one node become a partition if that breaks the same condition.
-//! Shrinking keeps the reason of a verdict, except for words that contain digits.
+//! Shrinking keeps the reason of a verdict, except for words that contain digits, and the line of an error.
 
 mod drops;
 mod rules;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use splay_engines::failure::Failure;
 use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::Purpose;
-use splay_runtime::host::VERDICT;
+use splay_runtime::host::{NO_FAILURE, VERDICT};
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
 use super::messages::RunOutcome;
@@ -189,8 +189,13 @@ impl Shrinker<'_> {
     }
 
     fn is_same(&self, found: &FoundViolation, script: &Script) -> bool {
-        // All verdicts have one name, so their reasons tell them apart.
-        let has_same_reason = found.name != VERDICT || words(&found.message).eq(words(&self.found.message));
+        // All verdicts have one name, and so have all errors. An error begins with its file and line.
+        let (message, first) = (&found.message, &self.found.message);
+        let has_same_reason = match found.name.as_str() {
+            VERDICT => words(message).eq(words(first)),
+            NO_FAILURE => message.split(": ").next() == first.split(": ").next(),
+            _ => true,
+        };
         found.name == self.found.name
             && has_same_reason
             && counts_as_violation(found, script, self.user_faults)

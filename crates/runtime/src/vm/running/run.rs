@@ -11,7 +11,7 @@ use super::coroutines::Coroutine;
 use super::requests::{ThreadEnd, ThreadOutcome};
 use super::steps::Effect;
 use crate::BUILTINS;
-use crate::host::{EndReason, InstanceMode, Report};
+use crate::host::{EndReason, InstanceMode, NO_FAILURE, Report};
 use crate::memory::caught;
 use crate::vm::ctx::{Ctx, MainChunk, Running, TimerTarget};
 use crate::vm::parts::MAIN_THREAD;
@@ -244,6 +244,7 @@ impl Ctx {
 
     /// Reports that a thread died of an uncaught error.
     pub fn report_death(&self, id: ThreadId, message: &str, traceback: &str, cut: bool) {
+        self.trace_violation(NO_FAILURE);
         let detail = traceback.strip_prefix(message).unwrap_or(traceback);
         let error = format!("[splay.events] E: {} DIE (error: {message}){detail}", name_of(id));
         let at = self.driver().wall();

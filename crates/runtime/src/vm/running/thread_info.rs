@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use splay_scheduler::threads::ThreadId;
 
-use crate::host::EndReason;
+use crate::host::{EndReason, NO_FAILURE};
 use crate::vm::ctx::{Ctx, Running};
 use crate::vm::parts::MAIN_THREAD;
 use crate::vm::raw::stack::{Stack, State};
@@ -104,6 +104,9 @@ impl Ctx {
 
     /// Ends the instance after the running code.
     pub(crate) fn end(&self, reason: EndReason) {
+        if !matches!(reason, EndReason::Exit(0) | EndReason::Finished | EndReason::Stopped) {
+            self.trace_violation(NO_FAILURE);
+        }
         self.mark_runnable();
         self.exiting.set(true);
         self.rare().exit.borrow_mut().get_or_insert(reason);
