@@ -462,6 +462,14 @@ impl Worker {
         })
     }
 
+    /// Runs the ready threads of one instance, such as that of an evaluation. Its timers and the other instances wait.
+    pub fn run_ready_threads(&mut self, number: InstanceNumber) {
+        if let Some((slot, instance)) = self.slot_of(number).filter(|(slot, _)| !self.is_paused(*slot)) {
+            instance.run_without_timers(self.since);
+            self.queue(slot);
+        }
+    }
+
     /// Runs an instance that is ready at this instant, without letting time pass. Returns false if none is.
     pub fn run_ready(&mut self) -> bool {
         let Some(slot) = self.runnable.pop_front() else { return false };

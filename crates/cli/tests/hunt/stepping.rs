@@ -70,6 +70,18 @@ fn a_step_that_finds_nothing_stays() {
 }
 
 #[test]
+fn a_pause_at_the_time_of_an_event_does_not_lose_it() {
+    for options in [&["-n3"][..], &["-n70"], &["-n3", "--sandbox"], &["-n3", "--", "reliable"]] {
+        let workspace = recorded(options);
+        let out = replay(&workspace, &[":go 520ms", ":next", ":next"]).ended(0).out;
+        assert_eq!(out, "2.020000 s  1 > 2  add(2)\n2.040000 s  2 > 3  total(3)\n", "{options:?}");
+        let sent = "require('splay.messages').counts().add.sent";
+        let out = replay(&workspace, &[":go 500ms", sent, sent, ":next", sent, ":next"]).ended(0).out;
+        assert_eq!(out, "1\n1\n2.000000 s  timer of 1\n2\n2.020000 s  1 > 2  add(2)\n", "{options:?}");
+    }
+}
+
+#[test]
 fn a_restart_is_an_event() {
     let workspace = recorded(&["-n3", "--faults=at 1.75s restart {2}"]);
     let outcome = replay(&workspace, &[":instance 2", ":watch sum", ":back 2 start"]).ended(0);

@@ -20,6 +20,8 @@ pub fn evaluate(
     let on_report = Box::new(move |report| drop(reports.send(report)));
     let worker = simulation.worker();
     worker.evaluate(instance, number, code, on_report);
+    // Only code that waits needs the other events of this instant.
+    worker.run_ready_threads(instance);
     let mut is_ready = true;
     for _ in 0..MAX_RUNS {
         for report in reported.try_iter() {

@@ -48,7 +48,7 @@ impl NodeEvent {
             _ => return None,
         };
         Some(NodeEvent {
-            at: Duration::from_nanos(at),
+            at: Duration::from_micros(at / 1000),
             node,
             kind: kind.to_owned(),
             text: format!("{kind} of {node}"),
@@ -103,12 +103,19 @@ impl EventFilter {
     }
 }
 
+/// The events that the next step will show.
+#[derive(Default)]
+struct UnshownEvents {
+    /// Earlier ones are not collected.
+    since: Duration,
+    list: Vec<NodeEvent>,
+}
+
 pub struct Stepper {
     setup: Setup,
     /// `None` only while it starts again: the new run must find the memory as the first one did.
     run: Option<(Simulation, InstanceFolders)>,
-    /// The events of the present instant; `None`: nobody asks for them.
-    events: Rc<RefCell<Option<Vec<NodeEvent>>>>,
+    events: Rc<RefCell<UnshownEvents>>,
     cancellation: Cancellation,
     /// The message of a command that Ctrl-C has halted. It names the code that was computing.
     interruption: Rc<RefCell<Option<String>>>,
@@ -124,6 +131,7 @@ impl Stepper {
 
     fn restart(&mut self) -> Result<(), Failure> {
         self.run = None;
+        self.events.take();
         let (cancellation, interruption) = (self.cancellation.clone(), self.interruption.clone());
         self.cancellation.set_target(None);
         self.run = Some(self.setup.begin(move |report| {
@@ -137,17 +145,19 @@ impl Stepper {
         let (events, mut calls) = (self.events.clone(), Calls::default());
         self.simulation().follow_steps();
         self.simulation().recorder().borrow_mut().set_observer(Box::new(move |observation| {
-            if let (Observation::Entry { at, kind, instance, .. }, Some(events)) =
-                (observation, &mut *events.borrow_mut())
-            {
-                events.extend(NodeEvent::of_entry(at, kind, instance));
-            }
-            let Observation::Step(step) = observation else { return };
-            match (&mut *events.borrow_mut(), step.step) {
-                (Some(events), _) => events.extend(NodeEvent::of(step, &mut calls)),
+            let UnshownEvents { since, list } = &mut *events.borrow_mut();
+            match observation {
+                Observation::Entry { at, kind, instance, .. } => {
+                    list.extend(NodeEvent::of_entry(at, kind, instance).filter(|event| event.at >= *since));
+                }
+                Observation::Step(step) if step.at >= *since => list.extend(NodeEvent::of(step, &mut calls)),
                 // A later answer has the name of its call.
-                (None, Step::Receive(from, bytes)) => _ = calls.read(from, step.node, step.connection, bytes),
-                (None, _) => {}
+                Observation::Step(&NodeStep {
+                    step: Step::Receive(from, bytes), node, connection, ..
+                }) => {
+                    calls.read(from, node, connection, bytes);
+                }
+                _ => {}
             }
         }));
         Ok(())
@@ -194,6 +204,10 @@ impl Stepper {
         if time < self.simulation().now() {
             self.restart()?;
         }
+        // The messages of that very time arrive with the clock.
+        let mut list = self.events.take().list;
+        list.retain(|event| event.at >= time);
+        self.events.replace(UnshownEvents { since: time, list });
         run_to(self.simulation(), time)
     }
 
@@ -208,10 +222,11 @@ impl Stepper {
         if simulation.now() >= end || simulation.differs() || is_cancelled {
             return Ok(None);
         }
-        events.replace(Some(Vec::new()));
+        events.borrow_mut().since = Duration::ZERO;
         // A step runs the nodes that are ready, and then advances the clock. After `go_to`, some may be.
         let now = simulation.now();
         let is_due = simulation.unstarted() > 0
+            || !events.borrow().list.is_empty()
             || simulation.is_scenario_due()
             || simulation.worker().next_run().is_some_and(|at| at <= now);
         let progress =
@@ -222,7 +237,7 @@ impl Stepper {
                 break;
             }
         }
-        Ok(events.take().filter(|events| progress == Progress::Going || !events.is_empty()))
+        Ok(Some(events.take().list).filter(|events| progress == Progress::Going || !events.is_empty()))
     }
 
     /// Goes back to the last earlier instant with a selected event, and returns these events. Without one, it stays.

@@ -204,12 +204,20 @@ impl Instance {
         let cx = &*self.context;
         let (starts, running) = (cx.is_unstarted(), cx.enter_at(now));
         cx.member.iter().for_each(SharedInstance::collect_if_due);
-        let next = cx.run_pass();
+        let next = cx.run_pass(cx.clock.get());
         drop(running);
         if starts && cx.main_chunk.get() == MainChunk::Detached && cx.tasks().is_unused() {
             self.context.tasks.take();
         }
         next
+    }
+
+    /// Runs a pass that leaves the due timers to the next [`Instance::run_pass`], if the instance has started.
+    pub(crate) fn run_without_timers(&self, now: Duration) {
+        if !self.context.is_unstarted() {
+            let _running = self.context.enter_at(now);
+            self.context.run_pass(Duration::ZERO);
+        }
     }
 
     /// Delivers a wake. Returns when the instance has to run again; `None`: call [`Instance::run_pass`].

@@ -34,13 +34,13 @@ pub(in crate::vm) struct PassPosition {
 }
 
 impl Ctx {
-    /// Runs one pass: new threads, fired events, yielded threads, expired timers.
-    pub(in crate::vm) fn run_pass(&self) -> NextRun {
+    /// Runs one pass: new threads, fired events, yielded threads, and the timers up to `began`.
+    pub(in crate::vm) fn run_pass(&self, began: Duration) -> NextRun {
         if self.is_charged.get() {
             return NextRun::Ready;
         }
         add(&self.counters.passes, 1);
-        let start = PassPosition { stage: Stage::NewThreads, began: self.clock.get() };
+        let start = PassPosition { stage: Stage::NewThreads, began };
         let position = if self.is_interrupted() { self.run_postponed().unwrap_or(start) } else { start };
         let stage = self.run_stages(position);
         if self.is_charged.get() {
