@@ -55,11 +55,18 @@ pub struct Causes {
     in_flight: Waiting<(Time, PacketNumber)>,
     /// Steps that received a packet, in ascending order, with their nodes.
     receipts: VecDeque<(Cause, u32, PacketNumber)>,
+    /// By node: the last two microseconds in which it made steps, the earlier one first. Never iterated.
+    active_at: FxHashMap<u32, (Time, Time)>,
 }
 
 impl Causes {
     /// Returns the packet that the step receives, if it is known.
     pub fn step(&mut self, step: &NodeStep<'_>) -> Option<PacketNumber> {
+        let (now, active_at) = (nanoseconds(step.at), self.active_at.entry(step.node).or_default());
+        if active_at.1 < now {
+            *active_at = (active_at.1, now);
+        }
+        let idle_since = active_at.0;
         match step.step {
             Step::Send(to, bytes) => {
                 let index = self.receipts.binary_search_by_key(&step.cause, |receipt| receipt.0).ok();
@@ -75,9 +82,12 @@ impl Causes {
                 None
             }
             Step::Receive(from, bytes) => {
-                let has_arrived = |&(at, _): &(Time, _)| at / 1000 <= nanoseconds(step.at) / 1000;
-                let payload = Payload::new(bytes, step.connection);
-                let received = take(&mut self.in_flight, (from, step.node), payload, has_arrived);
+                let (way, payload) = ((from, step.node), Payload::new(bytes, step.connection));
+                let first = self.first_queued(way, payload, idle_since, now);
+                let is_possible = |&(at, packet): &(Time, _)| {
+                    at / 1000 <= now / 1000 && first.is_none_or(|first| packet == first)
+                };
+                let received = take(&mut self.in_flight, way, payload, is_possible);
                 self.receipts.extend(received.map(|(_, packet)| (step.cause, step.node, packet)));
                 if self.receipts.len() > MAX_RECEIPTS {
                     self.receipts.pop_front();
@@ -86,6 +96,21 @@ impl Causes {
             }
             _ => None,
         }
+    }
+
+    /// The first of the equal datagrams that have waited for a node, as during a pause. If one arrives just now, the node reads
+    /// without delay, so earlier ones have met a closed socket.
+    fn first_queued(
+        &self,
+        way: (u32, u32),
+        payload: Payload,
+        idle_since: Time,
+        now: Time,
+    ) -> Option<PacketNumber> {
+        let queue = self.in_flight.get(&way).filter(|_| payload.connection.is_none())?;
+        let equal = queue.iter().filter(|(other, _)| *other == payload).map(|(_, arrival)| *arrival);
+        let since = |begin| equal.clone().filter(|(at, _)| (begin..now + 1000).contains(at)).min();
+        since(now).or_else(|| since(idle_since)).map(|(_, packet)| packet)
     }
 
     /// Numbers a packet, and finds its cause.

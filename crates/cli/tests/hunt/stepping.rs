@@ -61,6 +61,7 @@ fn a_step_that_finds_nothing_stays() {
         (":until sum > 99", "it does not hold"),
         (":watch job.position", "it does not change"),
         (":until sum.x", "attempt to index"),
+        (":until sum = 3", "expected near '='"),
         (":next 4", "none of the instances 1 to 3"),
         (":watch", "needs a Lua expression"),
     ] {
@@ -132,5 +133,19 @@ fn ctrl_c_names_the_endless_loop_of_any_instance_and_keeps_the_prompt() {
         terminal.shows("> ");
         terminal.type_keys(":time\r");
         terminal.shows("1.5s");
+    }
+}
+
+#[test]
+fn equal_messages_keep_their_order_in_a_pause() {
+    let workspace = Workspace::with(&RELAY.replace(r#""add", n"#, r#""add", 1"#));
+    // Node 2 answers the packets 1 and 2 after a pause, and only the next one after a crash.
+    for (fault, wanted) in [("pause", &["1", "2", "5"][..]), ("crash", &["3"])] {
+        let faults = format!("--faults=from 0.5s to 2.5s {fault} {{2}}");
+        Outcome::of(workspace.splay(&["sim", "app.lua", "-n3", "--for=3.5s", "--record=a.rec", &faults]))
+            .ended(0);
+        let out = Outcome::of(workspace.splay(&["replay", "a.rec", "--list", "--notes"])).ended(0).out;
+        let causes: Vec<&str> = out.split("because of packet ").skip(1).map(|rest| &rest[..1]).collect();
+        assert_eq!(causes, wanted, "{out}");
     }
 }

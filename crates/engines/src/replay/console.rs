@@ -265,6 +265,8 @@ impl PausedSimulation {
         is_reached: impl Fn(Option<&str>, &str) -> bool,
     ) -> Result<Answer, Failure> {
         let (start, instance) = (self.run.simulation().now(), self.instance);
+        // Parentheses refuse a statement, such as `term = 3` for `term == 3`.
+        let code = &format!("({code}\n)");
         let first = self.run.simulation().worker().peek(instance, code);
         let (mut value, mut events) = (first.clone(), Vec::new());
         loop {
