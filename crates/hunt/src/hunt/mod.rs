@@ -265,8 +265,8 @@ fn latest_fault(run_time: Duration, longest_wait: Option<Duration>) -> Duration 
     if latest.is_zero() {
         let (limit, needed) = (duration_text(run_time), duration_text(2 * (wait + QUIET_MARGIN)));
         note(&format!(
-            "a condition has {} to become true, and runs are {limit} long: it is never judged after a \
-            fault; try --for {needed}",
+            "a condition has {} to become true, and runs are {limit} long: after most faults, the run ends \
+            before it is judged; try --for {needed}",
             duration_text(wait)
         ));
         return run_time;
