@@ -156,7 +156,13 @@ impl Stage {
             heard.borrow_mut().push(line);
         };
         let driver = Box::new(RealDriver::new().expect("driver"));
-        let config = WorkerConfig { slice: Some(Duration::from_secs(1)) };
+        // The tests of libraries, which have other names, are not about the limits of time and memory.
+        let is_limited = name == "app.lua";
+        let config = if is_limited {
+            WorkerConfig { slice: Some(Duration::from_secs(1)) }
+        } else {
+            WorkerConfig::default()
+        };
         let mut worker = Worker::new(driver, config, Box::new(sink));
         let app: &Path = &self.path("app");
         for (number, source) in (1..).zip(programs) {
@@ -169,7 +175,7 @@ impl Stage {
                 jit: false,
                 compact: false,
                 seed: Some(1),
-                max_memory_bytes: (name == "app.lua").then_some(20 << 20),
+                max_memory_bytes: is_limited.then_some(20 << 20),
             };
             worker.start(number, config);
         }
