@@ -4,9 +4,9 @@
 make_input() { head -c "$1" /dev/urandom >input.bin; } # bytes
 
 # Another program takes the controller's disk, up to this much beyond `min_free_disk_bytes`. The controller looks once a second.
-leave_room() { # MiB
+leave_room() { # KiB
   rm -f data/filler
-  fallocate --length $(($(df --output=avail -B1 data | tail -n 1) - (8 + $1) * 2 ** 20)) data/filler
+  fallocate --length $(($(df --output=avail -B1 data | tail -n 1) - (8192 + $1) * 1024)) data/filler
   sleep 1.2
 }
 
@@ -51,7 +51,7 @@ try_files_of_a_submission_whose_request_was_cut() {
 # Each instance fails with a long text, unless a busy machine lets it leave first. So the trace goes on until the history is full.
 try_history() {
   has_small_disks || return 0
-  leave_room 2
+  leave_room 2048
   for _ in $(seq 12); do seq -s ' ' 0 0.1 60; done >failing.trace
   id=$(mal_submits greedy.lua --churn failing.trace -- history)
   until_true 60 "the bound of the history" says 'the history is full' mal job "$id"
@@ -70,7 +70,7 @@ try_growth_of_histories_and_views_after_their_submission() {
   kill -STOP "${splayd_pid[two]}"
   for _ in 1 2 3; do failing+=("$(mal submit greedy.lua --detach --splayd two --churn failing.trace -- history)"); done
   until_true 20 "a checkpoint" test ! -s data/controller.db-wal
-  leave_room 2
+  leave_room 2048
   # Free pages count as room too. SQLite's header has their number at byte 36.
   free_pages=$(od --endian=big -An -tu4 -j36 -N4 data/controller.db)
   kill -CONT "${splayd_pid[two]}"
@@ -96,7 +96,7 @@ try_result_files() {
 
 try_number_of_result_files() {
   has_small_disks || return 0
-  leave_room 2
+  leave_room 2048
   mal_runs names -n 2
   refused 'mal has [0-9]* result files' results "$id"
   mal delete "$id" >/dev/null
@@ -194,12 +194,19 @@ try_write_ahead_log_of_SQLite() {
 
 try_the_whole_disk() {
   has_small_disks || return 0
-  leave_room 2
+  # The upload takes all room until the controller empties its write-ahead log, and results of that second are dropped.
+  until_true 60 "the jobs of val" val_is_done
+  leave_room 2048
   make_input 7000000
   mal_uploads >/dev/null
+  sleep 2
+  (($(df --output=avail -B1 data | tail -n 1) > 7 * 2 ** 20)) || fail "an upload keeps the space that must stay free"
+  # The quota of mal exceeds the room. One of the large files fits, and the rest suffices for val.
+  leave_room 1650
   val_submits
   mal_runs results -n 8
-  refused 'is missing' results "$id"
+  refused 'is missing: .*disk is full' results "$id"
+  until_true 60 "the jobs of val" val_is_done
   (($(df --output=avail -B1 data | tail -n 1) > 7 * 2 ** 20)) || fail "a user takes the space that must stay free"
   mal delete "$id" >/dev/null
   rm data/filler
