@@ -106,8 +106,8 @@ function M.always(name, condition)
 end
 
 --- Requires that a condition becomes true at least once within a given time. It is evaluated when
---- the instance comes to rest, at most 50 ms after that time. If a run ends before any condition of
---- this name is true or late, its summary says so.
+--- the instance comes to rest, at most 50 ms after that time. The summary says if a run ends before
+--- any condition of this name has become true or missed its deadline.
 ---
 --- ```lua
 --- local joined = false
@@ -237,7 +237,7 @@ end
 --- If several instances declare a condition, and the variables that it uses are equal in all of
 --- them, only one evaluates it. A condition may remember what it has seen, such as the leader of
 --- each term. When its instance ends, another one takes over, and its condition first gets all the
---- earlier states. Only the condition should use its memory, because most instances never fill it.
+--- earlier states. Do not read such variables elsewhere, because they stay empty in most instances.
 ---
 --- ```lua
 --- check.expose(function() return { leader = false } end)
@@ -329,7 +329,7 @@ History.__index = History
 --- with the result of each read as third element: the whole list, or the value. The report names
 --- the anomaly as Elle does, such as `G-single, a read skew`.
 ---
---- Values are equal if all their digits and letters are. A number equals its text, because many
+--- Values are compared exactly, without any rounding. A number equals its text, because many
 --- stores return texts. Let the values that are written to an object or key differ: then the check
 --- is fast, also for long histories. Otherwise it searches all orders, for a second or for
 --- `--check-time`. A testbed does not check histories, and warns.
