@@ -159,7 +159,8 @@ subjects! {
     splitstream_under_loss: Subject {
         words: &["-n", "5", "--failures", "--kinds", "partition,drop,loss"],
         ..application("apps/splitstream.lua", &[
-            patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|\"multicast\""]),
+            // A block goes down a tree, or to its root. The line of the latter ends within the block's bytes, before its kind.
+            patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|{data = {data = "]),
         ])
     },
     swarm: Subject {
