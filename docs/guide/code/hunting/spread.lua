@@ -1,10 +1,11 @@
--- Each node adds one item to a set, and sends the set to its successor once a second.
+-- Each node starts with one item, and sends all the items it knows to its successor once a second.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 
-local items = { [job.position] = true }
+local names = { "apple", "banana", "cherry", "date", "elderberry" }
+local items = { [job.position] = names[job.position] or "fig" }
 function messages.on.items(_, others)
-  for item in pairs(others) do items[item] = true end
+  for origin, item in pairs(others) do items[origin] = item end
 end
 
 check.expose(function() return items end)
