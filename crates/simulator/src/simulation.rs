@@ -35,7 +35,7 @@ use crate::network::{Counters, Network, SharedRecorder};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::nanoseconds;
 use choices::Choices;
-pub use config::{MANY_INSTANCES, Modes, SimulationConfig};
+pub use config::{Modes, SimulationConfig};
 use excuses::Excuses;
 
 /// Real time that a thread may run without yielding. A run that exceeds it cannot be repeated.
@@ -174,7 +174,7 @@ impl Simulation {
         worker.set_resume_cost(config.resume_cost);
         worker.totals().judge_after.set(config.judge_after);
         worker.totals().core.replace(config.core.take());
-        if config.instances > config.share_state_beyond {
+        if config.shares_lua_state {
             worker.share_lua_state(config.garbage_percent);
         }
         let scenario = Scenario::new(std::mem::take(&mut config.scenario));

@@ -23,6 +23,7 @@ impl Means {
         let config = SimulationConfig {
             arguments: arguments.iter().map(ToString::to_string).collect(),
             instances,
+            shares_lua_state: instances > 64,
             network: NetworkConfig { latency: Duration::from_millis(1), ..NetworkConfig::default() },
             ..SimulationConfig::new(Arc::new(Program::load(&file).expect("program loads")))
         };

@@ -14,7 +14,8 @@ use splay_simulator::simulation::{Simulation, SimulationConfig};
 fn lines(program: &str, instances: u32) -> Vec<String> {
     let program = format!("require 'splay.base' local observer = require 'splay.observer' {program}");
     let program = Arc::new(Program::from_source("app.lua", program.as_bytes(), None).expect("compiles"));
-    let config = SimulationConfig { instances, ..SimulationConfig::new(program) };
+    let config =
+        SimulationConfig { instances, shares_lua_state: instances > 64, ..SimulationConfig::new(program) };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let written = lines.clone();
     let sink = move |report| match report {

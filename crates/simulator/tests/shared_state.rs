@@ -26,7 +26,7 @@ fn config(program: Program, instances: u32, shared: bool) -> SimulationConfig {
     SimulationConfig {
         instances,
         seed: Seed::new(7),
-        share_state_beyond: if shared { 0 } else { u32::MAX },
+        shares_lua_state: shared,
         ..SimulationConfig::new(Arc::new(program))
     }
 }

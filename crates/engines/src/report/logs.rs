@@ -10,7 +10,6 @@ use splay_runtime::host::{INSTANCE_CONTINUES, InstanceNumber};
 use super::reporter::{Reporter, ReporterError};
 use crate::failure::Failure;
 use crate::report::event::{Event, EventKind};
-use crate::report::options::MANY_INSTANCES;
 use crate::report::results::Results;
 use crate::report::run_state::RunState;
 
@@ -20,19 +19,23 @@ const FLUSH_BYTES: usize = 16 * 1024;
 /// ... or after this time.
 const FLUSH_EVERY: Duration = Duration::from_millis(500);
 
+/// In a larger run, an instance that writes nothing and ends well gets no log file: creating a million of them would
+/// take longer than the run.
+const MAX_EMPTY_LOGS: u32 = 64;
+
 /// Writes the logs of all instances. Files are opened for each write: thousands of instances need their file
 /// descriptors for sockets.
 pub struct InstanceLogs {
     results: Results,
     pending: BTreeMap<InstanceNumber, Vec<u8>>,
-    /// By instance. Of many instances, one that writes nothing and ends well has no log.
+    /// By instance; see [`MAX_EMPTY_LOGS`].
     has_log: Vec<bool>,
     flush_at: Duration,
 }
 
 impl InstanceLogs {
     pub fn new(instances: u32, results: Results) -> InstanceLogs {
-        let has_log = vec![instances <= MANY_INSTANCES; instances as usize];
+        let has_log = vec![instances <= MAX_EMPTY_LOGS; instances as usize];
         InstanceLogs { results, pending: BTreeMap::new(), has_log, flush_at: FLUSH_EVERY }
     }
 

@@ -18,6 +18,7 @@
 //! * `plot`: pictures to draw at the end.
 //! * `network`, `resume_cost_seconds`: in a simulation: the options of the network (`latency`, `jitter`,
 //!   `loss`, `duplicate`, `bandwidth`, `queue`, `queueing`, `topology`, `tcp`), and `--cpu-model`.
+//! * `lua_states`: in a simulation: `shared` or `separate`.
 //! * `judge_after_seconds`: in a simulation with `--judge-after`: its time.
 
 use std::path::PathBuf;
@@ -38,11 +39,6 @@ use crate::input::network_options::NetworkOptions;
 use crate::report::check_results::DEFAULT_CHECK_TIME;
 use crate::report::event::seconds;
 use crate::shipped::argument_of;
-
-/// LuaJIT's compiler is on for up to this many instances. It pays off for long-running code, but its machine
-/// code takes memory in each instance. In the sandbox it is always off: a faulty compiler could break the
-/// isolation.
-pub const MANY_INSTANCES: u32 = 64;
 
 /// Limit for the Lua heap of a sandboxed instance without `--memory`: the default of splayds.
 pub const SANDBOX_MEMORY_BYTES: u64 = 20 << 20;
@@ -120,6 +116,12 @@ pub struct Simulated {
     #[serde(rename = "resume_cost_seconds")]
     #[serde(serialize_with = "seconds")]
     pub resume_cost: Duration,
+    /// See `--lua-states`.
+    #[serde(rename = "lua_states", serialize_with = "shared_or_separate")]
+    pub shares_lua_state: bool,
+    /// Whether separate states collect their garbage eagerly. Only replays of earlier releases' recordings set it.
+    #[serde(skip)]
+    pub compact: bool,
     /// See `--garbage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garbage_percent: Option<u32>,
@@ -133,6 +135,10 @@ pub struct Simulated {
     /// File with the order of messages and timers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PathBuf>,
+}
+
+fn shared_or_separate<S: serde::Serializer>(is_shared: &bool, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(if *is_shared { "shared" } else { "separate" })
 }
 
 fn length<S: serde::Serializer>(list: &[u32], serializer: S) -> Result<S::Ok, S::Error> {

@@ -111,6 +111,9 @@ pub struct RunArgs {
     #[arg(help_heading = "Network", hide_short_help = true)]
     pub topology_places: PlaceKind,
     /// Turn LuaJIT's compiler on or off.
+    ///
+    /// With the compiler off, instances also collect their garbage eagerly to stay small, as they do on a testbed. Both
+    /// affect CPU time and memory, so use the same value for runs that you compare.
     #[arg(long, value_name = "WHEN", default_value = "auto", help_heading = "Run", hide_short_help = true)]
     pub jit: Jit,
     /// Kill a thread that computes this long without yielding (`off`: never).
@@ -172,12 +175,33 @@ impl From<PlaceKind> for PlaceOrder {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Jit {
-    /// On for few instances, off for many.
+    /// On for up to 64 instances, unless they run in the sandbox.
     Auto,
     /// Always on.
     On,
     /// Always off.
     Off,
+}
+
+/// `--jit auto` compiles for up to this many instances. The compiler pays off for long-running code, but its machine code
+/// takes memory in each instance.
+const MAX_COMPILED_INSTANCES: u32 = 64;
+
+impl Jit {
+    /// What `auto` means for a run: [`Jit::On`] or [`Jit::Off`]. The sandbox never compiles, because a faulty compiler could
+    /// break the isolation.
+    pub fn automatic(instances: u32, sandbox: bool) -> Jit {
+        if instances <= MAX_COMPILED_INSTANCES && !sandbox { Jit::On } else { Jit::Off }
+    }
+
+    /// The value as it is written on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            Jit::Auto => "auto",
+            Jit::On => "on",
+            Jit::Off => "off",
+        }
+    }
 }
 
 /// A time limit, or `off`.

@@ -31,7 +31,7 @@ use crate::input::topology::{PlacedTopology, check_generator_units};
 use crate::interrupt;
 use crate::report::counters::RunCounters;
 use crate::report::draw::draw;
-use crate::report::options::{MANY_INSTANCES, Options, sandbox};
+use crate::report::options::{Options, sandbox};
 use crate::report::places::places_table;
 use crate::report::profile;
 use crate::report::results::Results;
@@ -228,7 +228,7 @@ fn configuration(
             job: Some(job),
             mode,
             jit: options.jit,
-            compact: options.instances > MANY_INSTANCES,
+            compact: !options.jit,
             // A restarted instance gets other random numbers.
             seed: Some(options.seed.of_instance(instance, starts_before)),
             max_memory_bytes: options.max_memory_bytes.map(|bytes| bytes as usize),

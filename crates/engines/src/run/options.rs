@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::input::churn::{ExpandedChurn, Origin};
 use crate::input::groups::{check_pins, divide};
 use crate::pool::cores;
-use crate::report::options::{MANY_INSTANCES, Options, SANDBOX_MEMORY_BYTES, check_only};
+use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, check_only};
 
 /// Above the well-known ports, and below the ports of outgoing connections.
 const DEFAULT_FIRST_PORT: u16 = 20_000;
@@ -52,7 +52,7 @@ impl Options {
             jit: match args.jit {
                 Jit::On => true,
                 Jit::Off => false,
-                Jit::Auto => instances <= MANY_INSTANCES && !args.instance.sandbox,
+                Jit::Auto => Jit::automatic(instances, args.instance.sandbox) == Jit::On,
             },
             slice: args.slice.0,
             max_memory_bytes: args.instance.memory.or(args.instance.sandbox.then_some(SANDBOX_MEMORY_BYTES)),
@@ -82,7 +82,7 @@ impl Options {
         self.spell_out_with(vec![
             ("--first-port", self.first_port.to_string()),
             ("--workers", self.workers.to_string()),
-            ("--jit", if self.jit { "on" } else { "off" }.to_owned()),
+            ("--jit", if self.jit { Jit::On } else { Jit::Off }.name().to_owned()),
         ])
     }
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Args, Parser, ValueHint};
+use clap::{Args, Parser, ValueEnum, ValueHint};
 use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
 use splay_simulator::simulation::MAX_INSTANCES;
@@ -103,10 +103,15 @@ pub struct WorldArgs {
     #[arg(long, value_name = "MODEL", default_value = "off")]
     #[arg(help_heading = "Instances", hide_short_help = true)]
     pub cpu_model: Option<CpuModel>,
+    /// Run all instances in one Lua state, or each in its own.
+    ///
+    /// The choice can change the order of `pairs`, so use the same value for runs that you compare.
+    #[arg(long, value_name = "MODE", default_value = "auto", help_heading = "Run", hide_short_help = true)]
+    pub lua_states: LuaStates,
     /// Collect garbage when it reaches this percentage of live data
     /// [default: 500%; from 5000 instances on 40%].
     ///
-    /// The option applies to more than 64 instances. A higher value takes more memory and less time.
+    /// The option applies to a shared Lua state. A higher value takes more memory and less time.
     #[arg(long, value_name = "PERCENT", value_parser = garbage_percent)]
     #[arg(help_heading = "Run", hide_short_help = true)]
     pub garbage: Option<u32>,
@@ -129,6 +134,41 @@ impl WorldArgs {
 
     pub fn set_seed(&mut self, seed: Seed) {
         (self.seed, self.seeding.chosen) = (seed.number, Some(seed.seeding));
+    }
+}
+
+/// The value of `--lua-states`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum LuaStates {
+    /// Shared for more than 64 instances, unless --sandbox or --memory is given.
+    Auto,
+    /// One state for all instances, which needs far less memory and time in a large run.
+    Shared,
+    /// A state for each instance, with its own heap, debug hook and ffi types.
+    Separate,
+}
+
+/// `--lua-states auto` keeps up to this many instances separate. With more, memory and the processor's caches decide the speed.
+const MAX_SEPARATE_INSTANCES: u32 = 64;
+
+impl LuaStates {
+    /// What `auto` means for a run: [`LuaStates::Shared`] or [`LuaStates::Separate`]. `instances` counts every node that
+    /// churn starts, and twins.
+    pub fn automatic(instances: u32, sandbox: bool, has_memory_limit: bool) -> LuaStates {
+        if instances > MAX_SEPARATE_INSTANCES && !sandbox && !has_memory_limit {
+            LuaStates::Shared
+        } else {
+            LuaStates::Separate
+        }
+    }
+
+    /// The value as it is written on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            LuaStates::Auto => "auto",
+            LuaStates::Shared => "shared",
+            LuaStates::Separate => "separate",
+        }
     }
 }
 

@@ -14,10 +14,10 @@ use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::model::DelaySource;
 use splay_simulator::simulation::choices::Move;
-use splay_simulator::simulation::{MANY_INSTANCES, MAX_INSTANCES, Modes, SimulationConfig};
+use splay_simulator::simulation::{MAX_INSTANCES, Modes, SimulationConfig};
 use splay_simulator::{NetworkConfig, simulation};
 
-use super::args::SimArgs;
+use super::args::{LuaStates, SimArgs, WorldArgs};
 use super::folders::InstanceFolders;
 use crate::failure::{Failure, print_status};
 use crate::input::groups::{check_pins, divide};
@@ -27,6 +27,28 @@ use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_onl
 /// Whether a path is standard input or another pipe, which can be read only once.
 fn is_pipe(path: &Path) -> bool {
     path.as_os_str() == "-" || path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo())
+}
+
+/// Resolves `--lua-states`, and rejects the options that need the other mode.
+fn shares_lua_state(world: &WorldArgs, instances: u32) -> Result<bool, Failure> {
+    let (sandbox, has_memory_limit) = (world.instance.sandbox, world.instance.memory.is_some());
+    let mode = match world.lua_states {
+        LuaStates::Auto => LuaStates::automatic(instances, sandbox, has_memory_limit),
+        chosen => chosen,
+    };
+    let refusal = match mode {
+        LuaStates::Shared if sandbox => {
+            "--lua-states shared is not available with --sandbox, which isolates each instance in a Lua state of its own"
+        }
+        LuaStates::Shared if has_memory_limit => {
+            "--lua-states shared is not available with --memory: instances that share a heap have no limit of their own"
+        }
+        LuaStates::Separate if world.garbage.is_some() => {
+            "--garbage needs a shared Lua state: more than 64 instances or --lua-states shared, without --sandbox and --memory"
+        }
+        _ => return Ok(mode == LuaStates::Shared),
+    };
+    Err(Failure::Usage(refusal.into()))
 }
 
 impl Options {
@@ -63,14 +85,7 @@ impl Options {
         let instances = nodes + twins.len() as u32;
         check_only(args.output.only.as_ref(), instances)?;
         loaded.fault_plan(instances, seed)?;
-        let shares_state =
-            instances > MANY_INSTANCES && !world.instance.sandbox && world.instance.memory.is_none();
-        if world.garbage.is_some() && !shares_state {
-            let text = format!(
-                "--garbage needs more than {MANY_INSTANCES} instances, without --sandbox and --memory"
-            );
-            return Err(Failure::Usage(text));
-        }
+        let shares_lua_state = shares_lua_state(world, instances)?;
         if world.jit && world.instance.sandbox {
             return Err(Failure::Usage("--jit is not available with --sandbox".into()));
         }
@@ -112,6 +127,8 @@ impl Options {
                 network: world.network.with_defaults(),
                 resume_cost: world.cpu_model.unwrap_or_default().resume,
                 schedule: args.schedule.clone(),
+                shares_lua_state,
+                compact: false,
                 garbage_percent: world.garbage,
                 judge_after: args.judge_after,
                 excuse_deadlines: args.excuse_deadlines,
@@ -120,6 +137,12 @@ impl Options {
         options.command_line = words(&options);
         Ok(options)
     }
+}
+
+/// The value of `--lua-states` that repeats a simulation's choice at any size.
+pub fn lua_states(options: &Options) -> LuaStates {
+    let is_shared = options.simulation.as_ref().is_some_and(|simulated| simulated.shares_lua_state);
+    if is_shared { LuaStates::Shared } else { LuaStates::Separate }
 }
 
 /// The command line that repeats the run.
@@ -132,6 +155,7 @@ pub fn words(options: &Options) -> Vec<String> {
             Some(schedule) => own.push(("--schedule", schedule.display().to_string())),
             None => own.extend(network.command_line()),
         }
+        own.push(("--lua-states", lua_states(options).name().to_owned()));
         own.extend(garbage_percent.map(|percent| ("--garbage", format!("{percent}%"))));
         own.extend(judge_after.map(|time| ("--judge-after", duration_text(time))));
         if !resume_cost.is_zero() {
@@ -232,6 +256,8 @@ pub fn configuration(
         own_folders: files.own_folders(options),
         jit: options.jit,
         resume_cost: simulated.resume_cost,
+        shares_lua_state: simulated.shares_lua_state,
+        compact: simulated.compact,
         garbage_percent: simulated.garbage_percent,
         judge_after: simulated.judge_after,
         excuses_deadlines: simulated.excuse_deadlines,
@@ -275,6 +301,34 @@ mod tests {
     }
 
     #[test]
+    fn lua_states_follow_the_size_unless_they_are_chosen() {
+        let shares = |line: &str| {
+            let words: Vec<&str> = line.split(' ').collect();
+            let options = Options::simulated(&SimArgs::from_words(&words).expect("well-formed"));
+            options
+                .map(|options| options.simulation.unwrap().shares_lua_state)
+                .map_err(|error| error.to_string())
+        };
+        for (line, expected) in [
+            ("app.lua -n 64", false),
+            ("app.lua -n 65", true),
+            ("app.lua -n 65 --sandbox", false),
+            ("app.lua -n 65 --memory 1MB", false),
+            ("app.lua -n 65 --lua-states separate", false),
+            ("app.lua --lua-states shared", true),
+        ] {
+            assert_eq!(shares(line), Ok(expected), "{line}");
+        }
+        for (line, option) in [
+            ("app.lua --lua-states shared --sandbox", "with --sandbox"),
+            ("app.lua --lua-states shared --memory 1MB", "with --memory"),
+            ("app.lua -n 65 --lua-states separate --garbage 50%", "--garbage needs"),
+        ] {
+            assert!(shares(line).unwrap_err().contains(option), "{line}");
+        }
+    }
+
+    #[test]
     fn command_line_replays_itself() {
         let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
             --memory 64MB --latency normal(40ms,10ms) --jitter 1.23456ms --loss 1% --duplicate 0.001 \
@@ -289,6 +343,8 @@ mod tests {
             &["app.lua"][..],
             &["app.lua", "--topology", "star:latency=5ms"],
             &["app.lua", "-n", "99", "--garbage", "200%"],
+            &["app.lua", "-n", "99", "--lua-states", "separate"],
+            &["app.lua", "--lua-states", "shared", "--garbage", "200%"],
             &["app.lua", "--topology", "regions", "--groups", "a=2,b=3@eu-west+sa-east"],
         ] {
             let first = resolve(few);

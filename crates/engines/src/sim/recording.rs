@@ -27,6 +27,8 @@ pub struct Header {
     pub seed: Seed,
     pub command_line: Vec<String>,
     pub working_directory: Option<PathBuf>,
+    /// `shared` or `separate`; `None`: a release up to 0.4.0 has made it, which decided by the number of instances.
+    pub lua_states: Option<String>,
     /// Whether it has notes; `None`: a release up to 0.3.0 has made it, with all that it knew.
     pub notes: Option<bool>,
 }

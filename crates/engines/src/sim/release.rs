@@ -6,6 +6,7 @@ use splay_model::seed::Seeding;
 
 use super::args::SimArgs;
 use crate::failure::print_status;
+use crate::report::options::Options;
 
 /// The first release with the present model of networks and files.
 const FIRST_WITH_PRESENT_MODEL: [u32; 2] = [0, 3];
@@ -25,6 +26,18 @@ pub fn has_earlier_model(version: &str) -> bool {
 /// Whether the release with this version compiled programs to other bytecode, so that their hashes say nothing about a change.
 pub fn has_earlier_bytecode(version: &str) -> bool {
     version.starts_with("0.1.")
+}
+
+/// Releases up to 0.4.0 had no `--lua-states`. Above this number of instances they shared a state among those that could
+/// share one, and collected the garbage of the others eagerly, which can change the order of `pairs`.
+const EARLIER_MAX_SEPARATE_INSTANCES: u32 = 64;
+
+/// Gives a run the Lua states that releases up to 0.4.0 chose for its size.
+pub fn use_earlier_lua_states(options: &mut Options) {
+    if let Some(simulated) = &mut options.simulation {
+        simulated.shares_lua_state = options.instances > EARLIER_MAX_SEPARATE_INSTANCES;
+        simulated.compact = simulated.shares_lua_state;
+    }
 }
 
 /// Says why runs of such a release can differ. `what` names them.

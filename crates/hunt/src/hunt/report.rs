@@ -16,6 +16,7 @@ use splay_engines::report::event::rounded_seconds;
 use splay_engines::report::options::{Options, shell_line};
 use splay_engines::report::results::Results;
 use splay_engines::sim::command;
+use splay_engines::sim::options::lua_states;
 use splay_engines::temporary::TemporaryFolder;
 use splay_engines::viewer::explanation::Explanation;
 use splay_engines::viewer::{PageHead, write_page};
@@ -146,6 +147,8 @@ impl<'a> HuntReport<'a> {
         let found: FoundViolation =
             after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
         let mut sim = self.args.simulation();
+        // The runners keep the hunt's Lua states when they try fewer instances.
+        sim.world.lua_states = lua_states(&Options::simulated(&sim)?);
         sim.world.set_seed(small.seed);
         (sim.world.instances, sim.time_limit) = (small.instances, small.limit);
         sim.judge_after = judge_after;

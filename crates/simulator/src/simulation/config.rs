@@ -15,9 +15,6 @@ use super::SLICE;
 use super::choices::Move;
 use crate::network::NetworkConfig;
 
-/// Above this number of instances the use of memory and caches decides the speed.
-pub const MANY_INSTANCES: u32 = 64;
-
 /// Returns the mode of the instance at a position: hosted or in a sandbox.
 #[derive(Clone)]
 pub struct Modes(pub Arc<dyn Fn(u32) -> InstanceMode + Send + Sync>);
@@ -66,9 +63,10 @@ pub struct SimulationConfig {
     /// Time for which each resumed coroutine keeps the processor of its instance busy: see
     /// [`splay_runtime::worker::Worker::set_resume_cost`].
     pub resume_cost: Duration,
-    /// With more instances than this, all share one Lua state: see
-    /// [`splay_runtime::worker::Worker::share_lua_state`].
-    pub share_state_beyond: u32,
+    /// Whether all instances share one Lua state: see [`splay_runtime::worker::Worker::share_lua_state`].
+    pub shares_lua_state: bool,
+    /// See [`splay_runtime::host::InstanceConfig::compact`]. Only replays of earlier releases' recordings set it.
+    pub compact: bool,
     /// Garbage that starts a collection of that state, in percent of the live data; `None`: by the number of instances.
     pub garbage_percent: Option<u32>,
     /// Whether LuaJIT compiles the programs. That changes the order of `pairs`, so it is a part of the run.
@@ -106,7 +104,8 @@ impl SimulationConfig {
             own_folders: None,
             alone: false,
             resume_cost: Duration::ZERO,
-            share_state_beyond: MANY_INSTANCES,
+            shares_lua_state: false,
+            compact: false,
             garbage_percent: None,
             jit: false,
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },

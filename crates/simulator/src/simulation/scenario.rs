@@ -12,7 +12,6 @@ use splay_model::scenario::{
 use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 
-use super::config::MANY_INSTANCES;
 use super::{Simulation, address};
 use crate::recording::EntryKind;
 use crate::time::nanoseconds;
@@ -132,7 +131,7 @@ impl ScenarioEngine for Simulation {
             job: (!self.config.alone).then_some(job),
             mode: (self.config.modes.0)(position),
             jit: self.config.jit,
-            compact: self.config.instances > MANY_INSTANCES,
+            compact: self.config.compact,
             seed: Some(seed),
             max_memory_bytes: self.config.max_memory_bytes,
         }

@@ -25,7 +25,12 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub fn simulate(program: Program, seed: Seed, instances: u32) -> (String, Vec<String>) {
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
-    let config = SimulationConfig { instances, seed, ..SimulationConfig::new(Arc::new(program)) };
+    let config = SimulationConfig {
+        instances,
+        seed,
+        shares_lua_state: instances > 64,
+        ..SimulationConfig::new(Arc::new(program))
+    };
     let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report {
         Report::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
         Report::ThreadDied { error, .. } => heard.borrow_mut().push(error),

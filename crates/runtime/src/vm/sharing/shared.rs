@@ -54,9 +54,10 @@ pub(in crate::vm) const LOADED: &CStr = c"_LOADED";
 
 /// The garbage that starts a collection, in percent of the live data.
 const GARBAGE_PERCENT: u32 = 500;
-/// The same from [`MANY_INSTANCES`] on, whose garbage would take gigabytes.
+/// The same from [`LOW_GARBAGE_INSTANCES`] on.
 const LOW_GARBAGE_PERCENT: u32 = 40;
-const MANY_INSTANCES: usize = 5000;
+/// With this many live instances, garbage of five times the live data would take gigabytes.
+const LOW_GARBAGE_INSTANCES: usize = 5000;
 
 /// The state and its caches.
 #[derive(Debug)]
@@ -243,7 +244,7 @@ impl SharedState {
         self.opened.set(self.opened.get() + 1);
         self.live.set(self.live.get() + 1);
         self.most_live.set(self.most_live.get().max(self.live.get()));
-        if self.live.get() == MANY_INSTANCES {
+        if self.live.get() == LOW_GARBAGE_INSTANCES {
             self.collector.set_garbage_percent(self.garbage_percent.unwrap_or(LOW_GARBAGE_PERCENT));
         }
         SharedInstance {
