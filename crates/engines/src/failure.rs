@@ -9,23 +9,20 @@ use splay_model::ListError;
 use splay_model::script::SourceError;
 use splay_overlay_svg::{PictureKind, PlotError};
 use splay_protocol::api::ErrorCode;
+use splay_report::results::WriteError;
 use splay_runtime::program::ProgramError;
+use splay_viewer::WordsError;
 
-pub use splay_runtime::signals::STATUS_INTERRUPTED;
+pub use splay_report::status::{
+    STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_UNDECIDED,
+    STATUS_UNWRITTEN, print_status,
+};
 
 use crate::excerpt::excerpt;
 use crate::shipped;
 
-/// An instance of a run failed.
-pub const STATUS_INSTANCE_FAILED: u8 = 1;
-/// The machine cannot do it.
-pub const STATUS_MACHINE: u8 = 5;
-/// Results, a picture or output cannot be written.
-pub const STATUS_UNWRITTEN: u8 = 6;
 /// There is no controller, or it refuses the user.
 pub const STATUS_NOT_LOGGED_IN: u8 = 8;
-/// A history of `splay.check` was too long to check.
-pub const STATUS_UNDECIDED: u8 = 15;
 
 /// Exit statuses of runs, for `--help`.
 pub const STATUSES: &str = "\
@@ -269,7 +266,20 @@ impl Failure {
     }
 }
 
-pub use splay_services::{STATUS_BROKEN, print_status};
+impl From<WriteError> for Failure {
+    fn from(WriteError { path, source }: WriteError) -> Failure {
+        Failure::Write { path, source }
+    }
+}
+
+impl From<WordsError> for Failure {
+    fn from(error: WordsError) -> Failure {
+        match error {
+            WordsError::Read { path, source } => Failure::Read { path, source },
+            WordsError::Invalid { path, line, message } => Failure::Options { path, line, message },
+        }
+    }
+}
 
 impl From<splay_services::Failure> for Failure {
     fn from(failure: splay_services::Failure) -> Failure {

@@ -1,10 +1,9 @@
 //! The engines of the `splay` command, and everything that they share. [`run`] uses real sockets, [`sim`] virtual time,
 //! and [`replay`] repeats a recording. This crate knows no experiment, no hunt and no controller.
 //!
-//! Each module uses only those after it: `replay`, `sim`, `run`, `viewer`, `prompt`, `report`, `docs`, `input`,
+//! Each module uses only those after it: `replay`, `sim`, `run`, `prompt`, `report`, `input`,
 //! `pool`, `interrupt`, `temporary`, `failure`, `shipped`, `excerpt`.
 
-pub mod docs;
 pub mod excerpt;
 pub mod failure;
 pub mod input;
@@ -18,7 +17,6 @@ pub mod run;
 pub mod shipped;
 pub mod sim;
 pub mod temporary;
-pub mod viewer;
 
 #[cfg(test)]
 use splay_lualib as _;

@@ -9,8 +9,8 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::Value;
 use splay_engines::failure::Failure;
-use splay_engines::report::results::read_json;
-use splay_engines::report::{counters, traffic};
+use splay_report::results::read_json;
+use splay_report::{counters, traffic};
 
 /// The load of each instance, from the summary of the run.
 const INSTANCES: &str = "instances.csv";

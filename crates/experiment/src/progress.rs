@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use splay_engines::failure::print_status;
-use splay_engines::report::progress;
+use splay_report::progress;
 
 use crate::estimate::short;
 

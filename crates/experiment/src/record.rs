@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use libc::SIGKILL;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
-use splay_engines::report::results::read_json;
-use splay_engines::report::summary::first_error;
 pub use splay_machines::ERRORS;
+use splay_report::results::read_json;
+use splay_report::summary::first_error;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;

@@ -11,14 +11,14 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::pool::own_command;
-use splay_engines::report::counters;
-use splay_engines::report::views::VIEW_FILE;
+use splay_engines::report::job_counters;
 use splay_model::groups::Groups;
 use splay_overlay_svg::Overlay;
 use splay_protocol::api::{
     CHURN_NOT_KEPT, Job, JobCounters, JobEvent, JobEventKind, JobState, JobSummary, LogLine, TIME_LIMIT,
 };
 use splay_protocol::sample_line::SampleLine;
+use splay_report::views::VIEW_FILE;
 
 /// File with the output of the command.
 pub const OUTPUT: &str = "output.jsonl";
@@ -94,7 +94,7 @@ pub fn collect(folder: &Path, variables: &[(&str, String)]) -> Result<Collected,
     let groups = groups.unwrap_or_default();
     write_samples(folder, started, &samples, &groups)?;
     let summary = summary::of_job(&job, details.as_ref(), &events, &groups);
-    counters::write_of_job(
+    job_counters::write(
         folder,
         &ask::<Vec<JobCounters>>(variables, &job.id, "--counters").unwrap_or_default(),
         summary["duration_seconds"].as_f64().unwrap_or_default(),

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::Value;
-use splay_engines::report::results::read_json;
-use splay_engines::report::traffic::NAME;
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::message_kind::ALL_TRAFFIC;
+use splay_report::results::read_json;
+use splay_report::traffic::NAME;
 
 use crate::parts;
 

@@ -15,10 +15,10 @@ use rand::seq::IteratorRandom;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::input::program_files::read_file;
 use splay_engines::report::options::shell_line;
-use splay_engines::report::results::read_json;
-use splay_engines::report::traffic;
 use splay_engines::sim::release;
 use splay_engines::temporary::TemporaryFolder;
+use splay_report::results::read_json;
+use splay_report::traffic;
 
 use crate::archive::{INDEX, Index, RESULTS};
 use crate::check::CommandLine;

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use splay_engines::failure::print_status;
 use splay_engines::report::options::shell_line;
-use splay_engines::report::results::read_json;
 use splay_engines::shipped;
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_engines::sim::release;
 use splay_model::message_kind;
 use splay_model::seed::Seeding;
+use splay_report::results::read_json;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
@@ -189,7 +189,7 @@ pub fn warn_of_idle_factors(records: &[RunRecord]) {
 
 /// Warns of instances that warm up while others measure.
 pub fn warn_of_late_warm_ups(records: &[RunRecord]) {
-    let count = format!("{}.count", splay_engines::report::measures::WARMING_UP);
+    let count = format!("{}.count", splay_report::measures::WARMING_UP);
     if records
         .iter()
         .flat_map(|record| &record.figures)

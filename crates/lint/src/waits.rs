@@ -21,8 +21,8 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
 fn waiting_functions() -> &'static BTreeSet<(String, String)> {
     static FUNCTIONS: OnceLock<BTreeSet<(String, String)>> = OnceLock::new();
     FUNCTIONS.get_or_init(|| {
-        let catalogue = splay_engines::docs::catalogue::catalogue();
-        let annotated = splay_engines::docs::catalogue::entries(&catalogue).filter(|(_, entry)| entry.waits);
+        let catalogue = splay_reference::catalogue::catalogue();
+        let annotated = splay_reference::catalogue::entries(&catalogue).filter(|(_, entry)| entry.waits);
         let annotated = annotated.map(|(module, entry)| (module.to_owned(), entry.name.clone()));
         let remote = ["call", "acall", "a_call", "ecall", "ping"];
         let remote =

@@ -2,7 +2,7 @@
 //! sockets.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,12 @@ use std::time::Duration;
 use splay_drivers::disk_share::JobDisk;
 use splay_drivers::real::perimeter::Perimeter;
 use splay_model::Job;
-pub use splay_model::message_kind::MessageCounts;
+pub use splay_report::{
+    CallStep, CheckReport, EndReason, INSTANCE_CONTINUES, InstanceNumber, MessageCounts, NO_FAILURE,
+    OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT,
+};
 
 use crate::program::Program;
-use splay_model::view::View;
 
 /// Access of a program to the machine.
 #[derive(Debug, Clone, Default)]
@@ -161,86 +163,6 @@ impl SandboxConfig {
     }
 }
 
-/// Step of a remote call, as one of its ends sees it.
-#[derive(Debug, Clone, PartialEq)]
-pub enum CallStep {
-    /// The instance makes a call.
-    Made {
-        /// Address of the callee, unless a name has to be looked up first.
-        to: Option<SocketAddr>,
-        /// Name of the function.
-        name: String,
-        /// Hash of the function and its arguments, the same at both ends.
-        key: u64,
-    },
-    /// The call has ended.
-    Over {
-        /// Error at this end.
-        error: Option<String>,
-    },
-    /// The instance begins to serve a call.
-    Taken {
-        /// Address of the caller, if known.
-        from: Option<IpAddr>,
-        name: String,
-        key: u64,
-    },
-    /// The instance has served the call.
-    Served {
-        /// Error that the caller gets instead of results.
-        error: Option<String>,
-    },
-}
-
-/// Name of the violation that a wrong or missing verdict is.
-pub const VERDICT: &str = "the verdict";
-
-/// Name of the violation that a failed instance or thread is, with `--failures`.
-pub const NO_FAILURE: &str = "no instance fails";
-
-/// Report of `splay.check`.
-#[derive(Debug, Clone, PartialEq)]
-pub enum CheckReport {
-    /// A property is violated.
-    Violated {
-        /// Name of the property.
-        name: String,
-        /// Reason for the violation.
-        message: String,
-        /// Time that the property had to become true; `None`: none.
-        within: Option<Duration>,
-        /// It is a property of all instances together.
-        global: bool,
-    },
-    /// Some instance should reach this state.
-    Declared { name: String },
-    /// An instance has reached this state.
-    Reached { name: String },
-    /// A condition has to become true within this time.
-    Awaited { name: String, within: Duration },
-    /// Such a condition is true or late.
-    Decided { name: String },
-    /// A condition has missed its deadline, which a fault excuses.
-    Excused { within: Duration, global: bool },
-    /// The nodes of `check.converges` have yet to agree, because they differ or have got more time.
-    Pending { name: String },
-    /// An instance has called `proof.judge`, whose verdict counts after this time.
-    VerdictAwaited { after: Duration },
-    /// The judge has given the verdict. A wrong one is a violation, too.
-    VerdictGiven,
-    /// The program does not tolerate these faults.
-    Assumed { faults: String, reason: String },
-    /// A step of an operation.
-    Operation {
-        history: String,
-        /// Data type that the history is checked against.
-        model: splay_history::Model,
-        /// Number of the operation in its instance.
-        number: u64,
-        phase: splay_history::Phase,
-    },
-}
-
 /// Configuration of one instance.
 #[derive(Debug, Clone)]
 pub struct InstanceConfig {
@@ -275,54 +197,9 @@ impl Default for WorkerConfig {
     }
 }
 
-/// Number of an instance, chosen by the host (`splay run`: its position in the job).
-pub type InstanceNumber = u32;
-
 /// Number of the instance that runs the job's etcd store. It is no member of the job, and the others do not
 /// see it.
 pub const ETCD_INSTANCE: InstanceNumber = 0;
-
-/// Stream that a line was written to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OutputStream {
-    /// `print`, `io.write`, logs.
-    Out,
-    /// `io.stderr`, uncaught errors.
-    Err,
-}
-
-/// Reason why an instance ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum EndReason {
-    /// Nothing was left to run.
-    Finished,
-    /// `os.exit(code)` or `events.exit()` (code 0).
-    Exit(i32),
-    /// The main chunk raised an error: message with traceback.
-    Error(String),
-    /// The host stopped it.
-    Stopped,
-    /// It exceeded its memory limit and did not recover.
-    Memory,
-}
-
-/// Resources that an instance has used since its start.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct ResourceUsage {
-    /// Time in the instance's code and its native functions.
-    pub cpu: Duration,
-    /// Lua heap in bytes; at the end, that just before the state is closed.
-    pub memory_bytes: u64,
-    /// Payload bytes sent and received on all sockets.
-    pub sent_bytes: u64,
-    pub received_bytes: u64,
-    /// Remote calls made (rpc, urpc, rpcq).
-    pub calls_made: u64,
-    /// Remote calls served.
-    pub calls_served: u64,
-    /// Threads that died of an uncaught error.
-    pub thread_errors: u64,
-}
 
 /// Number of an evaluation, chosen by the host: unique among the running ones of an instance.
 pub type EvaluationNumber = u64;
@@ -363,121 +240,6 @@ pub struct Completion {
     pub start: usize,
     /// Matching words in alphabetical order.
     pub candidates: Vec<String>,
-}
-
-/// Hint that follows a [`Report::ThreadDied`] with `lives_on`.
-pub const INSTANCE_CONTINUES: &str =
-    "events.run had started this thread; the instance continues, because a server or other threads still run";
-
-/// A sample of `splay.measure`.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Sample {
-    pub instance: InstanceNumber,
-    /// Wall-clock (or virtual) time since 1970.
-    pub at: Duration,
-    pub name: String,
-    pub value: f64,
-    /// Key that the program gave the sample; may be empty.
-    pub key: String,
-}
-
-/// Report of a worker to its host. Times are wall-clock (or virtual) time since 1970.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Report {
-    /// The main chunk is about to run.
-    Started { instance: InstanceNumber, at: Duration },
-    /// One line of output, without its newline.
-    Output {
-        instance: InstanceNumber,
-        at: Duration,
-        stream: OutputStream,
-        /// Level of a `splay.log` message: 1 debug, 2 notice, 3 warning, 4 error; 0: none.
-        level: u8,
-        /// Any bytes.
-        line: Vec<u8>,
-    },
-    /// The program probably does not do what its author means. Unlike a line of output, this is no part of a recording.
-    Warning { instance: InstanceNumber, at: Duration, text: String },
-    /// A limit of the sandbox has refused something, for the first time in this instance's life.
-    Limit {
-        instance: InstanceNumber,
-        at: Duration,
-        /// Name of the limit: a field of [`splay_model::Limits`].
-        limit: &'static str,
-        allowed: u64,
-        /// Value that the refused request would have reached.
-        reached: u64,
-    },
-    /// A thread died of an uncaught error. The instance continues.
-    ThreadDied {
-        instance: InstanceNumber,
-        at: Duration,
-        /// The line of the log, with the thread's name, the message and the traceback.
-        error: String,
-        /// The message alone.
-        message: String,
-        /// The thread was cut because it exceeded its slice.
-        cut: bool,
-        /// It was the thread given to `events.run`, and a server or other threads keep the instance alive.
-        lives_on: bool,
-    },
-    /// Report of `splay.check`.
-    Check { instance: InstanceNumber, at: Duration, check: Box<CheckReport> },
-    /// Samples of all instances since the last such report, in the order of their times.
-    Measured { samples: Vec<Sample> },
-    /// Step of a remote call or of a message, reported only if calls are traced ([`crate::worker::Worker::trace_calls`]).
-    Call {
-        instance: InstanceNumber,
-        at: Duration,
-        /// Number of the call at this end.
-        number: u64,
-        step: CallStep,
-    },
-    /// Data that the program publishes for plots, read just before the instance ends. Reported only if there
-    /// is some.
-    Viewed { instance: InstanceNumber, at: Duration, view: Box<View> },
-    /// Messages by kind, of the instances that have ended since the last such report. It precedes the end of a worker's last
-    /// instance.
-    Counted { at: Duration, kinds: Vec<(String, MessageCounts)> },
-    /// The traffic of all instances since the last such report.
-    Sent { at: Duration, rows: Vec<SentTraffic> },
-    /// The instance has ended.
-    Ended {
-        instance: InstanceNumber,
-        at: Duration,
-        reason: EndReason,
-        usage: ResourceUsage,
-        /// Digest of what `math.random` gave, unless the compiler was on.
-        drawn: u64,
-    },
-}
-
-/// The messages of one kind that the members of a group have sent. Those that a broken link drops later are subtracted then.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SentTraffic {
-    /// Empty for the nodes of no group.
-    pub group: String,
-    pub kind: String,
-    pub messages: i64,
-    pub bytes: i64,
-}
-
-impl Report {
-    /// The instance that it is about; `None`: several.
-    pub fn instance(&self) -> Option<InstanceNumber> {
-        match self {
-            Report::Measured { .. } | Report::Counted { .. } | Report::Sent { .. } => None,
-            Report::Started { instance, .. }
-            | Report::Output { instance, .. }
-            | Report::Limit { instance, .. }
-            | Report::Warning { instance, .. }
-            | Report::ThreadDied { instance, .. }
-            | Report::Check { instance, .. }
-            | Report::Viewed { instance, .. }
-            | Report::Call { instance, .. }
-            | Report::Ended { instance, .. } => Some(*instance),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-
-/// Exit status after Ctrl-C or SIGTERM.
-pub const STATUS_INTERRUPTED: u8 = 130;
+pub use splay_report::status::STATUS_INTERRUPTED;
 
 /// Time to finish after a second signal, before the process exits.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -3,10 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+pub use splay_report::status::{STATUS_BROKEN, print_status};
 use splay_runtime::program::ProgramError;
-
-/// Something broke down that should not: a bug in splay.
-pub const STATUS_BROKEN: u8 = 70;
 
 /// An error that ends a command. `splay` adds the exit status, unless the service has its own.
 #[derive(Debug, thiserror::Error)]
@@ -30,11 +28,4 @@ pub enum Failure {
     /// An error of the service itself.
     #[error("{message}")]
     Own { status: u8, message: String },
-}
-
-/// Writes `splay: message` to standard error.
-pub fn print_status(message: &str) {
-    use std::io::Write;
-    // A closed standard error cannot report its own failure.
-    let _ = writeln!(io::stderr(), "splay: {message}");
 }

@@ -491,7 +491,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
                 EndReason::Finished => "finished".to_owned(),
                 EndReason::Exit(code) => format!("exit {code}"),
                 EndReason::Error(error) => format!("error {error}"),
-                EndReason::Stopped => "stopped".to_owned(),
+                EndReason::Stopped | EndReason::Lost => "stopped".to_owned(),
                 EndReason::Memory => "memory".to_owned(),
             };
             recorder.record(since(*at), EntryKind::Ended, *instance, &[text.as_bytes()]);

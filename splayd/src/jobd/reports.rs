@@ -353,7 +353,7 @@ impl ReportWriter {
                 self.report_limit(position, at_us, "max_memory_bytes", figures, true);
                 plain(Ending::Limit, &format!("max_memory_bytes {allowed}: all used"))
             }
-            EndReason::Stopped => match instance.stop_reason {
+            EndReason::Stopped | EndReason::Lost => match instance.stop_reason {
                 Some(stop_reason) => stop_reason,
                 None => plain(Ending::Stopped, ""),
             },

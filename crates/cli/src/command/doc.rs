@@ -1,5 +1,5 @@
 //! `splay doc`: shows the documentation of the embedded libraries. This file finds names and formats entries;
-//! [`splay_engines::docs::catalogue`] has the content.
+//! [`splay_reference::catalogue`] has the content.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,10 +9,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
-use splay_engines::docs::annotations::{Class, Entry, Example, Module, Text, Value};
-use splay_engines::docs::catalogue::{GLOBALS, Named, catalogue, entries, full_name, is_called};
-use splay_engines::docs::reference::{File, examples, pages, signature, stubs};
 use splay_engines::failure::Failure;
+use splay_reference::annotations::{Class, Entry, Example, Module, Text, Value};
+use splay_reference::catalogue::{GLOBALS, Named, catalogue, entries, full_name, is_called};
+use splay_reference::generate::{File, examples, pages, signature, stubs};
 use strsim::osa_distance;
 
 const EXAMPLES: &str = "\

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use clap::Args;
 use splay_engines::failure::Failure;
-use splay_engines::input::instance_set::InstanceSet;
 use splay_engines::report::options::shell_line;
 use splay_model::groups::sizes_in_environment;
 use splay_model::quantity::size_text;
@@ -17,6 +16,7 @@ use splay_protocol::api::{
     Spread, thread_deaths,
 };
 use splay_protocol::session::Ending;
+use splay_report::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
 use crate::testbed::outcome::{move_text, state_text};

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use clap::{Args, ValueEnum};
 use crossbeam_channel::unbounded;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use splay_engines::input::instance_set::InstanceSet;
 use splay_engines::interrupt;
 use splay_protocol::api::LogLine;
+use splay_report::instance_set::InstanceSet;
 
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::follow::{self, JobUpdate};

@@ -108,7 +108,7 @@ pub fn execute(args: LuaArgs) -> Result<ExitCode, Failure> {
             print_status("not enough memory");
             1
         }
-        EndReason::Stopped => STATUS_INTERRUPTED,
+        EndReason::Stopped | EndReason::Lost => STATUS_INTERRUPTED,
     };
     Ok(ExitCode::from(status))
 }

@@ -9,8 +9,8 @@ use clap::{Args, ValueHint};
 use splay_engines::failure::Failure;
 use splay_engines::prompt::attach::socket;
 use splay_engines::report::draw::{read, write};
-use splay_engines::report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
 use splay_overlay_svg::PictureKind;
+use splay_report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
 
 const EXAMPLES: &str = "\
 Examples:

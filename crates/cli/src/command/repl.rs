@@ -181,7 +181,7 @@ fn session_event(input: DispatcherInput) -> Option<SessionEvent> {
                 EndReason::Exit(status) => gone(String::new(), status as u8),
                 EndReason::Error(message) => gone(message, 1),
                 EndReason::Memory => gone("not enough memory".to_owned(), 1),
-                EndReason::Finished | EndReason::Stopped => gone(String::new(), 0),
+                EndReason::Finished | EndReason::Stopped | EndReason::Lost => gone(String::new(), 0),
             },
         },
         DispatcherInput::WorkerDone { outcome: Err(error) } => gone(error, STATUS_BROKEN),

@@ -173,7 +173,7 @@ impl FileResult {
             Some(EndReason::Finished) => Some("ran no test: does it end with test.run()?".to_owned()),
             Some(EndReason::Error(message)) => Some(message),
             Some(EndReason::Memory) => Some("not enough memory".to_owned()),
-            Some(EndReason::Stopped) => Some("interrupted".to_owned()),
+            Some(EndReason::Stopped | EndReason::Lost) => Some("interrupted".to_owned()),
             None => {
                 Some(format!("still waiting after {} h of virtual time", MAX_VIRTUAL_TIME.as_secs() / 3600))
             }

@@ -1,8 +1,8 @@
 //! Formats log lines of a job. Pure.
 
 use anstyle::{AnsiColor, Style};
-use splay_engines::report::terminal::COLOURS;
 use splay_protocol::api::LogLine;
+use splay_report::terminal::COLOURS;
 
 use super::times::log_time;
 

@@ -3,7 +3,6 @@
 pub mod churn;
 pub mod groups;
 pub mod inline_code;
-pub mod instance_set;
 pub mod network_options;
 pub mod opened_files;
 pub mod password;

@@ -10,8 +10,9 @@ use splay_model::groups::Groups;
 use splay_model::quantity::check_delay_unit;
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Pins, REGIONS, SITES_VARIABLE, Shape, Topology};
+use splay_report::warnings::{remark, warn};
 
-use crate::failure::{Failure, print_status};
+use crate::failure::Failure;
 
 /// A topology with the nodes of a job.
 #[derive(Debug)]
@@ -46,10 +47,13 @@ impl PlacedTopology {
             .map(|site| *site as usize)
             .filter(|site| std::mem::replace(&mut is_taken[*site], true));
         if let Some(site) = shared.find(|site| topology.latency_within(*site).is_zero()) {
-            tell_once(format!(
-                "warning: {name} has no latency within the site {}, so its nodes are as close as on one machine",
-                topology.site_name(site)
-            ));
+            tell_once(
+                warn,
+                format!(
+                    "{name} has no latency within the site {}, so its nodes are as close as on one machine",
+                    topology.site_name(site)
+                ),
+            );
         }
         Ok(PlacedTopology { loaded, sites, pins })
     }
@@ -102,12 +106,12 @@ pub fn be_silent_about_topologies() {
 }
 
 /// Prints a message, unless it was printed before: the runs of a hunt read the same file.
-fn tell_once(message: String) {
+fn tell_once(tell: fn(&str), message: String) {
     let mut told = TOLD.lock().expect("nothing panics while it is locked");
     if let Some(told) = told.as_mut()
         && !told.contains(&message)
     {
-        print_status(&message);
+        tell(&message);
         told.insert(message);
     }
 }
@@ -131,7 +135,9 @@ pub fn read_topology(
 /// Reads a topology's file, and prints its warnings and how a table was understood.
 pub fn read_topology_file(path: &Path, options: &LatencyOptions) -> Result<LoadedTopology, Failure> {
     let (loaded, reading) = parse_topology_file(path, options)?;
-    reading.into_iter().for_each(tell_once);
+    if let Some(text) = reading {
+        tell_once(remark, text);
+    }
     Ok(loaded)
 }
 
@@ -149,7 +155,7 @@ pub fn parse_topology_file(
     let mut warnings = Vec::new();
     let parsed = splay_import::topology::read(&text, &path.to_string_lossy(), options, &mut warnings);
     for warning in warnings {
-        tell_once(format!("warning: {}: {warning}", path.display()));
+        tell_once(warn, format!("{}: {warning}", path.display()));
     }
     match parsed {
         Ok((topology, note)) => Ok((

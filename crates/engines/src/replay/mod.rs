@@ -18,17 +18,16 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_model::quantity::{duration, duration_text};
+use splay_report::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
+use splay_viewer::{PageHead, write_page};
 
 use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use crate::input::instance_set::InstanceSet;
 use crate::interrupt::Interrupt;
 use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::{listing, recording};
-use crate::viewer::{PageHead, write_page};
-use rerun::{Setup, run_to, stopped_early};
-
 pub use repeat::repeat_run;
+use rerun::{Setup, run_to, stopped_early};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -172,8 +171,8 @@ fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure>
     let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
     let (mut setup, header) = Setup::open(recording)?;
     let (options, program) = setup.run();
-    let head = PageHead { served: file.is_none(), ..PageHead::new(&options)? };
-    let run = repeat_run(&head, &program, Recorder::checking(setup.reader()?))?;
+    let head = PageHead { served: file.is_none(), ..options.page_head()? };
+    let run = repeat_run(&options, &head, &program, Recorder::checking(setup.reader()?))?;
     if let Some(difference) = run.difference {
         print_status(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use splay_simulator::recording::difference::between;
 use splay_simulator::recording::{Entry, Reader};
+use splay_viewer::watch;
 
 use super::repeat::StartedRun;
 use super::rerun::Setup;
@@ -14,7 +15,6 @@ use crate::failure::Failure;
 use crate::sim::compare::describe_difference;
 use crate::sim::recording;
 use crate::temporary::TemporaryFolder;
-use crate::viewer::watch;
 
 /// Returns the entries of a recording with notes. Fails if the run does not repeat.
 pub(super) fn with_notes(file: &Path) -> Result<Reader, Failure> {

@@ -6,23 +6,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_report::RunSink;
+use splay_report::event::{Event, StopCause};
+use splay_report::run_state::RunState;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation};
+use splay_viewer::{PageData, PageHead, ViewerRecorder, watch};
 
 use crate::failure::Failure;
-use crate::report::check_results::Violation;
-use crate::report::event::{Event, EventKind, StopCause};
 use crate::report::options::Options;
-use crate::report::reporter::Reporter;
-use crate::report::run_state::RunState;
 use crate::report::source_errors::ProgramSources;
 use crate::sim::compare::describe_difference;
 use crate::sim::folders::InstanceFolders;
 use crate::sim::options::{configuration, network, scenario};
-use crate::viewer::{PageData, PageHead, ViewerRecorder, watch};
 
 /// Simulation steps between two readings of the reports.
 const STEPS: u32 = 64;
@@ -65,8 +64,11 @@ impl StartedRun {
     /// Takes the events since the last call, in the order of their times.
     fn take_events(&mut self, sources: &ProgramSources) -> Vec<Event> {
         let scenario = self.simulation.take_scenario_reports().into_iter().map(Event::from);
-        let reports =
-            self.reports.take().into_iter().map(|report| Event::from_report(report, EPOCH, sources));
+        let reports = self
+            .reports
+            .take()
+            .into_iter()
+            .map(|report| Event::from_report(sources.annotate_report(report), EPOCH));
         let mut events: Vec<Event> = scenario.chain(reports).collect();
         events.sort_by_key(|event| event.at);
         events
@@ -75,45 +77,35 @@ impl StartedRun {
 
 /// Runs a simulation to its end, or to the first violated check, and returns the data of its page.
 pub fn repeat_run(
+    options: &Options,
     head: &PageHead<'_>,
     program: &Arc<Program>,
     mut recorder: Recorder,
 ) -> Result<RepeatedRun, Failure> {
     let page = ViewerRecorder::new(head);
     recorder.set_observer(page.observer());
-    let mut run = StartedRun::new(head.options, program, recorder)?;
+    let mut run = StartedRun::new(options, program, recorder)?;
     watch(&mut run.simulation, Some(&page));
-    let (sources, mut state) = (ProgramSources::of(program), RunState::simulated(head.options));
-    let mut events = page.events();
-    let mut publish = |event: Event, state: &mut RunState| {
-        state.apply(&event);
-        // The page keeps its events in memory, which cannot fail.
-        let _ = events.on_event(&event);
-        matches!(event.what, EventKind::Violated { .. })
-    };
-    let limit = head.options.time_limit.unwrap_or(Duration::MAX);
+    let sources = ProgramSources::of(program);
+    let mut sink = RunSink::new(RunState::of(&head.run), options.check_time);
+    sink.add(page.events());
+    let limit = options.time_limit.unwrap_or(Duration::MAX);
     let mut progress = Progress::Going;
-    let mut violated = false;
-    while progress == Progress::Going && run.simulation.now() < limit && !violated {
+    while progress == Progress::Going && run.simulation.now() < limit && sink.wanted_stop().is_none() {
         progress = run.simulation.steps(limit, STEPS).map_err(Failure::Worker)?;
         for event in run.take_events(&sources) {
-            violated |= publish(event, &mut state);
+            sink.publish(&event);
         }
     }
     let end = run.simulation.now();
-    let cause = if violated { StopCause::Violated } else { StopCause::TimeLimit };
     if run.simulation.live() > 0 {
-        publish(Event { at: end, what: EventKind::Stopping { cause } }, &mut state);
+        sink.stop(sink.wanted_stop().unwrap_or(StopCause::TimeLimit), end);
     }
     run.simulation.stop();
     for event in run.take_events(&sources) {
-        publish(event, &mut state);
+        sink.publish(&event);
     }
-    // Some checks need the complete run.
-    let found = state.conclude(head.options.check_time).to_vec();
-    for Violation { at, instance, name, message, .. } in found {
-        publish(Event { at, what: EventKind::Violated { instance, name, message } }, &mut state);
-    }
+    sink.finish()?;
     let recorder = run.simulation.recorder();
     let recorder = recorder.borrow();
     let difference =

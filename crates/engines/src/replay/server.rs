@@ -26,6 +26,7 @@ use splay_runtime::program::Program;
 use splay_runtime::vm::Instance;
 use splay_runtime::worker::StateWatcher;
 use splay_simulator::recording::Recorder;
+use splay_viewer::{PageData, PageHead, document, look_plan};
 
 use super::evaluate::evaluate;
 use super::inspect;
@@ -35,7 +36,6 @@ use crate::report::options::Options;
 use crate::shipped::without_folder;
 use crate::sim::options;
 use crate::temporary::TemporaryFolder;
-use crate::viewer::{PageData, PageHead, document, look_plan};
 
 /// The server ends when no page has been open for this time: a page that is loaded again is away for a moment.
 const CLOSING_TIME: Duration = Duration::from_secs(4);
@@ -68,7 +68,7 @@ struct Site {
 
 /// Serves the page until it is closed, or until Ctrl-C.
 pub fn serve(options: Options, program: Arc<Program>, data: PageData) -> Result<(), Failure> {
-    let faults = PageHead::new(&options)?.faults;
+    let faults = options.page_head()?.faults;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     runtime.map_err(Failure::system("start the server"))?.block_on(async {
         let listener = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await;
@@ -341,8 +341,8 @@ async fn branch(State(site): State<Arc<Site>>, Json(change): Json<Change>) -> Re
         // The command names the file that the page offers to save.
         options.command_line = options::words(&Options { faults: Some(file.into()), ..options.clone() });
         let faults = run.faults.clone();
-        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..PageHead::new(&options)? };
-        run.data = repeat_run(&head, program, Recorder::new())?.data;
+        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..options.page_head()? };
+        run.data = repeat_run(&options, &head, program, Recorder::new())?.data;
         run.options = options;
         Ok(run)
     };

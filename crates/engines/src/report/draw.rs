@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use splay_overlay_svg::{Overlay, PictureKind};
+use splay_report::views::VIEW_FILE;
 
-use super::views::VIEW_FILE;
 use crate::failure::{Failure, print_status};
 
 /// Draws the requested pictures and prints their paths. Returns an exit status: 0 if all were drawn.

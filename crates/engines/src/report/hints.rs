@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use splay_model::similarity::most_similar;
 use splay_runtime::vm::suggest_library;
 
-use crate::docs::catalogue::{catalogue, entries, full_name};
+use splay_reference::catalogue::{catalogue, entries, full_name};
 
 /// Full names of all library functions: `events.wait`, `job.nodes` ...
 static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {

@@ -31,14 +31,18 @@ use splay_model::quantity::duration_text;
 use splay_model::seed::Seed;
 use splay_overlay_svg::PictureKind;
 use splay_protocol::submission::PlaceOrder;
+use splay_report::check_results::DEFAULT_CHECK_TIME;
+use splay_report::event::seconds;
+use splay_report::instance_set::InstanceSet;
+use splay_report::views::MAX_VIEWS_WITHOUT_PLOT;
+use splay_report::{Engine, RunDescription};
 use splay_runtime::host::SandboxConfig;
+use splay_viewer::{PageHead, Words};
 
 use crate::failure::Failure;
-use crate::input::instance_set::InstanceSet;
+use crate::input::churn::read_script;
 use crate::input::network_options::NetworkOptions;
-use crate::report::check_results::DEFAULT_CHECK_TIME;
-use crate::report::event::seconds;
-use crate::shipped::argument_of;
+use crate::shipped::{argument_of, describe, without_folder};
 
 /// Limit for the Lua heap of a sandboxed instance without `--memory`: the default of splayds.
 pub const SANDBOX_MEMORY_BYTES: u64 = 20 << 20;
@@ -76,14 +80,14 @@ pub struct Options {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faults: Option<PathBuf>,
     /// Time that an instance has to leave gracefully.
-    #[serde(rename = "grace_seconds", serialize_with = "crate::report::event::seconds")]
+    #[serde(rename = "grace_seconds", serialize_with = "splay_report::event::seconds")]
     pub grace: Duration,
     /// Time after which all instances are stopped.
     #[serde(rename = "for_seconds")]
     #[serde(serialize_with = "optional_seconds")]
     pub time_limit: Option<Duration>,
     /// Time for the check of each history.
-    #[serde(rename = "check_seconds", serialize_with = "crate::report::event::seconds")]
+    #[serde(rename = "check_seconds", serialize_with = "splay_report::event::seconds")]
     pub check_time: Duration,
     pub sandbox: bool,
     /// The value of `--on`.
@@ -151,10 +155,52 @@ impl Options {
         self.instances - self.twins.len() as u32
     }
 
-    /// The group of an instance. A twin is in that of its node.
-    pub fn group_of(&self, instance: u32) -> Option<&str> {
-        let node = instance.checked_sub(self.nodes() + 1).map_or(instance, |twin| self.twins[twin as usize]);
-        self.groups.member(node).map(|(name, _)| name)
+    /// Whether the run writes view.json.
+    pub fn stores_views(&self) -> bool {
+        !self.plot.is_empty() || self.instances <= MAX_VIEWS_WITHOUT_PLOT
+    }
+
+    /// What the reporters need to know.
+    pub fn description(&self) -> RunDescription {
+        let engine = match (&self.simulation, &self.machines) {
+            (Some(_), _) => Engine::Simulator,
+            (None, Some(_)) => Engine::Testbed,
+            (None, None) => Engine::Local,
+        };
+        let place = self.machines.clone().unwrap_or_else(|| {
+            let last_port = u32::from(self.first_port) + self.instances - 1;
+            format!("ports {}-{last_port}, {} workers", self.first_port, self.workers)
+        });
+        let judge_after = self.simulation.as_ref().and_then(|simulated| simulated.judge_after);
+        RunDescription {
+            engine,
+            app: self.app.clone(),
+            app_title: describe(&self.app),
+            name: self.name.clone(),
+            command: shell_line(&self.command_line),
+            setting: format!("{place}, jit {}", if self.jit { "on" } else { "off" }),
+            instances: self.instances,
+            twins: self.twins.clone(),
+            groups: self.groups.clone(),
+            first_port: self.first_port,
+            seed: self.seed,
+            check_time: self.check_time,
+            needs_verdict: judge_after.is_some_and(|after| self.time_limit.is_none_or(|limit| after < limit)),
+        }
+    }
+
+    /// What the trace viewer needs to know. Fails if the words beside the program are wrong.
+    pub fn page_head(&self) -> Result<PageHead<'static>, Failure> {
+        let faults = self.faults.as_ref().and_then(|path| Some(read_script(path).ok()?.1));
+        Ok(PageHead {
+            run: self.description(),
+            title: None,
+            faults: faults.unwrap_or_default(),
+            served: false,
+            words: Words::beside(&self.app)?,
+            explanation: None,
+            hide_paths: without_folder,
+        })
     }
 
     /// Builds a command line from the options that `run` and `sim` share, and from `own` ones.

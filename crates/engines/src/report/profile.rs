@@ -6,11 +6,11 @@ use std::fmt::Write as _;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use splay_overlay_svg::svg::escape;
+use splay_report::protobuf::Message;
+use splay_report::results::Results;
 use splay_runtime::profile::{Profile, ProfileFrame, SAMPLE_INTERVAL};
 
 use crate::failure::{Failure, print_status};
-use crate::report::protobuf::Message;
-use crate::report::results::Results;
 
 const PICTURE: &str = "profile.svg";
 const PPROF: &str = "profile.pb.gz";

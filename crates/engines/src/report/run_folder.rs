@@ -1,16 +1,18 @@
-//! Begins the results of a run: its folder, with everything that repeats the run, and the reporters that write into it.
+//! Begins the results of a run: its folder, with everything that repeats the run, and the sink that writes into it.
 
 use jiff::Timestamp;
+use splay_model::loopback_nodes;
+use splay_report::results::Results;
+use splay_report::terminal::{OutputStyle, Verbosity};
+use splay_report::views::ViewFile;
+use splay_report::{Engine, RunSink};
+use splay_simulator::simulation::nodes;
 
 use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
 use crate::input::program_files::ProgramFiles;
 use crate::input::run_args::{OutputArgs, ResultsArgs};
 use crate::report::options::Options;
-use crate::report::reporter::{OutputStyle, Reporters};
-use crate::report::results::Results;
-use crate::report::terminal::Verbosity;
-use crate::report::traffic::TrafficFile;
 
 /// The results folder of a run that begins.
 pub struct RunFolder {
@@ -39,22 +41,27 @@ impl RunFolder {
     }
 
     /// Starts the terminal's output and the files of the run.
-    pub fn reporters(
+    pub fn sink(
         &self,
         args: &ResultsArgs,
         output: &OutputArgs,
         options: &Options,
-    ) -> Result<Reporters, Failure> {
+    ) -> Result<RunSink, Failure> {
         let style = OutputStyle {
             verbosity: Verbosity::from_flags(output.quiet, output.verbose),
             only: output.only.clone(),
             progress: !args.no_progress,
         };
-        let mut reporters = Reporters::new(style, options, self.started, &self.results)?;
-        if options.machines.is_none() {
-            reporters.add(TrafficFile::new(self.results.clone()));
-        }
-        Ok(reporters)
+        let run = options.description();
+        let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
+        let nodes = match run.engine {
+            Engine::Simulator if options.stores_views() => nodes(run.instances, run.first_port),
+            Engine::Local if options.stores_views() => loopback_nodes(run.instances, run.first_port)?,
+            // The controller puts the views of a job together.
+            _ => return Ok(sink),
+        };
+        sink.add(ViewFile::new(run.name, nodes, self.results.clone()));
+        Ok(sink)
     }
 }
 
@@ -63,5 +70,5 @@ fn keep_program(program: &ProgramFiles, results: &Results) -> Result<(), Failure
     for (path, bytes) in &program.files {
         results.write_below("program", path, bytes)?;
     }
-    results.write("program.sha256", program.checksums("program/").as_bytes())
+    Ok(results.write("program.sha256", program.checksums("program/").as_bytes())?)
 }

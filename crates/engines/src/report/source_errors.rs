@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
 
+use splay_report::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_runtime::registry::sources;
 
@@ -36,6 +37,16 @@ impl ProgramSources {
             directory: program.directory.clone(),
             lines: RefCell::default(),
         }
+    }
+
+    /// Adds source lines to the error in a report, if it has one.
+    pub fn annotate_report(&self, mut report: Report) -> Report {
+        if let Report::ThreadDied { error, .. } | Report::Ended { reason: EndReason::Error(error), .. } =
+            &mut report
+        {
+            *error = self.annotate(error);
+        }
+        report
     }
 
     /// Adds source lines to an error: first the line that the message names, or else the innermost line of

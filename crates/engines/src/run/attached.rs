@@ -1,9 +1,10 @@
 //! Tells attached prompts that their instance has ended.
 
+use splay_report::event::{Event, EventKind};
+use splay_report::reporter::{Reporter, ReporterError};
+use splay_report::run_state::RunState;
+
 use super::prompt_server::PromptServer;
-use crate::report::event::{Event, EventKind};
-use crate::report::reporter::{Reporter, ReporterError};
-use crate::report::run_state::RunState;
 
 pub struct AttachedPrompts {
     server: PromptServer,

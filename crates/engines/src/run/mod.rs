@@ -19,6 +19,9 @@ use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::topology::Topology;
 use splay_model::{Job, Node, NodeLists, loopback_nodes};
 use splay_protocol::submission::PlaceOrder;
+use splay_report::counters::RunCounters;
+use splay_report::perfetto::Perfetto;
+use splay_report::results::Results;
 use splay_runtime::host::{InstanceConfig, InstanceMode, WorkerConfig};
 use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
@@ -29,12 +32,10 @@ use crate::input::churn::ExpandedChurn;
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource};
 use crate::input::topology::{PlacedTopology, check_generator_units};
 use crate::interrupt;
-use crate::report::counters::RunCounters;
 use crate::report::draw::draw;
 use crate::report::options::{Options, sandbox};
 use crate::report::places::places_table;
 use crate::report::profile;
-use crate::report::results::Results;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
 use args::RunArgs;
@@ -59,9 +60,9 @@ pub fn execute(args: RunArgs) -> Result<ExitCode, Failure> {
     let folder = RunFolder::create(&args.results, &options, scenario.churn.as_ref())?;
     let results = &folder.results;
     let traffic = traffic(&options, plan.is_some(), &nodes, results)?;
-    let mut reporters = folder.reporters(&args.results, &args.output, &options)?;
+    let mut sink = folder.sink(&args.results, &args.output, &options)?;
     if let Some(path) = &args.trace {
-        reporters.add_trace(path, &nodes)?;
+        sink.add(Perfetto::create(path, &nodes)?);
     }
 
     let (inputs, received) = crossbeam_channel::bounded(DispatcherInput::QUEUE);
@@ -70,7 +71,7 @@ pub fn execute(args: RunArgs) -> Result<ExitCode, Failure> {
         .map_err(Failure::system("handle signals"))?;
     let shortage = inputs.clone();
     crate::memory_guard::watch(move || drop(shortage.send(DispatcherInput::OutOfMemory)))?;
-    let dispatcher = Dispatcher::new(run_plan(&options, &program));
+    let mut dispatcher = Dispatcher::new(run_plan(&options, &program), sink);
     let lists = NodeLists::new(folder.id.clone(), nodes, options.list_type, options.list_size, options.seed)?
         .with_name("", options.groups.environment())
         .with_etcd(&job_store::open()?)
@@ -88,20 +89,20 @@ pub fn execute(args: RunArgs) -> Result<ExitCode, Failure> {
     let configure = configuration(options.clone(), program, results)?;
     // If the dispatcher is gone, the process is about to exit.
     let engine = Engine::start(config, configure, move |input| drop(inputs.send(input)))?;
-    reporters.add(RunCounters::create(results, engine.load())?);
+    dispatcher.sink.add(RunCounters::create(results, engine.load())?);
     if args.attach {
         let server =
             PromptServer::start(results.folder(), engine.prompts(), &options.name, options.instances)?;
-        reporters.add(AttachedPrompts::new(server));
+        dispatcher.sink.add(AttachedPrompts::new(server));
     }
 
-    let run_state = dispatcher.run(&received, &engine, &mut reporters)?;
-    reporters.finish(&run_state)?;
+    dispatcher.run(&received, &engine);
+    let status = dispatcher.sink.finish()?;
     if args.output.profile {
         profile::write(&take_profile(), results)?;
     }
     let drawn = draw(results.folder(), &options.plot);
-    Ok(ExitCode::from(if run_state.status() == 0 { drawn } else { run_state.status() }))
+    Ok(ExitCode::from(if status == 0 { drawn } else { status }))
 }
 
 /// Reserves a port for each instance: those that the user has `chosen`, or the next free ones.
@@ -122,9 +123,7 @@ fn run_plan(options: &Options, program: &Program) -> RunPlan {
         start: since_1970(),
         time_limit: options.time_limit,
         slice: options.slice,
-        check_time: options.check_time,
         workers: options.workers,
-        instances: options.instances,
         sources: ProgramSources::of(program),
     }
 }

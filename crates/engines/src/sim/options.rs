@@ -10,6 +10,7 @@ use splay_model::scenario::ScenarioConfig;
 use splay_model::script::Script;
 use splay_model::topology::{Link, Topology};
 use splay_protocol::submission::PlaceOrder;
+use splay_report::warnings::warn;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::model::DelaySource;
@@ -19,7 +20,7 @@ use splay_simulator::{NetworkConfig, simulation};
 
 use super::args::{LuaStates, SimArgs, WorldArgs};
 use super::folders::InstanceFolders;
-use crate::failure::{Failure, print_status};
+use crate::failure::Failure;
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
@@ -189,7 +190,7 @@ pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
 pub fn warn_of_disk_faults(options: &Options, script: Option<&Script>, generates_some: bool) {
     let has_some = script.iter().flat_map(|script| &script.faults).any(|rule| rule.fault.needs_sandbox());
     if !options.sandbox && (has_some || generates_some) {
-        print_status("warning: faults of disks and lost files have no effect without --sandbox");
+        warn("faults of disks and lost files have no effect without --sandbox");
     }
 }
 
@@ -284,9 +285,7 @@ pub fn warn_of_unused_queues(network: &NetworkConfig, scenario: &Scenario) {
         && !rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..)))
     {
         static ONCE: Once = Once::new();
-        ONCE.call_once(|| {
-            print_status("warning: no link has a bandwidth, so no packet waits in a queue; add --bandwidth")
-        });
+        ONCE.call_once(|| warn("no link has a bandwidth, so no packet waits in a queue; add --bandwidth"));
     }
 }
 

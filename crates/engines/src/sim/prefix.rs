@@ -27,7 +27,7 @@ use super::folders::{FilesSnapshot, InstanceFolders};
 use super::fork::{SingleThread, fork, leave, unshare_huge_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
-use super::run_reporter::{ReportQueue, RunReporter, sink};
+use super::run_reporter::{ReportQueue, RunReporter, append_to};
 use crate::failure::Failure;
 use crate::input::opened_files;
 use crate::pool::{end_with_parent, write_line};
@@ -153,7 +153,7 @@ impl Prefix {
         let files = InstanceFolders::within(&args.world.results.runs, false)?;
         let config = options::configuration(&options, &scenario, program, network, &files)?;
         let reports = ReportQueue::default();
-        let simulation = Simulation::new(config, Recorder::new(), sink(&reports))?;
+        let simulation = Simulation::new(config, Recorder::new(), append_to(&reports))?;
         Ok(Prefix { simulation, files, reports, reported: Vec::new(), report_count: 0 })
     }
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use splay_model::seed::Seeding;
+use splay_report::warnings::remark;
 
 use super::args::SimArgs;
-use crate::failure::print_status;
 use crate::report::options::Options;
 
 /// The first release with the present model of networks and files.
@@ -54,7 +54,7 @@ pub(super) fn follow_earlier_hunt(args: &mut SimArgs) {
     let world = &mut args.world;
     let found_seed = world.scenario.faults.as_deref().and_then(seed_of_earlier_hunt);
     if world.seeding.chosen.is_none() && args.seeds.is_none() && found_seed == Some(world.seed) {
-        print_status("a hunt of an earlier release found these faults, so they run with --seeding 1");
+        remark("a hunt of an earlier release found these faults, so they run with --seeding 1");
         world.seeding.chosen = Some(Seeding::V1);
     }
 }

@@ -5,6 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splay_model::quantity::duration_text;
+use splay_report::event::StopCause;
+use splay_report::perfetto::Perfetto;
+use splay_report::warnings::warn;
 use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
@@ -12,6 +15,7 @@ use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::observer::Observer;
 use splay_simulator::recording::{Entry, Recorder};
 use splay_simulator::simulation::{Progress, nodes};
+use splay_viewer::{ViewerRecorder, watch, write_page};
 
 use super::args::SimArgs;
 use super::capture::Capture;
@@ -19,19 +23,16 @@ use super::folders::{InstanceFolders, copy_result};
 use super::listing::{format_entry, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
-use super::run_reporter::{RunReporter, lock, sink};
+use super::run_reporter::{RunReporter, append_to, lock};
 use super::{options, recording};
 use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use crate::interrupt::Interrupt;
 use crate::report::draw::draw;
-use crate::report::event::{Event, EventKind, StopCause};
 use crate::report::options::{Options, shell_line};
 use crate::report::places::places_table;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
-use crate::report::views::stores_views;
-use crate::viewer::{PageHead, ViewerRecorder, watch, write_page};
 
 /// Greatest number of entries of the recording that are printed after a violation.
 const PRINTED_ENTRIES: usize = 20;
@@ -60,7 +61,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     scenario.warn();
     options::warn_of_disk_faults(&options, scenario.faults(), false);
     options::warn_of_unused_queues(&network, &scenario);
-    let head = args.page.as_ref().map(|_| PageHead::new(&options)).transpose()?;
+    let head = args.page.as_ref().map(|_| options.page_head()).transpose()?;
     let mut recorder = match &args.record {
         Some(path) => recording::create(path, &options, &program, args.page.is_some())?,
         None => Recorder::new(),
@@ -75,8 +76,8 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     }
     if args.output.profile {
         if options.jit {
-            print_status(
-                "warning: samples interrupt compiled code, so with --jit a profiled run can have another order of `pairs`",
+            warn(
+                "samples interrupt compiled code, so with --jit a profiled run can have another order of `pairs`",
             );
         }
         start_profiler().map_err(Failure::system("start the profiler"))?;
@@ -86,14 +87,14 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some(ModelConfig { base: DelaySource::Topology(topology), sites, .. }) = &network.model {
         results.write("places.csv", places_table(topology, sites, &options).as_bytes())?;
     }
-    let mut reporters = folder.reporters(&args.world.results, &args.output, &options)?;
+    let mut sink = folder.sink(&args.world.results, &args.output, &options)?;
     if let Some(path) = &args.trace {
-        reporters.add_trace(path, &nodes(options.instances, options.first_port))?;
+        sink.add(Perfetto::create(path, &nodes(options.instances, options.first_port))?);
     }
     if let Some((page, _)) = &page {
-        reporters.add(page.events());
+        sink.add(page.events());
     }
-    let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), reporters)?;
+    let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), sink)?;
     let reporter = Arc::new(Mutex::new(reporter));
     let interrupt = listen(&reporter)?;
     let (_files, mut simulation) = match forked {
@@ -105,10 +106,10 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             let files = InstanceFolders::within(results.folder(), args.own_files)?;
             let config = options::configuration(&options, &scenario, program, network, &files)?;
             let reports = lock(&reporter).reports();
-            (files, Simulation::new(config, recorder, sink(&reports))?)
+            (files, Simulation::new(config, recorder, append_to(&reports))?)
         }
     };
-    simulation.worker().totals().discards_views.set(page.is_none() && !stores_views(&options));
+    simulation.worker().totals().discards_views.set(page.is_none() && !options.stores_views());
     interrupt.set_halt(simulation.worker().halt());
     let halt = simulation.worker().halt();
     crate::memory_guard::watch(move || halt.request())?;
@@ -129,7 +130,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         simulation.live() > 0 || matches!(cause, StopCause::Interrupted | StopCause::OutOfMemory)
     };
     if let Some(cause) = cause.filter(stopped) {
-        lock(&reporter).publish(Event { at: simulation.now(), what: EventKind::Stopping { cause } });
+        lock(&reporter).stop(cause, simulation.now());
     }
     let mut stopped = 0;
     simulation.stop_each(|simulation| {

@@ -1,4 +1,4 @@
-//! Collects the reports of a simulated run and writes its results. The thread that simulates shares it with the
+//! Hands the reports of a simulated run to its sink. The thread that simulates shares it with the
 //! thread that handles signals, which writes the results if the simulation does not stop.
 
 use std::collections::VecDeque;
@@ -10,19 +10,18 @@ use serde::Serialize;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioReport;
 use splay_model::seed::Seed;
-use splay_runtime::host::{Report, ResourceUsage};
+use splay_report::counters::{Counters, Totals};
+use splay_report::event::{Event, StopCause, rounded_seconds};
+use splay_report::results::{Results, WriteError};
+use splay_report::run_state::RunState;
+use splay_report::{EndReason, RunSink};
+use splay_runtime::host::Report;
 use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;
 use splay_simulator::{EPOCH, Simulation};
 
 use crate::failure::Failure;
-use crate::report::check_results::Violation;
-use crate::report::counters::{Counters, Totals};
-use crate::report::event::{Ending, Event, EventKind, StopCause, rounded_seconds};
 use crate::report::options::Options;
-use crate::report::reporter::{ReporterError, Reporters};
-use crate::report::results::Results;
-use crate::report::run_state::RunState;
 use crate::report::source_errors::ProgramSources;
 
 /// Interval of updates of the progress line and of log files.
@@ -50,7 +49,7 @@ struct Figures {
 pub type ReportQueue = Arc<Mutex<VecDeque<Report>>>;
 
 /// Returns a function that appends reports to a queue.
-pub fn sink(reports: &ReportQueue) -> impl FnMut(Report) + 'static {
+pub fn append_to(reports: &ReportQueue) -> impl FnMut(Report) + 'static {
     let reports = reports.clone();
     move |report| reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(report)
 }
@@ -71,13 +70,12 @@ impl Snapshot {
     }
 }
 
-/// Reporters and results of a simulated run.
+/// The sink of a simulated run, and the files that only a simulation has.
 pub struct RunReporter {
     options: Options,
     results: Results,
     sources: ProgramSources,
-    run_state: RunState,
-    reporters: Reporters,
+    sink: RunSink,
     counters: Counters,
     reports: ReportQueue,
     begun: Instant,
@@ -85,8 +83,6 @@ pub struct RunReporter {
     next_tick: Duration,
     snapshot: Snapshot,
     finished: bool,
-    /// First error while writing the results.
-    failure: Option<Failure>,
 }
 
 /// Locks the reporter. It stays valid if another thread panics.
@@ -99,12 +95,11 @@ impl RunReporter {
         options: &Options,
         results: &Results,
         sources: ProgramSources,
-        reporters: Reporters,
+        sink: RunSink,
     ) -> Result<RunReporter, Failure> {
         Ok(RunReporter {
             sources,
-            run_state: RunState::simulated(options),
-            reporters,
+            sink,
             counters: Counters::create(results)?,
             options: options.clone(),
             results: results.clone(),
@@ -114,7 +109,6 @@ impl RunReporter {
             next_tick: REPORT_INTERVAL,
             snapshot: Snapshot::default(),
             finished: false,
-            failure: None,
         })
     }
 
@@ -133,7 +127,7 @@ impl RunReporter {
     }
 
     pub fn run_state(&self) -> &RunState {
-        &self.run_state
+        self.sink.state()
     }
 
     /// Records the time that the start of all instances took.
@@ -141,70 +135,66 @@ impl RunReporter {
         self.start_time = self.begun.elapsed();
     }
 
-    /// Passes new reports to the reporters. Returns why the run has to stop, if it does.
+    /// Passes new reports to the sink. Returns why the run has to stop, if it does.
     pub fn handle_reports(&mut self, simulation: &mut Simulation) -> Option<StopCause> {
-        let mut cause = self.take_reports(simulation.take_scenario_reports());
+        self.take_reports(simulation.take_scenario_reports());
         let now = self.begun.elapsed();
         if now >= self.next_tick {
             self.next_tick = now + REPORT_INTERVAL;
             self.snapshot = Snapshot::of(simulation);
-            let caught_up = self.reporters.caught_up();
-            let ticked = self.reporters.tick(now, &self.run_state);
-            cause = self.check_reporter(caught_up).or_else(|| self.check_reporter(ticked)).or(cause);
-            let counted = self.count(&simulation.take_samples());
-            cause = self.check_reporter(counted.map_err(ReporterError::from)).or(cause);
+            self.sink.caught_up();
+            self.sink.tick(now);
+            if let Err(error) = self.count(&simulation.take_samples()) {
+                self.sink.fail(error);
+            }
             self.show(simulation, now);
         }
-        cause
+        self.sink.wanted_stop()
     }
 
-    fn take_reports(&mut self, scenario: Vec<ScenarioReport>) -> Option<StopCause> {
-        let mut cause = None;
+    fn take_reports(&mut self, scenario: Vec<ScenarioReport>) {
         let mut scenario = scenario.into_iter().peekable();
         loop {
             let report = self.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-            let event = report.map(|report| Event::from_report(report, EPOCH, &self.sources));
+            let event = report.map(|report| Event::from_report(self.sources.annotate_report(report), EPOCH));
             // Churn and faults come before the events that they cause.
             let until = event.as_ref().map_or(Duration::MAX, |event| event.at);
             while let Some(report) = scenario.next_if(|report| report.at <= until) {
-                cause = self.publish(report.into()).or(cause);
+                self.sink.publish(&report.into());
             }
-            let Some(event) = event else { return cause };
-            cause = self.publish(event).or(cause);
+            let Some(event) = event else { return };
+            self.sink.publish(&event);
         }
     }
 
     fn show(&self, simulation: &mut Simulation, real: Duration) {
-        let Some(bar) = self.reporters.bar() else { return };
-        let (at, up) = (simulation.now(), self.run_state.up());
+        let Some(bar) = self.sink.bar() else { return };
+        let (at, up) = (simulation.now(), self.run_state().up());
         let waiting = simulation.unstarted() + simulation.worker().unbegun() as u32;
-        bar.set_message(match self.run_state.cause() {
+        bar.set_message(match self.run_state().cause() {
             Some(cause) => format!("stopping ({cause}), {up} up"),
             None if waiting > 0 && self.options.churn.is_none() => format!(
                 "{} of {} started",
-                self.run_state.total().saturating_sub(waiting),
-                self.run_state.total()
+                self.run_state().total().saturating_sub(waiting),
+                self.run_state().total()
             ),
             None => format!(
                 "{:.1} s of virtual time, {:.1} times real time, {:.0} entries/s, {up} up, {} failed",
                 at.as_secs_f64(),
                 speed_up(at, real),
                 self.snapshot.entries as f64 / real.as_secs_f64().max(1e-6),
-                self.run_state.failed(),
+                self.run_state().failed(),
             ),
         });
         bar.tick();
     }
 
-    /// Passes an event to the reporters. Returns why the run has to stop, if it does.
-    pub fn publish(&mut self, event: Event) -> Option<StopCause> {
-        self.run_state.apply(&event);
-        let violated = matches!(event.what, EventKind::Violated { .. }).then_some(StopCause::Violated);
-        let result = self.reporters.on_event(&event);
-        self.check_reporter(result).or(violated)
+    /// Records that all instances are being stopped.
+    pub fn stop(&mut self, cause: StopCause, at: Duration) {
+        self.sink.stop(cause, at);
     }
 
-    fn count(&mut self, samples: &[Sample]) -> Result<(), Failure> {
+    fn count(&mut self, samples: &[Sample]) -> Result<(), WriteError> {
         samples.iter().try_for_each(|sample| {
             let network = sample.network;
             let load =
@@ -212,18 +202,6 @@ impl RunReporter {
             let totals = Totals { load, drops: Some(network.drops), processor: sample.processor };
             self.counters.add(sample.at, sample.live, totals)
         })
-    }
-
-    /// Stops the run after the error of a reporter: its results would be lost.
-    fn check_reporter(&mut self, result: Result<(), ReporterError>) -> Option<StopCause> {
-        match result {
-            Ok(()) => None,
-            Err(ReporterError::OutputClosed) => Some(StopCause::OutputClosed),
-            Err(ReporterError::Results(failure)) => {
-                self.failure.get_or_insert(failure);
-                Some(StopCause::ResultsFailed)
-            }
-        }
     }
 
     /// Writes the results of a simulation that has ended; the text of `introduction` comes before its metrics.
@@ -245,15 +223,9 @@ impl RunReporter {
             return false;
         }
         self.take_reports(Vec::new());
-        let at = self.run_state.latest();
-        if self.run_state.cause().is_none() {
-            self.publish(Event { at, what: EventKind::Stopping { cause: StopCause::Interrupted } });
-        }
-        for instance in self.run_state.unfinished() {
-            let what =
-                EventKind::Ended { instance, ending: Ending::Stopped, usage: ResourceUsage::default() };
-            self.publish(Event { at, what });
-        }
+        let at = self.run_state().latest();
+        self.sink.stop(StopCause::Interrupted, at);
+        self.sink.end_unfinished(&EndReason::Stopped, at);
         if let Err(failure) = self.write(|_| String::new()) {
             failure.report();
         }
@@ -262,17 +234,9 @@ impl RunReporter {
 
     fn write(&mut self, introduction: impl FnOnce(&RunReporter) -> String) -> Result<(), Failure> {
         self.finished = true;
-        // Some checks need the complete run.
-        let found = self.run_state.conclude(self.options.check_time).to_vec();
-        for Violation { at, instance, name, message, .. } in found {
-            self.publish(Event { at, what: EventKind::Violated { instance, name, message } });
-        }
         self.count(&[self.snapshot.sample])?;
         self.counters.finish()?;
-        self.reporters.finish(&self.run_state)?;
-        if let Some(failure) = self.failure.take() {
-            return Err(failure);
-        }
+        self.sink.finish()?;
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();
         let figures = Figures {

@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use indicatif::ProgressBar;
 use serde::Serialize;
 use serde_json::Value;
+use splay_report::progress;
+use splay_report::results::{Results, read_json};
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
@@ -15,8 +17,6 @@ use crate::failure::{Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTE
 use crate::interrupt::Interrupt;
 use crate::pool::{cores, execute_all};
 use crate::report::options::Options;
-use crate::report::progress;
-use crate::report::results::{Results, read_json};
 
 /// The result of a seed in seeds.json.
 #[derive(Debug, Serialize)]

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use splay_engines::report::population::Population;
-use splay_engines::report::summary::GroupTotals;
 use splay_model::groups::Groups;
 use splay_protocol::api::{Job, JobEvent, JobEventKind, JobSummary};
 use splay_protocol::session::UsageTotals;
+use splay_report::population::Population;
+use splay_report::summary::GroupTotals;
 
 /// Sums over the lives of an instance, but the memory of the last one.
 #[derive(Default, Serialize)]

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_engines::viewer::explanation::{Explanation, ExplanationLine, LineKind};
 use splay_overlay_svg::svg::{
     BLUE, FAINT, Frame, INK, MUTED, PALETTE, RED, Symbol, circle, cross, label, number, shape, text_width,
 };
+use splay_viewer::explanation::{Explanation, ExplanationLine, LineKind};
 
 use super::trace::{Message, Trace};
 use crate::monitor::FoundViolation;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::viewer::explanation::{ExplanationLine, LineKind};
 use splay_overlay_svg::svg::shortened;
+use splay_viewer::explanation::{ExplanationLine, LineKind};
 
 use super::lines::{Item, MAX_CHANGE_CHARS, READ, message_text};
 use super::rounds::{is_equal, other_votes, round_of};

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_dissect::calls::call_text;
-use splay_engines::viewer::explanation::{ExplanationLine, LineKind};
 use splay_overlay_svg::svg::shortened;
 use splay_runtime::vm::inspection::data_flow::{FailedCall, Trigger, Value, Write};
 use splay_simulator::EPOCH;
 use splay_simulator::causes::PacketNumber;
 use splay_simulator::simulation::position;
+use splay_viewer::explanation::{ExplanationLine, LineKind};
 
 use super::group::{Arrival, Group};
 use super::trace::{EventId, Message, Trace};

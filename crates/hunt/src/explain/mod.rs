@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::report::options::Options;
-use splay_engines::viewer::explanation::Explanation;
 use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;
+use splay_viewer::explanation::Explanation;
 
 use crate::monitor::{FoundViolation, Judgement};
 use trace::{Rerun, Trace};

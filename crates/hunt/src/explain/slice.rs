@@ -12,8 +12,8 @@
 
 use std::time::Duration;
 
-use splay_engines::viewer::explanation::ExplanationLine;
 use splay_runtime::vm::inspection::data_flow::Point;
+use splay_viewer::explanation::ExplanationLine;
 
 use super::distances::{Candidate, candidates};
 use super::lines::{Changes, Item, lines};

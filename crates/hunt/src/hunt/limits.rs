@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use splay_engines::input::instance_set::InstanceSet;
 use splay_model::faults::Fault;
 use splay_model::groups::Groups;
 use splay_model::script::{FaultRule, NodeSelector};
+use splay_report::instance_set::InstanceSet;
 
 use super::generate::listed_nodes;
 use super::kind::FaultKind;

@@ -33,14 +33,14 @@ use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::report::options::Options;
-use splay_engines::report::progress;
-use splay_engines::report::results::Results;
 use splay_engines::sim;
-use splay_engines::viewer::Words;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
+use splay_report::progress;
+use splay_report::results::Results;
 use splay_runtime::program::Program;
+use splay_viewer::Words;
 
 use args::{DEFAULT_RUNS, HuntArgs};
 use corpus::Corpus;

@@ -12,17 +12,17 @@ use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::execute_all;
 use splay_engines::replay::repeat_run;
-use splay_engines::report::event::rounded_seconds;
 use splay_engines::report::options::{Options, shell_line};
-use splay_engines::report::results::Results;
 use splay_engines::sim::command;
 use splay_engines::sim::options::lua_states;
 use splay_engines::temporary::TemporaryFolder;
-use splay_engines::viewer::explanation::Explanation;
-use splay_engines::viewer::{PageHead, write_page};
 use splay_model::seed::Seed;
+use splay_report::event::rounded_seconds;
+use splay_report::results::Results;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
+use splay_viewer::explanation::Explanation;
+use splay_viewer::{PageHead, write_page};
 
 use super::args::HuntArgs;
 use super::messages::RunOutcome;
@@ -178,8 +178,8 @@ impl<'a> HuntReport<'a> {
             self.results.write(PICTURE, explained.picture.as_bytes())?;
         }
         let explanation = explained.map(|explained| explained.explanation);
-        let head = PageHead { explanation: explanation.as_ref(), ..PageHead::new(&again)? };
-        let page = repeat_run(&head, &program, Recorder::new())?;
+        let head = PageHead { explanation: explanation.as_ref(), ..again.page_head()? };
+        let page = repeat_run(&again, &head, &program, Recorder::new())?;
         write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()

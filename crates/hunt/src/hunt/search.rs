@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use splay_dissect::points::PointKind;
 use splay_engines::failure::Failure;
-use splay_engines::report::check_results::VerdictState;
+use splay_report::check_results::VerdictState;
 
 use super::messages::RunOutcome;
 use super::planner::{Planner, counts_as_violation};

@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
-use splay_engines::report::check_results::VerdictState;
 use splay_model::quantity::duration_text;
+use splay_report::check_results::VerdictState;
 use splay_runtime::program::Program;
 
 use super::generate::active_periods;

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_engines::report::check_results::{CheckResults, VerdictState};
 use splay_history::Phase;
 use splay_model::faults::Fault;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
+use splay_report::check_results::{CheckResults, VerdictState};
 use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report, VERDICT};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
@@ -245,7 +245,7 @@ impl RunMonitor {
                 }
                 EndReason::Error(error) => (at, instance, error),
                 EndReason::Memory => (at, instance, "asked for more memory than its limit".to_owned()),
-                EndReason::Exit(_) | EndReason::Finished | EndReason::Stopped => return,
+                EndReason::Exit(_) | EndReason::Finished | EndReason::Stopped | EndReason::Lost => return,
             },
             _ => return,
         };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_engines::report::check_results::{Undecided, VerdictState};
+use splay_report::check_results::{Undecided, VerdictState};
 
 /// A violated check.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

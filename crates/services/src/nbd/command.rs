@@ -365,7 +365,7 @@ pub fn execute(args: NbdArgs) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::from(status_of(child)));
     }
     Ok(ExitCode::from(match reason {
-        EndReason::Finished | EndReason::Stopped => 0,
+        EndReason::Finished | EndReason::Stopped | EndReason::Lost => 0,
         EndReason::Exit(status) => status as u8,
         EndReason::Error(message) => {
             print_status(&message);

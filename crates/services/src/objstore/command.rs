@@ -359,6 +359,6 @@ fn run(source: &str, arguments: Vec<String>) -> Result<ExitCode, Failure> {
             print_status("not enough memory");
             ExitCode::from(STATUS_BROKEN)
         }
-        EndReason::Stopped => ExitCode::from(STATUS_INTERRUPTED),
+        EndReason::Stopped | EndReason::Lost => ExitCode::from(STATUS_INTERRUPTED),
     })
 }

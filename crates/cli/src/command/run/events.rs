@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::report::event::{Ending, Event, EventKind, StopCause};
 use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_protocol::api::{JobEvent, JobEventKind, JobState, LogLine, TIME_LIMIT};
 use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{self, UsageTotals};
+use splay_report::EndReason;
+use splay_report::event::{Event, EventKind, StopCause};
 use splay_runtime::host::{OutputStream, ResourceUsage, Sample};
 
 pub struct Translator {
@@ -116,16 +117,16 @@ fn error_in(instance: u32, text: &str) -> Option<EventKind> {
     Some(EventKind::ThreadDied { instance, error: text.to_owned(), reason, cut: false, lives_on: false })
 }
 
-fn ending_of(ending: session::Ending, detail: String) -> Ending {
+fn ending_of(ending: session::Ending, detail: String) -> EndReason {
     match ending {
-        session::Ending::Finished => Ending::Finished,
+        session::Ending::Finished => EndReason::Finished,
         session::Ending::ExitCode => {
-            Ending::Exit { status: detail.trim_start_matches("exit code ").parse().unwrap_or(1) }
+            EndReason::Exit(detail.trim_start_matches("exit code ").parse().unwrap_or(1))
         }
-        session::Ending::Limit if detail.starts_with("max_memory_bytes") => Ending::Memory,
-        session::Ending::Error | session::Ending::Limit => Ending::Error { message: detail },
-        session::Ending::Stopped | session::Ending::Churn => Ending::Stopped,
-        session::Ending::Lost => Ending::Lost,
+        session::Ending::Limit if detail.starts_with("max_memory_bytes") => EndReason::Memory,
+        session::Ending::Error | session::Ending::Limit => EndReason::Error(detail),
+        session::Ending::Stopped | session::Ending::Churn => EndReason::Stopped,
+        session::Ending::Lost => EndReason::Lost,
     }
 }
 

@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::interrupt::Interrupt;
-use splay_engines::report::event::{Event, EventKind, StopCause};
-use splay_engines::report::options::Options;
-use splay_engines::report::reporter::{ReporterError, Reporters};
-use splay_engines::report::run_state::RunState;
 use splay_model::churn::ChurnSchedule;
 use splay_protocol::api::{Job, JobState, Kill};
+use splay_report::RunSink;
+use splay_report::event::{Event, EventKind, StopCause};
+use splay_report::run_state::JobOutcome;
 
 use super::events::Translator;
 use crate::testbed::client::Client;
@@ -25,31 +24,14 @@ pub struct RemoteRun {
     client: Arc<Client>,
     id: String,
     schedule: Option<ChurnSchedule>,
-    reporters: Reporters,
-    state: RunState,
-    /// The job must be stopped for this reason.
-    stop_cause: Option<StopCause>,
+    sink: RunSink,
     /// An instance has reported a file that it cannot open.
     lacks_file: bool,
 }
 
 impl RemoteRun {
-    pub fn new(
-        client: Arc<Client>,
-        id: String,
-        options: &Options,
-        schedule: Option<ChurnSchedule>,
-        reporters: Reporters,
-    ) -> RemoteRun {
-        RemoteRun {
-            client,
-            id,
-            schedule,
-            reporters,
-            state: RunState::new(options.instances),
-            stop_cause: None,
-            lacks_file: false,
-        }
+    pub fn new(client: Arc<Client>, id: String, schedule: Option<ChurnSchedule>, sink: RunSink) -> RemoteRun {
+        RemoteRun { client, id, schedule, sink, lacks_file: false }
     }
 
     /// Returns the job when its last event and its last line have been reported.
@@ -62,11 +44,15 @@ impl RemoteRun {
         while open_streams > 0 {
             match updates.recv_deadline(next_tick) {
                 Ok(JobUpdate::Event(event)) => {
-                    translator.event(event).iter().try_for_each(|event| self.publish(event))?
+                    for event in translator.event(event) {
+                        self.sink.publish(&event);
+                    }
                 }
                 Ok(JobUpdate::Line(line)) => {
                     self.lacks_file |= line.text.contains("Error opening file ");
-                    translator.line(line).iter().try_for_each(|event| self.publish(event))?
+                    if let Some(event) = translator.line(line) {
+                        self.sink.publish(&event);
+                    }
                 }
                 Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
                 Ok(JobUpdate::Failed(failure)) => return Err(failure),
@@ -76,10 +62,7 @@ impl RemoteRun {
             if Instant::now() >= next_tick {
                 next_tick = Instant::now() + TICK_INTERVAL;
                 testbed.restart_ended()?;
-                if interrupt.is_requested() {
-                    self.stop_cause.get_or_insert(StopCause::Interrupted);
-                }
-                self.tick(translator.time(times::now()), testbed.splayd_count() > 0)?;
+                self.tick(translator.time(times::now()), interrupt, testbed.splayd_count() > 0);
             }
         }
         fetch_job(&self.client, &self.id)
@@ -97,48 +80,22 @@ impl RemoteRun {
         Err(Failure::Interrupted)
     }
 
-    fn tick(&mut self, now: Duration, has_splayds: bool) -> Result<(), Failure> {
-        let new_cause = self.stop_cause.filter(|_| self.state.cause().is_none());
-        if let Some(cause) = new_cause {
-            self.publish(&Event { at: now, what: EventKind::Stopping { cause } })?;
-        }
-        if new_cause.is_some() || !has_splayds {
+    fn tick(&mut self, now: Duration, interrupt: &Interrupt, has_splayds: bool) {
+        let cause = self.sink.wanted_stop().or(interrupt.is_requested().then_some(StopCause::Interrupted));
+        if cause.is_some_and(|cause| self.sink.stop(cause, now)) || !has_splayds {
             let kill = Kill { grace_time: Some(0.0), ..Kill::default() };
             // The controller refuses this if the job has just ended.
             let _ = self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill));
         }
-        let reported = self.reporters.tick(now, &self.state).and_then(|()| self.reporters.caught_up());
-        self.check(reported)
-    }
-
-    fn publish(&mut self, event: &Event) -> Result<(), Failure> {
-        if matches!(event.what, EventKind::Violated { .. }) {
-            self.stop_cause.get_or_insert(StopCause::Violated);
-        }
-        // The warning of a lost machine can come long after the end of the run.
-        if !matches!(event.what, EventKind::Warning { .. }) {
-            self.state.apply(event);
-        }
-        let reported = self.reporters.on_event(event);
-        self.check(reported)
-    }
-
-    fn check(&mut self, reported: Result<(), ReporterError>) -> Result<(), Failure> {
-        match reported {
-            Err(ReporterError::Results(failure)) => return Err(failure),
-            Err(ReporterError::OutputClosed) => {
-                self.stop_cause = self.stop_cause.or(Some(StopCause::OutputClosed))
-            }
-            Ok(()) => {}
-        }
-        Ok(())
+        self.sink.tick(now);
+        self.sink.caught_up();
     }
 
     /// Writes the summary, and returns the exit status.
     pub fn finish(&mut self, job: &Job) -> Result<u8, Failure> {
         let kinds = job.messages.clone().into_iter().collect();
-        self.publish(&Event { at: self.state.latest(), what: EventKind::Counted { kinds } })?;
-        self.reporters.finish(&self.state)?;
+        self.sink.publish(&Event { at: self.sink.state().latest(), what: EventKind::Counted { kinds } });
+        let status = self.sink.finish_job(JobOutcome { is_untyped: true, ..JobOutcome::default() })?;
         if job.messages.keys().any(|kind| kind.contains("rpc")) {
             print_status("the bytes include 24 in each call and ping that a local run does not send");
         }
@@ -148,8 +105,8 @@ impl RemoteRun {
             );
         }
         let job = &job.summary;
-        match self.state.status() {
-            0 if job.state != JobState::Ended && self.state.cause().is_none() => {
+        match status {
+            0 if job.state != JobState::Ended && self.sink.state().cause().is_none() => {
                 Err(Failure::Testbed(format!("job {}: {}", state_text(job.state), job.why)))
             }
             // A full log can lack the line of an error.

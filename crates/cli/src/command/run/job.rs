@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 use splay_engines::input::program_files::read_file;
 use splay_engines::input::scenario::Scenario;
-use splay_engines::report::check_results::DEFAULT_CHECK_TIME;
 use splay_engines::report::options::Options;
 use splay_engines::run::{self, args::Jit, args::RunArgs};
 use splay_machines::Target;
@@ -15,6 +14,8 @@ use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
 use splay_protocol::submission::Submission;
+use splay_report::check_results::DEFAULT_CHECK_TIME;
+use splay_report::warnings::note;
 use splay_runtime::program::Program;
 
 use super::RunCommand;
@@ -75,13 +76,11 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
     let has_leaves = events.iter().any(|event| event.action == NodeAction::Leave);
     if has_leaves && options.time_limit.is_some() {
-        print_status(
-            "note: if the program has job.on_stop, it also runs at the end of --for, unlike in a local run",
-        );
+        note("if the program has job.on_stop, it also runs at the end of --for, unlike in a local run");
     }
     let mut started = BTreeSet::new();
     if events.iter().any(|event| event.action == NodeAction::Start && !started.insert(event.node)) {
-        print_status("note: an instance that churn starts again has lost its files, unlike in a local run");
+        note("an instance that churn starts again has lost its files, unlike in a local run");
     }
     Ok(Submission {
         name: options.name.clone(),

@@ -60,8 +60,8 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
         run::place_instances(name, &options, &folder.results)?;
     }
     let Submitted { id, .. } = client.send("POST", "/jobs", &submit)?;
-    let reporters = folder.reporters(&args.results, &args.output, &options)?;
-    let mut run = RemoteRun::new(client.clone(), id, &options, scenario.schedule(), reporters);
+    let sink = folder.sink(&args.results, &args.output, &options)?;
+    let mut run = RemoteRun::new(client.clone(), id, scenario.schedule(), sink);
     let job = run.follow(&mut testbed, &interrupt)?;
     let fetched = results::fetch(&client, &job, &options, &folder.results);
     let statuses = [run.finish(&job)?, fetched?, draw(folder.results.folder(), &options.plot)];

@@ -3,12 +3,12 @@
 use std::io::Write;
 
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::report::counters;
+use splay_engines::report::job_counters;
 use splay_engines::report::options::Options;
-use splay_engines::report::results::Results;
-use splay_engines::report::views::{VIEW_FILE, stores_views};
 use splay_overlay_svg::Overlay;
 use splay_protocol::api::{Instance, Job, JobCounters};
+use splay_report::results::Results;
+use splay_report::views::VIEW_FILE;
 
 use crate::command::results::download;
 use crate::testbed::client::Client;
@@ -19,8 +19,8 @@ use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole}
 pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -> Result<u8, Failure> {
     let id = &job.summary.id;
     let rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
-    counters::write_of_job(results.folder(), &rows, job.duration().unwrap_or_default())?;
-    if stores_views(options) {
+    job_counters::write(results.folder(), &rows, job.duration().unwrap_or_default())?;
+    if options.stores_views() {
         let overlay: Overlay = client.get(&format!("/jobs/{id}/overlay"))?;
         if !overlay.nodes.is_empty() {
             results.write_json(VIEW_FILE, &overlay)?;

@@ -149,7 +149,7 @@ impl Testbed {
     /// Restarts processes that ended by themselves, and names lost machines.
     pub fn restart_ended(&mut self) -> Result<(), Failure> {
         while let Err(loss) = self.require_all_machines() {
-            print_status(&format!("warning: {loss}"));
+            splay_report::warnings::warn(&loss.to_string());
         }
         self.splayds.retain_mut(|splayd| {
             let is_refused = splayd.exit_status().and_then(|status| status.code()) == Some(STATUS_REFUSED);

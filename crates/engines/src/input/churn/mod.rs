@@ -10,8 +10,9 @@ use splay_model::churn::{ChurnTrace, ExpandOptions, expand_for_job, order_rules}
 use splay_model::groups::Group;
 use splay_model::quantity::duration;
 use splay_model::script::{Script, SourceError, is_script_text};
+use splay_report::warnings;
 
-use crate::failure::{Failure, print_status};
+use crate::failure::Failure;
 use crate::input::run_args::SeedingArgs;
 
 /// Settings for the expansion of a script. A trace needs none.
@@ -161,6 +162,6 @@ fn read_as(path: &Path, decode: fn(Vec<u8>) -> Result<String, String>) -> Result
 /// Prints warnings about a file on standard error.
 pub fn warn(path: &Path, warnings: &[SourceError]) {
     for warning in warnings {
-        print_status(&format!("warning: {}:{warning}", path.display()));
+        warnings::warn(&format!("{}:{warning}", path.display()));
     }
 }

@@ -8,6 +8,8 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+pub use splay_report::WorkerLoad;
+
 use mlua::ffi;
 
 use super::thread_clock::{ThreadClock, ThreadMoment};
@@ -213,17 +215,6 @@ pub struct WorkerActivity {
     messages: AtomicU64,
     sent_bytes: AtomicU64,
     calls: AtomicU64,
-}
-
-/// Traffic that the instances of a worker have sent since it started.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WorkerLoad {
-    /// Datagrams and pieces of streams.
-    pub messages: u64,
-    /// Their payload.
-    pub sent_bytes: u64,
-    /// Remote calls.
-    pub calls: u64,
 }
 
 /// A [`WorkerActivity`] at one instant.

@@ -1,0 +1,147 @@
+//! The documentation of all embedded libraries by module. Several sources may form a module.
+//! [`crate::annotations`] parses them.
+
+use splay_runtime::registry::{annotations, part, parts, sources};
+
+use crate::annotations::{Entry, Module, parse};
+
+/// Modules whose table is that of another module, or a table inside of it.
+pub const SHARED_TABLES: &[(&str, &str)] = &[
+    ("cjson.safe", "cjson"),
+    ("crypto.evp", "crypto"),
+    ("crypto.hmac", "crypto"),
+    ("crypto.rand", "crypto"),
+    ("etcd.luasocket", "splay.etcd"),
+    ("mime.core", "mime"),
+    ("socket", "splay.socket"),
+    ("socket.core", "splay.socket"),
+];
+
+/// Annotations of native objects: name of the file, and module that creates them.
+pub const NATIVE: &[(&str, &str)] = &[
+    ("globals", GLOBALS),
+    ("sockets", "splay.socket"),
+    ("tls", "ssl"),
+    ("partial_view", "splay.partial_view"),
+];
+
+/// Name of the pseudo-module that describes globals.
+pub const GLOBALS: &str = "globals";
+
+/// A module's name and its documentation.
+pub type Named = (&'static str, Module);
+
+/// All modules that an application may require, by name, then the globals.
+pub fn catalogue() -> Vec<Named> {
+    splay_services::init();
+    let read = |source: &[u8]| parse(&String::from_utf8_lossy(source));
+    let mut modules: Vec<Named> = sources()
+        .iter()
+        .filter(|(name, _)| part(name).is_none())
+        .map(|(name, source)| (*name, read(source)))
+        .collect();
+    modules.push((GLOBALS, Module::default()));
+    let mut add = |name: &str, part: Module, main: bool| {
+        let (_, module) =
+            modules.iter_mut().find(|(have, _)| *have == name).expect("parts are of modules that exist");
+        for entry in part.entries {
+            if module.entries.iter().all(|have| have.name != entry.name) {
+                module.entries.push(entry);
+            }
+        }
+        module.types.extend(part.types);
+        if main {
+            let since = module.about.since.take();
+            module.about = part.about;
+            module.about.since = module.about.since.take().or(since);
+        }
+    };
+    for part in parts() {
+        let (_, source) = sources().iter().find(|(name, _)| *name == part.name).expect("parts are sources");
+        for (position, module) in part.documented_in.iter().enumerate() {
+            let mut parsed = read(source);
+            if part.methods_only {
+                parsed.entries.retain(|entry| entry.class().is_some());
+            }
+            if position > 0 {
+                // Types belong to one module; examples to the module that they show.
+                parsed.types.clear();
+                rename(&mut parsed.entries, variable(part.documented_in[0]), variable(module));
+            }
+            let main = part.name.strip_suffix("_main") == Some(module);
+            add(module, parsed, main);
+        }
+    }
+    for (file, module) in NATIVE {
+        add(module, parse(annotations(file)), *module == GLOBALS);
+    }
+    modules
+}
+
+/// Renames the variable of the module in the examples.
+fn rename(entries: &mut [Entry], from: &str, to: &str) {
+    let (from, to) = (format!("{from}."), format!("{to}."));
+    for example in entries.iter_mut().flat_map(|entry| &mut entry.about.examples) {
+        for line in &mut example.lines {
+            *line = line.replace(&from, &to);
+        }
+    }
+}
+
+/// All entries with the name of their module.
+pub fn entries(catalogue: &[Named]) -> impl Iterator<Item = (&'static str, &Entry)> {
+    catalogue.iter().flat_map(|(name, module)| module.entries.iter().map(|entry| (*name, entry)))
+}
+
+/// Whether `name` means this module: its full name, or the name without `splay.`.
+pub fn is_called(module: &str, name: &str) -> bool {
+    module == name || module.strip_prefix("splay.") == Some(name)
+}
+
+/// The usual variable for a module: the last part of its name.
+pub fn variable(module: &str) -> &str {
+    module.rsplit('.').next().unwrap_or(module)
+}
+
+/// An entry's name as programs write it: `events.wait`, `Tcp:receive`, `job.me`.
+pub fn full_name(module: &str, entry: &Entry) -> String {
+    if module == GLOBALS || entry.class().is_some() {
+        entry.name.clone()
+    } else {
+        format!("{}.{}", variable(module), entry.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn special_sources_exist() {
+        splay_services::init();
+        let names: Vec<&str> = sources().iter().map(|(name, _)| *name).collect();
+        for name in SHARED_TABLES.iter().flat_map(|(module, other)| [module, other]) {
+            assert!(names.contains(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn parts_are_in_their_modules() {
+        let catalogue = catalogue();
+        let has = |module: &str, name: &str| {
+            entries(&catalogue).any(|(have, entry)| have == module && entry.name == name)
+        };
+        for (module, name) in [
+            ("splay.rpcq", "ecall"),
+            ("splay.misc", "random_string"),
+            ("splay.events", "Lock:unlock"),
+            ("splay.log", "new"),
+            ("splay.socket", "Udp:settimeout"),
+            ("socket.http", "Connection:sendheaders"),
+            (GLOBALS, "job.me"),
+        ] {
+            assert!(has(module, name), "{module} {name}");
+        }
+        assert!(!has("socket.http", "put"));
+    }
+}

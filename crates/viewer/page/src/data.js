@@ -1,0 +1,134 @@
+// The data of a page, as the Rust code of this crate writes them. All times are microseconds since the start of the run.
+
+/** @typedef {string | number | boolean} Value A list is a text with its values, separated by spaces. */
+/** @typedef {Record<string, Value>} State */
+/** @typedef {Record<string, Value | null>} Change Fields with a new value; null: the field has gone. */
+
+/**
+ * @typedef {object} NodeData
+ * @property {number} number
+ * @property {string | null} group
+ * @property {[number, number | null][]} lives Starts and ends.
+ * @property {[number, number][]} exits Times at which its program ends by itself, each with the exit status. After 0 the
+ * life goes on, with the last state.
+ * @property {number | null} ring Its place on a ring, from 0 to 1.
+ * @property {[number, Change][]} changes
+ */
+
+/**
+ * The number of nodes with each status, of all nodes.
+ * @typedef {object} CensusData
+ * @property {string} field The field of the states that is the status.
+ * @property {string[]} values
+ * @property {boolean} hasMore The last row counts all further values.
+ * @property {number[]} times Each count is exact at its time.
+ * @property {number[][]} counts Rows: nodes that are down, nodes without a status, then each value.
+ * @property {number[]} finished Nodes that have ended well. They also count in the row of their last status.
+ * @property {number | null} exactUntil Up to here, each change has its time; null: in the whole run.
+ */
+
+/**
+ * The number of all messages.
+ * @typedef {object} Traffic
+ * @property {number} interval
+ * @property {{name: string, sent: number[], lost: number}[]} kinds `sent` has a count for each interval.
+ */
+
+/**
+ * Single messages, in the order of sending.
+ * @typedef {object} MessageColumns
+ * @property {number[]} sent The time since the message before.
+ * @property {number[]} took -1: it is lost.
+ * @property {number[]} from
+ * @property {number[]} to
+ * @property {number[]} kind Index in `kinds`.
+ * @property {number[]} text Index in `texts`.
+ * @property {number[]} call Number of the remote call; -1: it is none.
+ * @property {number[]} cause Its cause is N messages before it; 0: no message is; -1: one that the page lacks.
+ * @property {[string, boolean][]} kinds Function or kind, and whether it is an answer.
+ * @property {string[]} texts Arguments or results.
+ * @property {number} oneIn The page has one in N messages.
+ * @property {[number, number] | null} whole Of a sampled run, the period of which it has all.
+ */
+
+/**
+ * @typedef {object} Connection
+ * @property {number} from
+ * @property {number} to
+ * @property {number} opened
+ * @property {number | null} closed
+ * @property {[number, number]} bytes From the side that connects, and from the other one.
+ */
+
+/**
+ * @typedef {object} Fault
+ * @property {number} from
+ * @property {number | null} to null: it lasts to the end.
+ * @property {string} kind Its name in fault scripts.
+ * @property {string} text
+ * @property {boolean} isOfNodes It is in nodes, and not between them.
+ * @property {number} count Number of its nodes; for a fault between nodes, of its smallest side.
+ * @property {number[]} nodes Those of them that the page shows.
+ * @property {[number, number][]} twins Of the fault `twin`: each node, and its second instance.
+ */
+
+/** @typedef {{at: number, node: number | null, text: string}} Note A line of output, an error or a violation. */
+
+/**
+ * @typedef {object} ExplanationLine
+ * @property {number} at
+ * @property {"message" | "lost" | "timer" | "start" | "fault"} kind
+ * @property {number[]} nodes
+ * @property {string} text
+ * @property {string[]} changes
+ * @property {number[]} messages Indices in the columns.
+ */
+
+/** @typedef {{lines: ExplanationLine[], difference: string[]}} Explanation */
+
+/**
+ * See docs/reference/page.md.
+ * @typedef {object} Words
+ * @property {string | null} title
+ * @property {string | null} start
+ * @property {Record<string, string>} looks
+ * @property {Record<string, string>} names
+ * @property {Record<string, string>} story
+ * @property {[string, string, string | null][]} messages
+ * @property {string[]} quiet
+ * @property {"circle" | "graph" | null} layout
+ * @property {string | null} caption
+ * @property {string | null} blocks
+ * @property {string | null} sure
+ * @property {string | null} timer
+ * @property {number | null} patience
+ */
+
+/**
+ * @typedef {object} RunData
+ * @property {string} name
+ * @property {string | null} title Of a run that branches off.
+ * @property {boolean} served A server answers questions.
+ * @property {string} command
+ * @property {string} hash Of the recording.
+ * @property {string} script The fault script.
+ * @property {number} size Number of all nodes.
+ * @property {number} end
+ * @property {NodeData[]} nodes Of a large run, a sample.
+ * @property {string[]} links Fields of the states that name other nodes.
+ * @property {Words} words
+ * @property {CensusData} census
+ * @property {Traffic} traffic
+ * @property {MessageColumns} messages
+ * @property {Connection[]} connections
+ * @property {Fault[]} faults
+ * @property {Note[]} lines
+ * @property {Note[]} errors
+ * @property {Note[]} violations
+ * @property {Explanation | null} explanation
+ * @property {string | null} omissions Says which details the page leaves out.
+ */
+
+/** @typedef {{runs: RunData[], branches: string[]}} PageData `branches` are the titles of all runs that branch off. */
+
+export {};
