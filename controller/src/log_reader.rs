@@ -1,8 +1,9 @@
-//! Reads a job's log: merges the blocks of all splayds by the time of their lines.
+//! Reads a job's log: merges the blocks of all splayds by time, as lines or as reports.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
+use splay_protocol::job_reports::{JobReport, ReportKind, frame_content, read_reports};
 use splay_protocol::log_lines::{LineKind, LogRecord, read_lines};
 
 use crate::store::{BlockInfo, Store, StoreError};
@@ -69,7 +70,7 @@ pub fn uncompress_lines(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Owne
         kind: LineKind::System,
         text: text.into_bytes(),
     };
-    let block = match zstd::bulk::decompress(data, max_uncompressed_bytes(data)) {
+    let block = match uncompress(data) {
         Ok(block) => block,
         Err(error) => {
             return vec![broken(at_us, format!("a block of log lines cannot be unpacked: {error}"))];
@@ -96,6 +97,53 @@ pub fn uncompress_lines(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Owne
     wanted
 }
 
+/// What a reader takes from the blocks of a log.
+pub trait LogItem: Sized + Send + 'static {
+    /// The items of a compressed block. If it is damaged, an item at `at_us` says so.
+    fn of_block(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Self>;
+    fn at_us(&self) -> u64;
+}
+
+impl LogItem for OwnedLine {
+    fn of_block(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<OwnedLine> {
+        uncompress_lines(data, at_us, filter)
+    }
+
+    fn at_us(&self) -> u64 {
+        self.at_us
+    }
+}
+
+/// Reports are never filtered.
+impl LogItem for JobReport {
+    fn of_block(data: &[u8], at_us: u64, _filter: &LogFilter) -> Vec<JobReport> {
+        uncompress_reports(data).unwrap_or_else(|error| {
+            let why = format!("a block of the log cannot be read: {error}");
+            vec![JobReport { at_us, position: 0, what: ReportKind::Lost { why } }]
+        })
+    }
+
+    fn at_us(&self) -> u64 {
+        self.at_us
+    }
+}
+
+fn uncompress_reports(data: &[u8]) -> Result<Vec<JobReport>, String> {
+    let lines = uncompress(data).map_err(|error| error.to_string())?;
+    let end_of_lines =
+        zstd::zstd_safe::find_frame_compressed_size(data).map_err(zstd::zstd_safe::get_error_name)?;
+    let entries = match frame_content(&data[end_of_lines..]) {
+        Some([]) => Some(Vec::new()),
+        Some(compressed) => Some(uncompress(compressed).map_err(|error| error.to_string())?),
+        None => None,
+    };
+    read_reports(&lines, entries.as_deref())
+}
+
+fn uncompress(data: &[u8]) -> std::io::Result<Vec<u8>> {
+    zstd::bulk::decompress(data, max_uncompressed_bytes(data))
+}
+
 /// Returns the size that the frame announces, at most `MAX_BLOCK_BYTES`. A small frame therefore
 /// cannot allocate much memory.
 fn max_uncompressed_bytes(data: &[u8]) -> usize {
@@ -104,11 +152,11 @@ fn max_uncompressed_bytes(data: &[u8]) -> usize {
 }
 
 /// Blocks of one splayd, and the lines of the current block.
-struct SplaydBlocks {
+struct SplaydBlocks<T> {
     splayd: String,
     blocks: VecDeque<BlockInfo>,
-    lines: std::vec::IntoIter<OwnedLine>,
-    head: Option<OwnedLine>,
+    lines: std::vec::IntoIter<T>,
+    head: Option<T>,
 }
 
 /// The part of a log that is read. The default is the whole log.
@@ -163,11 +211,11 @@ pub async fn last_lines(
 }
 
 /// Iterates over a job's log.
-pub struct LogReader {
+pub struct LogReader<T = OwnedLine> {
     store: Store,
     job: String,
     filter: LogFilter,
-    sources: Vec<SplaydBlocks>,
+    sources: Vec<SplaydBlocks<T>>,
     /// Time and index of each source: that of its next line, or of the first line in its next
     /// block.
     next: BinaryHeap<Reverse<(u64, usize)>>,
@@ -176,14 +224,14 @@ pub struct LogReader {
     from_start: bool,
 }
 
-impl LogReader {
+impl<T: LogItem> LogReader<T> {
     /// Opens the log as it is currently stored.
     pub async fn open(
         store: Store,
         job: String,
         mut filter: LogFilter,
         range: LogRange,
-    ) -> Result<LogReader, StoreError> {
+    ) -> Result<Self, StoreError> {
         let mut blocks = store.log_blocks(&job).await?;
         blocks.retain(|block| range.until.is_none_or(|until| block.arrival <= until));
         let last_arrival = blocks.iter().map(|block| block.arrival).max().unwrap_or(0);
@@ -195,8 +243,8 @@ impl LogReader {
         }
         let source =
             |(splayd, blocks)| SplaydBlocks { splayd, blocks, lines: Vec::new().into_iter(), head: None };
-        let sources: Vec<SplaydBlocks> = by_splayd.into_iter().map(source).collect();
-        let first = |(index, source): (usize, &SplaydBlocks)| {
+        let sources: Vec<SplaydBlocks<T>> = by_splayd.into_iter().map(source).collect();
+        let first = |(index, source): (usize, &SplaydBlocks<T>)| {
             source.blocks.front().map(|block| Reverse((block.first_us, index)))
         };
         let next = sources.iter().enumerate().filter_map(first).collect();
@@ -209,7 +257,7 @@ impl LogReader {
     }
 
     /// Returns the next line; `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<OwnedLine>, StoreError> {
+    pub async fn next(&mut self) -> Result<Option<T>, StoreError> {
         while let Some(Reverse((_, index))) = self.next.pop() {
             let source = &mut self.sources[index];
             let line = source.head.take();
@@ -217,12 +265,12 @@ impl LogReader {
             while source.head.is_none() {
                 let Some(block) = source.blocks.pop_front() else { break };
                 let data = self.store.log_block(&self.job, &source.splayd, block.sequence).await?;
-                let lines = uncompress_lines(&data.unwrap_or_default(), block.first_us, &self.filter);
+                let lines = T::of_block(&data.unwrap_or_default(), block.first_us, &self.filter);
                 source.lines = lines.into_iter();
                 source.head = source.lines.next();
             }
             if let Some(head) = &source.head {
-                self.next.push(Reverse((head.at_us, index)));
+                self.next.push(Reverse((head.at_us(), index)));
             }
             if line.is_some() {
                 return Ok(line);
@@ -263,6 +311,29 @@ mod tests {
         let broken = uncompress_lines(b"nonsense", 7, &LogFilter::default()).remove(0);
         assert!(String::from_utf8(broken.text).unwrap().contains("cannot be unpacked"));
         assert_eq!(broken.at_us, 7);
+    }
+
+    #[test]
+    fn readers_of_lines_skip_the_reports() {
+        use splay_protocol::job_reports::{Entry, append_frame, push_entry};
+        let (mut lines, mut entries) = (Vec::new(), Vec::new());
+        push_line(
+            &mut lines,
+            LogRecord { at_us: 5, position: 1, number: 1, kind: LineKind::Out, text: b"hi" },
+        );
+        let reached = ReportKind::Reached { name: "far".into() };
+        push_entry(&mut entries, 6, 1, 1, &Entry::Report(reached.clone()));
+        let old = zstd::bulk::compress(&lines, 1).unwrap();
+        let mut new = old.clone();
+        append_frame(&mut new, &zstd::bulk::compress(&entries, 1).unwrap());
+        let all = LogFilter::default();
+        assert_eq!(uncompress_lines(&new, 0, &all), uncompress_lines(&old, 0, &all));
+        let kinds = |data: &[u8]| -> Vec<_> {
+            JobReport::of_block(data, 0, &all).into_iter().map(|report| report.what).collect()
+        };
+        assert_eq!(kinds(&old), [ReportKind::UntypedLine { kind: "out".into(), text: "hi".into() }]);
+        assert_eq!(kinds(&new), [ReportKind::Output { kind: "out".into(), text: "hi".into() }, reached]);
+        assert!(matches!(kinds(&new[..new.len() - 1])[..], [ReportKind::Lost { .. }]));
     }
 
     #[test]
@@ -313,7 +384,7 @@ mod tests {
         let warnings = LogFilter { kinds: vec!["warning".to_owned()], ..LogFilter::default() };
         for filter in [LogFilter::default(), rare, warnings] {
             let mut all = Vec::new();
-            let mut reader =
+            let mut reader: LogReader =
                 LogReader::open(store.clone(), "j".to_owned(), filter.clone(), LogRange::default())
                     .await
                     .unwrap();

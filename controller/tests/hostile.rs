@@ -3,11 +3,6 @@
 
 use std::time::Duration;
 
-use crate::harness::client::connect;
-use crate::harness::identity::{Identity, receive, send_message};
-use crate::harness::scripted::ScriptedSplayd;
-use crate::harness::splayd::batch;
-use crate::harness::{Controller, FakeSplayd, InstanceBehaviour, config, job, until};
 use futures_util::SinkExt as _;
 use hyper::Method;
 use serde_bytes::ByteBuf;
@@ -15,6 +10,12 @@ use serde_json::{Value, json};
 use splay_protocol::session::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_tungstenite::tungstenite::Message;
+
+use crate::harness::client::connect;
+use crate::harness::identity::{Identity, receive, send_message};
+use crate::harness::scripted::ScriptedSplayd;
+use crate::harness::splayd::batch;
+use crate::harness::{Controller, FakeSplayd, InstanceBehaviour, config, job, until};
 
 fn ended(job: &str, position: u32, ending: Ending) -> Event {
     let usage = UsageTotals::default();
@@ -29,6 +30,7 @@ fn ended(job: &str, position: u32, ending: Ending) -> Event {
         step: 0,
         planned_us: 0,
         acted_us: 0,
+        own_end: None,
     })
 }
 

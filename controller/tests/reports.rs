@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use crate::harness::scripted::ScriptedSplayd;
-use crate::harness::{Controller, InstanceBehaviour, config, job, postgres, until};
 use hyper::Method;
 use serde_bytes::ByteBuf;
 use serde_json::json;
 use splay_controller::config::Config;
 use splay_model::message_kind::MessageCounts;
 use splay_protocol::session::*;
+
+use crate::harness::scripted::ScriptedSplayd;
+use crate::harness::{Controller, InstanceBehaviour, config, job, postgres, until};
 
 /// Texts and numbers that a database or a file system refuses.
 const TEXTS: [&str; 6] = ["a\0b", "x", "x/y", "x/y/z", "\u{10ffff}\n\"'", ""];
@@ -68,6 +69,7 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
             step: number,
             planned_us: number,
             acted_us: number,
+            own_end: None,
         }),
     ];
     for (offset, total_bytes) in [(0, data().len() as u64), (number, number)] {
@@ -175,6 +177,7 @@ async fn files_whose_names_collide_are_told_and_the_others_are_kept() {
         step: 0,
         planned_us: 0,
         acted_us: 0,
+        own_end: None,
     };
     splayd.report(Event::Ended(end)).await;
     splayd.report(Event::Done(JobReady { job: id.clone() })).await;

@@ -155,7 +155,7 @@ class Ssh(common.Machines):
         wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
         self.drop("node2", "iifname eth0")
         self.cluster.as_root("sleep 15; nft flush ruleset", "node2")
-        output = self.cluster.wait_for_status(0)
+        output = self.cluster.wait_for_status(16)
         self.assertIn("the churn differed from its schedule", output)
         self.assertIn("has lost its files", output)
 

@@ -5,6 +5,7 @@
 mod links;
 mod log_buffer;
 mod reports;
+mod traffic;
 mod views;
 mod watchdog;
 mod work;

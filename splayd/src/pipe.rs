@@ -13,7 +13,7 @@ use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
 use splay_model::seed::Seeding;
 use splay_protocol::session::{
-    Ending, InstanceView, JobKey, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, ShippedFile,
+    Ending, InstanceView, JobKey, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, OwnEnd, ShippedFile,
     TopologyOrder, UsageTotals, decode, encode,
 };
 
@@ -232,6 +232,7 @@ pub struct EndReport {
     pub position: u32,
     pub at_us: u64,
     pub ending: Ending,
+    pub own_end: OwnEnd,
     /// Text for people.
     pub detail: String,
     pub usage: UsageTotals,
@@ -266,6 +267,8 @@ pub struct LimitReport {
 pub struct LogBlock {
     /// Lines in the format of [`splay_protocol::log_lines`], with local times.
     pub block: ByteBuf,
+    /// Their reports in the format of [`splay_protocol::job_reports`], with local times.
+    pub reports: ByteBuf,
 }
 
 pub fn write<T: Serialize>(to: &mut impl Write, message: &T) -> io::Result<()> {

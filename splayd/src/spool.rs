@@ -25,11 +25,12 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use splay_drivers::disk_share::DiskSpace;
+use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
+
 use log_backlog::LogBacklog;
 use record::{HEADER_BYTES, encode_record, numbered_files, read_record};
 use reserve::Reserve;
-use splay_drivers::disk_share::DiskSpace;
-use splay_protocol::session::{Event, LogBatch, LogsDropped, Report, ToController, decode, encode};
 use window::{Stream, Window};
 
 /// A segment of this size is closed. Acknowledged reports are deleted by whole segments.
@@ -270,7 +271,8 @@ impl Spool {
         }
         let dropped = self.dropped.entry(job.clone());
         let dropped = dropped.or_insert(LogsDropped { job, lines: 0, bytes: 0, disk_full: 0 });
-        dropped.lines += u64::from(lines);
+        // A block can have reports and no lines, and its loss must show too.
+        dropped.lines += u64::from(lines.max(1));
         dropped.bytes += bytes;
         dropped.disk_full |= u8::from(fits);
     }

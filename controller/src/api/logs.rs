@@ -1,6 +1,5 @@
 //! Handlers for the logs of jobs.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
@@ -10,18 +9,13 @@ use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
-use splay_protocol::api::{JobEventKind, LogLine, LogsInfo};
+use splay_protocol::api::{LogLine, LogsInfo};
 use splay_protocol::log_lines::LineKind;
-use tokio::sync::broadcast;
-use tokio::sync::broadcast::error::RecvError;
 
-use super::event_stream::{EventSource, StreamEvent, send_events};
 use super::user_slots::Slot;
 use super::{ApiError, ApiResult, ApiState, Caller};
 use crate::clock::now_us;
-use crate::hub::JobFeed;
-use crate::log_reader::{LogFilter, LogRange, LogReader, OwnedLine, last_lines, uncompress_lines};
-use crate::store::{BlockInfo, StoreError};
+use crate::log_reader::{LogFilter, LogRange, LogReader, OwnedLine, last_lines};
 
 /// Size of the parts in which a log is sent.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -38,17 +32,17 @@ enum LogFormat {
 }
 
 #[derive(Debug, Default)]
-struct LogQuery {
-    filter: LogFilter,
+pub(super) struct LogQuery {
+    pub(super) filter: LogFilter,
     /// Absent: the `Accept` header decides.
     format: Option<LogFormat>,
-    tail: Option<usize>,
-    recent: Option<u64>,
+    pub(super) tail: Option<usize>,
+    pub(super) recent: Option<u64>,
     download: bool,
 }
 
 /// Parses the query by hand, because parameters can repeat.
-fn parse_query(text: Option<String>) -> ApiResult<LogQuery> {
+pub(super) fn parse_query(text: Option<String>) -> ApiResult<LogQuery> {
     let mut query = LogQuery::default();
     for (name, value) in decode_pairs(text.as_deref().unwrap_or("")) {
         let wrong = |what: &str| ApiError::bad(format!("query: {name}: `{value}` is not {what}"));
@@ -127,7 +121,7 @@ fn decode_pairs(query: &str) -> Vec<(String, String)> {
     query.split('&').filter(|part| !part.is_empty()).map(pair).collect()
 }
 
-fn to_log_line(line: OwnedLine) -> LogLine {
+pub(super) fn to_log_line(line: OwnedLine) -> LogLine {
     LogLine {
         at_us: line.at_us,
         position: line.position,
@@ -262,146 +256,4 @@ pub async fn logs(
         }
     }
     Ok(response)
-}
-
-/// Stream of a job's log: first the stored lines by time, then the blocks in the order of their
-/// arrival.
-struct LogFollower {
-    app: Arc<ApiState>,
-    job: String,
-    filter: LogFilter,
-    reader: Option<LogReader>,
-    /// The reader covers the blocks up to this arrival. With the number of lines since then, it
-    /// identifies a position in the stream.
-    start: u64,
-    lines: u64,
-    /// Lines at the beginning that the client has received on an earlier connection.
-    received: u64,
-    /// Arrival of the last block that was sent or is in `missed`.
-    last: u64,
-    /// Blocks that the store has and the feed did not send.
-    missed: VecDeque<BlockInfo>,
-    /// True if the store may have blocks that are not in `missed`.
-    behind: bool,
-    feed: broadcast::Receiver<JobFeed>,
-    ready: VecDeque<OwnedLine>,
-    over: bool,
-}
-
-impl LogFollower {
-    async fn next_line(&mut self) -> Result<Option<OwnedLine>, StoreError> {
-        loop {
-            if let Some(line) = self.ready.pop_front() {
-                return Ok(Some(line));
-            }
-            if let Some(reader) = &mut self.reader {
-                if let Some(line) = reader.next().await? {
-                    return Ok(Some(line));
-                }
-                self.reader = None;
-            }
-            if let Some(block) = self.missed.pop_front() {
-                let data = self.app.store.log_block(&self.job, &block.splayd, block.sequence).await?;
-                let lines = data.iter().flat_map(|data| uncompress_lines(data, block.first_us, &self.filter));
-                self.ready.extend(lines);
-                continue;
-            }
-            if std::mem::take(&mut self.behind) {
-                let mut blocks = self.app.store.log_blocks(&self.job).await?;
-                blocks.retain(|block| block.arrival > self.last);
-                blocks.sort_by_key(|block| block.arrival);
-                self.last = blocks.last().map_or(self.last, |block| block.arrival);
-                self.missed = blocks.into();
-                continue;
-            }
-            if self.over {
-                return Ok(None);
-            }
-            match self.feed.recv().await {
-                Ok(JobFeed::Logs(job, arrival, data)) if *job == *self.job && arrival > self.last => {
-                    self.last = arrival;
-                    self.ready.extend(uncompress_lines(&data, now_us(), &self.filter));
-                }
-                Ok(JobFeed::Event(job, event)) if *job == *self.job => {
-                    self.over = matches!(&event.what, JobEventKind::State { state, .. } if state.is_final());
-                }
-                Ok(_) => {}
-                // The stream fell behind. The store has the missed lines, and the end of the job may be among what was
-                // missed. After an error the client asks again.
-                Err(RecvError::Lagged(_)) => {
-                    self.behind = true;
-                    self.over = super::jobs::is_over(&self.app, &self.job).await.unwrap_or(true);
-                }
-                Err(RecvError::Closed) => return Ok(None),
-            }
-        }
-    }
-}
-
-impl EventSource for LogFollower {
-    async fn next_event(&mut self) -> Result<Option<StreamEvent>, StoreError> {
-        while let Some(line) = self.next_line().await? {
-            self.lines += 1;
-            if self.lines > self.received {
-                let data = serde_json::to_string(&to_log_line(line)).expect("lines are plain data");
-                return Ok(Some(StreamEvent { id: format!("{}.{}", self.start, self.lines), data }));
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Returns the position in the stream after which a client continues.
-fn last_event_id(headers: &HeaderMap) -> ApiResult<Option<(u64, u64)>> {
-    let Some(value) = headers.get("last-event-id").filter(|value| !value.is_empty()) else { return Ok(None) };
-    let place = value.to_str().ok().and_then(|text| {
-        let (start, lines) = text.split_once('.')?;
-        Some((start.parse().ok()?, lines.parse().ok()?))
-    });
-    place.map(Some).ok_or_else(|| ApiError::bad("Last-Event-ID: this is no identifier of a log's stream"))
-}
-
-pub async fn follow(
-    State(app): State<Arc<ApiState>>,
-    caller: Caller,
-    Path(id): Path<String>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-) -> ApiResult<Response> {
-    super::jobs::visible_spec(&app, &caller, &id).await?;
-    let LogQuery { filter, tail, recent, .. } = parse_query(query)?;
-    let place = last_event_id(&headers)?;
-    let slot = app.open_stream(&caller)?;
-    let feed = app.hub.subscribe();
-    let over = super::jobs::is_over(&app, &id).await?;
-    let until = place.map(|(start, _)| start);
-    let range = LogRange { until, recent };
-    let (ready, reader, last_arrival) = match tail {
-        Some(most) => {
-            let (last, arrival) = last_lines(&app.store, &id, &filter, range, most).await?;
-            (last, None, arrival)
-        }
-        None => {
-            let reader = LogReader::open(app.store.clone(), id.clone(), filter.clone(), range).await?;
-            let arrival = reader.last_arrival();
-            (VecDeque::new(), Some(reader), arrival)
-        }
-    };
-    let start = until.unwrap_or(last_arrival);
-    let follower = LogFollower {
-        app,
-        job: id,
-        filter,
-        reader,
-        start,
-        lines: 0,
-        received: place.map_or(0, |(_, lines)| lines),
-        last: start,
-        missed: VecDeque::new(),
-        behind: place.is_some(),
-        feed,
-        ready,
-        over,
-    };
-    send_events(follower, over, slot).await
 }

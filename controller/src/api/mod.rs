@@ -6,6 +6,7 @@ mod error;
 mod event_stream;
 mod jobs;
 mod keys;
+mod log_stream;
 mod logs;
 mod metrics;
 pub(crate) mod openapi;
@@ -20,9 +21,6 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-pub use accounts::{
-    check_join_token, check_name, check_password, make_join_token, release_jobs_of_removed_users, user_limits,
-};
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
 use axum::http::HeaderValue;
@@ -32,7 +30,6 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
-pub use error::{ApiError, JsonBody, QueryParams};
 use splay_protocol::api::{AuditEntry, ErrorCode, Health, Role, SplaydState, User};
 use splay_protocol::session::{ETCD_PATH, MAX_MESSAGE_BYTES, PATH, Settings};
 use tokio::sync::Semaphore;
@@ -50,6 +47,10 @@ use crate::secrets::random_id;
 use crate::session::Sessions;
 use crate::store::{Store, StoreError, hash_secret};
 use crate::submissions::Submissions;
+pub use accounts::{
+    check_join_token, check_name, check_password, make_join_token, release_jobs_of_removed_users, user_limits,
+};
+pub use error::{ApiError, JsonBody, QueryParams};
 
 /// Result of a handler.
 pub type ApiResult<T> = Result<T, ApiError>;
@@ -311,7 +312,8 @@ pub fn router(app: ApiState, limit: Duration) -> Router {
         .route("/jobs/{id}/overlay", get(overlay::data))
         .route("/jobs/{id}/plot", get(overlay::plot))
         .route("/jobs/{id}/logs", get(logs::logs))
-        .route("/jobs/{id}/logs/follow", get(logs::follow))
+        .route("/jobs/{id}/logs/follow", get(log_stream::lines))
+        .route("/jobs/{id}/reports", get(log_stream::reports))
         .route("/jobs/{id}/results", get(results::results))
         .route("/jobs/{id}/results.tar", get(results::archive))
         .route("/jobs/{id}/results/{position}/{*path}", get(results::result));

@@ -66,6 +66,13 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/jobs/{id}/plot", "get", "user", "The overlay as SVG; 204: none is exposed", "picture"),
     ("/jobs/{id}/logs", "get", "user", "Its log, by time", "text"),
     ("/jobs/{id}/logs/follow", "get", "user", "Its log as it grows, as server-sent events", "events"),
+    (
+        "/jobs/{id}/reports",
+        "get",
+        "user",
+        "Its output, samples and violations, as server-sent events",
+        "events",
+    ),
     ("/jobs/{id}/results", "get", "user", "Its result files", "[ResultFile]"),
     ("/jobs/{id}/results.tar", "get", "user", "All its whole result files, as a tar archive", "bytes"),
     ("/jobs/{id}/results/{position}/{path}", "get", "user", "A result file", "bytes"),
@@ -303,7 +310,8 @@ pub fn build() -> Value {
         if *method == "post" && (*path == "/jobs" || path.ends_with("/resubmit")) {
             refuse("429", "The user has too many queued jobs");
         }
-        if ["/events", "/logs", "/results/", "/results.tar"].iter().any(|end| path.contains(end)) {
+        if ["/events", "/logs", "/reports", "/results/", "/results.tar"].iter().any(|end| path.contains(end))
+        {
             refuse("429", "The user has too many open streams");
         }
         let mut parameters = if *method == "get" { query(path) } else { Vec::new() };

@@ -10,6 +10,9 @@ pub const MAX_NUMBER: u64 = 1 << 53;
 /// Limit for texts of splayds: room for a traceback.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 
+/// The history does not count this text against its room.
+const MAX_LIMIT_NAME_BYTES: usize = 32;
+
 /// A report whose values are in their ranges.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CheckedReport {
@@ -106,6 +109,10 @@ impl Check {
             }
             Event::Ended(event) => {
                 self.text("detail", &mut event.detail);
+                if let Some(limit) = event.own_end.as_mut().and_then(|end| end.limit.as_mut()) {
+                    self.text("limit", limit);
+                    limit.truncate(limit.floor_char_boundary(MAX_LIMIT_NAME_BYTES));
+                }
                 self.number("planned_us", &mut event.planned_us);
                 self.number("acted_us", &mut event.acted_us);
                 self.number("step", &mut event.step);

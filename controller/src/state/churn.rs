@@ -18,15 +18,11 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
-use splay_model::seed::Seed;
-use splay_protocol::api::{InstanceState, JobState};
+use splay_protocol::api::{EXTRA_STEP_BITS, InstanceState, JobState};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
 use super::wording::counted;
 use super::*;
-
-/// Low bits of a step number that count extra steps.
-pub(super) const EXTRA_STEP_BITS: u32 = 10;
 
 /// A message gets no further step beyond this size. A step and each of its live positions take at most the other two.
 const AGENDA_BYTES: usize = 1 << 20;
@@ -352,24 +348,3 @@ impl State {
 
 /// Time for the reports of the last steps to arrive, before a job without instances ends.
 const LAST_REPORTS_TIME: Micros = 3_000_000;
-
-/// Parses and expands the churn of a submission.
-pub fn expand_schedule(churn: &str, seed: Seed) -> Result<ChurnSchedule, String> {
-    use splay_model::churn::{ExpandOptions, expand};
-    use splay_model::script::{Script, SourceError};
-    let wrong = |error: SourceError| format!("churn {error}");
-    if splay_import::churn::trace::is_trace(churn) {
-        return Ok(splay_import::churn::trace::parse(churn).map_err(wrong)?.schedule());
-    }
-    let script = Script::parse(churn).map_err(wrong)?;
-    if let Some(rule) = script.faults.first() {
-        let error = rule.span.error(format!("{}: faults are for `splay sim`", rule.fault.name()));
-        return Err(wrong(error));
-    }
-    let settings = ExpandOptions {
-        seed: script.seed.or(Some(seed.number)),
-        seeding: seed.seeding,
-        ..ExpandOptions::default()
-    };
-    Ok(expand(&script, &settings).map_err(wrong)?.trace.schedule())
-}

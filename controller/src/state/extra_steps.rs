@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splay_model::churn::{ChurnProgress, NodeAction};
-use splay_protocol::api::JobEventKind;
+use splay_protocol::api::{EXTRA_STEP_BITS, JobEventKind, scheduled_event};
 use splay_protocol::session::{Action as StepAction, AgendaStep};
 
-use super::churn::{EXTRA_STEP_BITS, agenda_step, is_initial_start, live_positions, step_time};
+use super::churn::{agenda_step, is_initial_start, live_positions, step_time};
 use super::{ExtraStep, Job, Micros, State};
 
 impl ExtraStep {
@@ -92,18 +92,21 @@ impl State {
         }
     }
 
-    /// Counts a step that was executed, and its lateness.
-    pub(super) fn count_executed_step(job: &mut Job, position: u32, number: u64, start: bool, late: i64) {
-        let Some(replay) = &job.churn else { return };
-        let is_extra = number & ((1 << EXTRA_STEP_BITS) - 1) != 0;
-        let index = if is_extra {
+    /// Counts a step that was executed, and its lateness. Returns its number for the history: an extra step that carries out an
+    /// event of the schedule has that event's number there.
+    pub(super) fn count_executed_step(
+        job: &mut Job,
+        position: u32,
+        number: u64,
+        start: bool,
+        late: i64,
+    ) -> u64 {
+        let Some(replay) = &job.churn else { return number };
+        let is_extra = scheduled_event(number).is_none();
+        let index = scheduled_event(number).or_else(|| {
             let mut extras = job.progress.repairs.iter().rev();
-            extras
-                .find(|extra| (extra.position, extra.number) == (position, number))
-                .and_then(|extra| extra.event)
-        } else {
-            ((number >> EXTRA_STEP_BITS) as usize).checked_sub(1)
-        };
+            extras.find(|extra| (extra.position, extra.number) == (position, number))?.event
+        });
         match index.and_then(|index| replay.schedule().events().get(index)) {
             None if is_extra && start => job.progress.replacements.add(late),
             // A start can first stop the old instance, which is not an event of its own.
@@ -113,5 +116,6 @@ impl State {
             }
             _ => {}
         }
+        index.map_or(number, |index| (index as u64 + 1) << EXTRA_STEP_BITS)
     }
 }

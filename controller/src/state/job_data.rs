@@ -75,7 +75,8 @@ impl State {
             return;
         };
         let first = logs.cut_lines == 0;
-        logs.cut_lines += u64::from(batch.lines);
+        // A block can have reports and no lines, and its loss must show too.
+        logs.cut_lines += u64::from(batch.lines.max(1));
         if first {
             self.add_event(now, id, JobEventKind::Note { text: refusal });
         }

@@ -40,8 +40,16 @@ mod wording;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use splay_import::churn::expand_schedule;
+use splay_model::ListType;
+use splay_model::churn::ChurnSchedule;
+use splay_protocol::api::{JobEvent, JobEventKind, JobState, MissingResult, SplaydState};
+use splay_protocol::session::{
+    CounterRow, HostedJob, InstanceView, JobUsage, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo,
+    Status, ToSplayd,
+};
+
 pub use checked_report::{CheckedReport, MAX_NUMBER};
-pub use churn::expand_schedule;
 pub use finished::FinishedJob;
 pub use job::{ExtraStep, Host, HostPhase, Job, JobProgress, JobSpec, NativeBuild, Outcome, Seat};
 pub use links::SharedLinkLoads;
@@ -53,13 +61,6 @@ use record_growth::RecordGrowth;
 pub use results::{MAX_NAMED_MISSING, ReplacedResult};
 use seat_hours::PastUse;
 pub use seat_hours::UserLimit;
-use splay_model::ListType;
-use splay_model::churn::ChurnSchedule;
-use splay_protocol::api::{JobEvent, JobEventKind, JobState, MissingResult, SplaydState};
-use splay_protocol::session::{
-    CounterRow, HostedJob, InstanceView, JobUsage, LinkLoads, LogBatch, RefusedCode, ResultPart, SplaydInfo,
-    Status, ToSplayd,
-};
 pub use splayds::{Splayd, SplaydRecord, matches};
 pub use spread::{DelayHistogram, spread};
 use storage::Storage;

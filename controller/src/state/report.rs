@@ -209,17 +209,18 @@ impl State {
             started_us: Some(at),
             ..Seat::default()
         };
-        if event.step == 0 {
+        let mut step = event.step;
+        if step == 0 {
             seat.late_us = Some(late);
             // The initial starts are events of the schedule too.
             job.progress.churn_done += u64::from(first && job.churn.is_some());
         } else {
-            State::count_executed_step(job, event.position, event.step, true, late);
+            step = State::count_executed_step(job, event.position, step, true, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
-        let (position, step) = (event.position, event.step);
+        let position = event.position;
         self.add_event(at, id, JobEventKind::Started { position, late_ms: late as f64 / 1000.0, step });
         self.review_job_soon(now, id);
     }
@@ -247,19 +248,20 @@ impl State {
             *messages.entry(if has_room { kind.clone() } else { UNKNOWN_KIND.to_owned() }).or_default() +=
                 *counts;
         }
-        if event.step > 0 {
-            State::count_executed_step(job, event.position, event.step, false, late);
+        let mut step = event.step;
+        if step > 0 {
+            step = State::count_executed_step(job, event.position, step, false, late);
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
         if !known {
-            let (position, ending, detail, step) = (event.position, event.ending, event.detail, event.step);
+            let InstanceEnded { position, ending, detail, own_end, .. } = event;
             let (late_ms, usage) = (late as f64 / 1000.0, Some(event.usage));
             self.add_event(
                 at,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage },
+                JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage, own_end },
             );
         }
         self.review_job_soon(now, id);
@@ -303,7 +305,15 @@ impl State {
             self.add_event(
                 now,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage: None },
+                JobEventKind::InstanceEnded {
+                    position,
+                    ending,
+                    detail,
+                    step: 0,
+                    late_ms: 0.0,
+                    usage: None,
+                    own_end: None,
+                },
             );
         }
     }

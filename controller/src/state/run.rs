@@ -317,7 +317,15 @@ impl State {
             self.add_event(
                 at,
                 id,
-                JobEventKind::InstanceEnded { position, ending, detail, step: 0, late_ms: 0.0, usage },
+                JobEventKind::InstanceEnded {
+                    position,
+                    ending,
+                    detail,
+                    step: 0,
+                    late_ms: 0.0,
+                    usage,
+                    own_end: None,
+                },
             );
         }
     }

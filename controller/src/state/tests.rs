@@ -282,6 +282,7 @@ fn ended(job: &str, position: u32, ending: Ending, step: u64, planned_us: u64) -
         step,
         planned_us,
         acted_us: 0,
+        own_end: None,
     }
 }
 

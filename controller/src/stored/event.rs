@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use splay_protocol::api::{JobEvent, JobEventKind, JobState};
-use splay_protocol::session::{Ending, UsageTotals};
+use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 
 use super::form::Optional;
-use super::job::{StoredEnding, StoredJobState, StoredUsage};
+use super::job::{StoredEnding, StoredJobState, StoredOwnEnd, StoredUsage};
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobEvent")]
@@ -38,6 +38,8 @@ enum StoredEventKind {
         late_ms: f64,
         #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredUsage>")]
         usage: Option<UsageTotals>,
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredOwnEnd>")]
+        own_end: Option<OwnEnd>,
     },
     Limit {
         position: u32,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use splay_protocol::api::{FileInfo, InstanceState, JobState, JobSummary, LogsInfo};
-use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
+use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobState", rename_all = "snake_case")]
@@ -38,6 +38,17 @@ pub enum StoredEnding {
     Stopped,
     Churn,
     Lost,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "OwnEnd")]
+pub struct StoredOwnEnd {
+    #[serde(with = "StoredEnding")]
+    ending: Ending,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exit_code: Option<i32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    limit: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -8,17 +8,19 @@ mod job;
 mod splayd;
 mod submission;
 
+use serde::{Deserializer, Serializer};
+use splay_protocol::api::{FileInfo, JobEvent, JobState, JobSummary, SplaydState};
+use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
+use splay_protocol::submission::Near;
+use splay_protocol::submission::Submission;
+
 pub use event::StoredEvent;
 pub use form::{Form, List, Optional, from_json, to_json};
+use job::StoredOwnEnd;
 pub use job::{
     StoredEnding, StoredEtcdAccess, StoredFile, StoredInstanceState, StoredJobState, StoredLogsInfo,
     StoredSummary, StoredUsage,
 };
-use serde::{Deserializer, Serializer};
-use splay_protocol::api::{FileInfo, JobEvent, JobState, JobSummary, SplaydState};
-use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
-use splay_protocol::submission::Near;
-use splay_protocol::submission::Submission;
 pub use splayd::{StoredSplaydInfo, StoredSplaydState};
 use submission::StoredNear;
 pub use submission::StoredSubmission;
@@ -44,6 +46,7 @@ forms! {
     StoredFile => FileInfo;
     StoredJobState => JobState;
     StoredNear => Near;
+    StoredOwnEnd => OwnEnd;
     StoredSplaydState => SplaydState;
     StoredSubmission => Submission;
     StoredSummary => JobSummary;
@@ -71,5 +74,7 @@ mod tests {
         assert_eq!(to_json::<StoredEvent, _>(&from_json::<StoredEvent, JobEvent>(event).unwrap()), event);
         let ended = r#"{"number":4,"at":2.0,"kind":"instance_ended","position":2,"ending":"exit_code","detail":"","step":0,"late_ms":0.0}"#;
         assert_eq!(to_json::<StoredEvent, _>(&from_json::<StoredEvent, JobEvent>(ended).unwrap()), ended);
+        let ended = ended.replace('}', r#","own_end":{"ending":"exit_code","exit_code":-3}}"#);
+        assert_eq!(to_json::<StoredEvent, _>(&from_json::<StoredEvent, JobEvent>(&ended).unwrap()), ended);
     }
 }

@@ -59,6 +59,7 @@ mod test;
 mod testbed;
 mod testbed_mishaps;
 mod testbed_network;
+mod testbed_reports;
 mod testbed_terminal;
 mod tls;
 mod together;

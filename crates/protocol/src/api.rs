@@ -17,8 +17,8 @@ pub use accounts::{
     NewToken, NewUser, Role, Token, User,
 };
 pub use jobs::{
-    CHURN_NOT_KEPT, ChurnReport, FileInfo, Instance, InstanceState, Job, JobCounters, JobKey, JobState,
-    JobSummary, QueuePlace, SeatHolder, Spread, TIME_LIMIT, thread_deaths,
+    CHURN_NOT_KEPT, ChurnReport, EXTRA_STEP_BITS, FileInfo, Instance, InstanceState, Job, JobCounters,
+    JobKey, JobState, JobSummary, QueuePlace, SeatHolder, Spread, TIME_LIMIT, scheduled_event, thread_deaths,
 };
 pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, MissingResult, MissingResults, ResultFile};
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};

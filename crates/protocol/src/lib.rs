@@ -3,6 +3,7 @@
 
 pub mod api;
 pub mod instant;
+pub mod job_reports;
 pub mod join;
 pub mod log_lines;
 pub mod sample_line;

@@ -1,4 +1,5 @@
-//! A sample of `splay.measure` as a line of a job's log: `measured NAME VALUE KEY`. splayd writes it, and experiments read it.
+//! A sample of `splay.measure` as a line of a job's log: `measured NAME VALUE KEY`. splayd writes it for people. It is read back
+//! only from releases that have no [typed reports](crate::job_reports).
 
 use std::fmt;
 

@@ -31,8 +31,8 @@ pub use orders::{
 pub use reports::{
     Clock, CounterRow, Counters, DeployRefused, Deployed, Ending, Enrol, Event, Hello, HostedJob,
     InstanceEnded, InstanceStarted, InstanceView, JobReady, JobUsage, Leave, LimitHit, LinkLoads, LogBatch,
-    LogsDropped, NeedFiles, Phase, Probe, Report, ResultPart, SeatPorts, SplaydInfo, Status, ToController,
-    UsageTotals, Views, WorkerLost,
+    LogsDropped, NeedFiles, OwnEnd, Phase, Probe, Report, ResultPart, SeatPorts, SplaydInfo, Status,
+    ToController, UsageTotals, Views, WorkerLost,
 };
 pub use wire::{DecodeError, MAX_DEPTH, MAX_MESSAGE_BYTES, decode, encode, signed_text};
 

@@ -13,11 +13,11 @@ use std::time::Instant;
 
 use serde_bytes::ByteBuf;
 use splay_model::quantity::size_text;
-use splay_protocol::log_lines;
 use splay_protocol::session::{
     DeployRefused, Deployed, Ending, Event, FilePart, InstanceEnded, InstanceStarted, JobOrder, JobReady,
     LimitHit, LinkLoads, LogBatch, NeedFiles, Phase, Seat, SeatPorts, ToController, WorkerLost,
 };
+use splay_protocol::{job_reports, log_lines};
 
 use super::job::LocalJob;
 use super::ledger::{Ledger, end_without_usage};
@@ -395,6 +395,7 @@ impl JobHost {
                 step: ended.step,
                 planned_us,
                 acted_us,
+                own_end: Some(ended.own_end),
             };
             self.report(ended.at_us, Event::Ended(event));
         }
@@ -446,12 +447,23 @@ impl JobHost {
         self.shared.spooled.notify_waiters();
     }
 
-    /// Converts the times of the lines to the controller's clock and compresses them.
+    /// Converts the times of lines and reports to the controller's clock and compresses them.
     fn compress_lines(&self, id: &str, lines: LogBlock) -> Result<LogBatch, String> {
         let mut block = lines.block.into_vec();
         let offset = self.shared.clock().offset_us();
-        let span = log_lines::shift_times(&mut block, offset).map_err(|error| error.to_string())?;
-        let data = zstd::encode_all(Cursor::new(&block), ZSTD_LEVEL).map_err(|error| error.to_string())?;
+        let mut span = log_lines::shift_times(&mut block, offset).map_err(|error| error.to_string())?;
+        let mut data =
+            zstd::encode_all(Cursor::new(&block), ZSTD_LEVEL).map_err(|error| error.to_string())?;
+        let mut reports = lines.reports.into_vec();
+        if !reports.is_empty() {
+            let of_reports =
+                log_lines::shift_times(&mut reports, offset).map_err(|error| error.to_string())?;
+            if span.lines == 0 {
+                (span.first_us, span.last_us) = (of_reports.first_us, of_reports.last_us);
+            }
+            reports = zstd::bulk::compress(&reports, ZSTD_LEVEL).map_err(|error| error.to_string())?;
+        }
+        job_reports::append_frame(&mut data, &reports);
         Ok(LogBatch {
             job: id.to_owned(),
             lines: span.lines,

@@ -105,6 +105,7 @@ pub fn end_without_usage(job: &str, position: u32, ending: Ending, detail: &str)
         step: 0,
         planned_us: 0,
         acted_us: 0,
+        own_end: Some(ending.into()),
     })
 }
 

@@ -1,10 +1,11 @@
-//! Collects the output lines of a worker's instances into blocks, numbers them, and applies each
+//! Collects the output lines and the reports of a worker's instances into blocks, numbers the lines, and applies each
 //! instance's `max_log_bytes`.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use serde_bytes::ByteBuf;
+use splay_protocol::job_reports::{Entry, ReportKind, push_entry};
 use splay_protocol::log_lines::{LineKind, LogRecord, push_line};
 
 use crate::pipe::LogBlock;
@@ -23,6 +24,7 @@ struct LogUsage {
     number: u32,
     bytes: u64,
     over: bool,
+    has_lost_samples: bool,
 }
 
 /// Result of adding a line.
@@ -39,6 +41,9 @@ pub enum LineResult {
 #[derive(Debug)]
 pub struct LogBuffer {
     block: Vec<u8>,
+    /// Number of lines in `block`.
+    lines: u32,
+    reports: Vec<u8>,
     since: Option<Instant>,
     usage: HashMap<u32, LogUsage>,
     max_log_bytes: u64,
@@ -47,13 +52,20 @@ pub struct LogBuffer {
 impl LogBuffer {
     /// Creates an empty block. Each instance may write `max_log_bytes`.
     pub fn new(max_log_bytes: u64) -> LogBuffer {
-        LogBuffer { block: Vec::new(), since: None, usage: HashMap::new(), max_log_bytes }
+        LogBuffer {
+            block: Vec::new(),
+            lines: 0,
+            reports: Vec::new(),
+            since: None,
+            usage: HashMap::new(),
+            max_log_bytes,
+        }
     }
 
     /// A new instance starts at a position: its count starts at 0.
     pub fn reset(&mut self, position: u32) {
         let usage = self.usage.entry(position).or_default();
-        (usage.bytes, usage.over) = (0, false);
+        *usage = LogUsage { number: usage.number, ..LogUsage::default() };
     }
 
     /// Adds a line of an instance.
@@ -89,16 +101,60 @@ impl LogBuffer {
         self.append(LogRecord { at_us, position, number, kind: LineKind::System, text: text.as_bytes() });
     }
 
-    fn append(&mut self, line: LogRecord<'_>) {
-        if self.block.is_empty() {
-            self.since = Some(Instant::now());
+    /// Like [`LogBuffer::add_line`], for a line that is only the text of a report or of an event. If the line is stored, so is the
+    /// report, which is taken.
+    pub fn add_text(
+        &mut self,
+        at_us: u64,
+        position: u32,
+        (kind, text): (LineKind, &str),
+        report: &mut Option<ReportKind>,
+    ) -> LineResult {
+        let index = self.lines;
+        let result = self.add_line(at_us, position, kind, text.as_bytes());
+        if result == LineResult::Stored {
+            if let Some(report) = report.take() {
+                push_entry(&mut self.reports, at_us, position, index, &Entry::Report(report));
+            }
+            push_entry(&mut self.reports, at_us, position, index, &Entry::Text);
         }
+        result
+    }
+
+    /// Like [`LogBuffer::add_system_line`], for a line that readers of reports don't need.
+    pub fn add_system_text(&mut self, at_us: u64, position: u32, text: &str) {
+        push_entry(&mut self.reports, at_us, position, self.lines, &Entry::Text);
+        self.add_system_line(at_us, position, text);
+    }
+
+    /// Adds a report, which does not count against the instance's limit. Nobody waits for traffic, so that alone sends no block.
+    pub fn add_report(&mut self, at_us: u64, position: u32, report: ReportKind) {
+        if !matches!(report, ReportKind::Sent { .. }) {
+            self.since.get_or_insert_with(Instant::now);
+        }
+        push_entry(&mut self.reports, at_us, position, self.lines, &Entry::Report(report));
+    }
+
+    /// Reports that an instance's sample was beyond its limit, the first time that happens.
+    pub fn lose_sample(&mut self, at_us: u64, position: u32) {
+        if !std::mem::replace(&mut self.usage.entry(position).or_default().has_lost_samples, true) {
+            let why = format!(
+                "samples were lost: an instance wrote more than max_log_bytes {}",
+                self.max_log_bytes
+            );
+            self.add_report(at_us, position, ReportKind::Lost { why });
+        }
+    }
+
+    fn append(&mut self, line: LogRecord<'_>) {
+        self.since.get_or_insert_with(Instant::now);
+        self.lines += 1;
         push_line(&mut self.block, line);
     }
 
     /// True if the block has reached its size limit.
     pub fn is_full(&self) -> bool {
-        self.block.len() >= BLOCK_BYTES
+        self.block.len() + self.reports.len() >= BLOCK_BYTES
     }
 
     /// Time at which the block must be sent, whatever its size.
@@ -109,12 +165,16 @@ impl LogBuffer {
     /// Returns the block, or `None` if it is empty.
     pub fn take(&mut self) -> Option<LogBlock> {
         self.since = None;
-        if self.block.is_empty() {
+        if self.block.is_empty() && self.reports.is_empty() {
             return None;
         }
+        self.lines = 0;
         let capacity = self.block.capacity().min(2 * BLOCK_BYTES);
         let block = std::mem::replace(&mut self.block, Vec::with_capacity(capacity));
-        Some(LogBlock { block: ByteBuf::from(block) })
+        Some(LogBlock {
+            block: ByteBuf::from(block),
+            reports: ByteBuf::from(std::mem::take(&mut self.reports)),
+        })
     }
 }
 

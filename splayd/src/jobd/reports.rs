@@ -11,21 +11,26 @@ use crossbeam_channel::Sender;
 use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
+use splay_protocol::job_reports::ReportKind;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::sample_line::SampleLine;
-use splay_protocol::session::{Ending, UsageTotals};
+use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::host::{
     CheckReport, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
 };
 
 use super::WriterMessage;
 use super::log_buffer::{LineResult, LogBuffer};
+use super::traffic::TrafficBuffer;
 use super::views::ViewBuffer;
 use crate::pipe::{EndReport, FromJobd, LimitReport, StartReport, USAGES_PER_MESSAGE};
 
 /// Start reports wait up to this time and go out together. Many instances start at the same
 /// instant, and sending at once would delay their start.
 const MAX_START_DELAY: Duration = Duration::from_millis(100);
+
+/// The names are outside the instances' memory limits. Further states are reported each time that they are reached.
+const MAX_REMEMBERED_STATES: usize = 256;
 
 /// Reason of an ordered stop.
 #[derive(Debug, Clone)]
@@ -56,6 +61,7 @@ pub struct Instance {
 pub struct ReportWriter {
     pub instances: HashMap<u32, Instance>,
     pub output: LogBuffer,
+    pub traffic: TrafficBuffer,
     /// Start reports that wait, and the time of the first one.
     starts: RefCell<Vec<StartReport>>,
     starts_since: Cell<Option<Instant>>,
@@ -72,6 +78,8 @@ pub struct ReportWriter {
     violations: BTreeMap<u32, String>,
     /// Kinds of checks whose warning is in the log.
     unchecked: BTreeSet<&'static str>,
+    /// States of `check.reachable` that were reported as reached.
+    reached: BTreeSet<String>,
     views: ViewBuffer,
     /// The messages of the instance whose end is reported next.
     ending_messages: CountsByKind,
@@ -89,10 +97,12 @@ impl ReportWriter {
             broken: BTreeSet::new(),
             violations: BTreeMap::new(),
             unchecked: BTreeSet::new(),
+            reached: BTreeSet::new(),
             views: ViewBuffer::default(),
             ending_messages: CountsByKind::new(),
             instances: HashMap::new(),
             output: LogBuffer::new(limits.max_log_bytes),
+            traffic: TrafficBuffer::default(),
             starts: RefCell::default(),
             starts_since: Cell::new(None),
             outgoing,
@@ -170,7 +180,7 @@ impl ReportWriter {
 
     /// Sends everything that waits.
     pub fn finish(&mut self) {
-        self.flush();
+        self.flush_with_traffic();
         self.flush_views();
     }
 
@@ -181,8 +191,28 @@ impl ReportWriter {
         }
     }
 
-    fn add_line(&mut self, at_us: u64, position: u32, kind: LineKind, text: &[u8]) {
-        if let LineResult::FirstOverLimit(reached) = self.output.add_line(at_us, position, kind, text) {
+    fn flush_with_traffic(&mut self) {
+        if let Some((at_us, sent)) = self.traffic.take() {
+            self.output.add_report(at_us, 0, sent);
+        }
+        self.flush();
+    }
+
+    fn add_report(&mut self, at_us: u64, position: u32, report: ReportKind) {
+        self.output.add_report(at_us, position, report);
+        if self.output.is_full() {
+            self.flush();
+        }
+    }
+
+    fn add_warning(&mut self, at_us: u64, position: u32, text: String) {
+        self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
+        self.add_report(at_us, position, ReportKind::Warning { text });
+    }
+
+    /// Reports a log that has just reached its limit, and sends a block that is full.
+    fn after_line(&mut self, at_us: u64, position: u32, result: LineResult) {
+        if let LineResult::FirstOverLimit(reached) = result {
             let allowed = self.limits.max_log_bytes;
             self.report_limit(position, at_us, "max_log_bytes", (allowed, reached), false);
         }
@@ -218,16 +248,23 @@ impl ReportWriter {
                     (OutputStream::Out, _) => LineKind::Out,
                 };
                 if SampleLine::resembles(&line) {
-                    // The readers of the log would take it for a sample.
+                    // Readers of releases without typed reports would take it for a sample.
                     line.insert(0, b' ');
                 }
-                self.add_line(micros(at), instance, kind, &line);
+                let result = self.output.add_line(micros(at), instance, kind, &line);
+                self.after_line(micros(at), instance, result);
             }
-            Report::ThreadDied { instance, at, error, cut, lives_on, .. } => {
+            Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
                 let at = micros(at);
-                self.add_text(at, instance, &error);
+                let died = ReportKind::ThreadDied {
+                    error: shortened(&error),
+                    message: shortened(&message),
+                    cut,
+                    lives_on,
+                };
+                self.add_text(at, instance, &error, Some(died));
                 if lives_on {
-                    self.add_text(at, instance, INSTANCE_CONTINUES);
+                    self.add_text(at, instance, INSTANCE_CONTINUES, None);
                     self.broken.insert(instance);
                 }
                 if cut {
@@ -240,19 +277,21 @@ impl ReportWriter {
                 }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
-            // Only local runs trace calls, and count kinds over time.
-            Report::Call { .. } | Report::Sent { .. } => {}
+            // Only local runs trace calls.
+            Report::Call { .. } => {}
+            Report::Sent { at, rows } => {
+                if let Some((at_us, sent)) = self.traffic.add(micros(at), rows) {
+                    self.add_report(at_us, 0, sent);
+                }
+            }
             Report::Counted { kinds, .. } => self.ending_messages = kinds.into_iter().collect(),
             Report::Check { instance, at, check } => self.handle_check(instance, micros(at), *check),
             Report::Measured { samples } => {
-                for Sample { instance, at, name, value, key } in samples {
-                    let line = SampleLine { name, value, key }.to_string();
-                    self.add_line(micros(at), instance, LineKind::Out, line.as_bytes());
+                for sample in samples {
+                    self.add_sample(sample);
                 }
             }
-            Report::Warning { instance, at, text } => {
-                self.output.add_system_line(micros(at), instance, &format!("[splayd] warning: {text}"));
-            }
+            Report::Warning { instance, at, text } => self.add_warning(micros(at), instance, text),
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let at = micros(at);
                 let text = format!("[splayd] {limit}: {allowed} allowed, {reached} refused");
@@ -265,25 +304,60 @@ impl ReportWriter {
         }
     }
 
+    fn add_sample(&mut self, Sample { instance, at, name, value, key }: Sample) {
+        let (at_us, sample) = (micros(at), SampleLine { name, value, key });
+        let text = sample.to_string();
+        let mut report = Some(ReportKind::Sample { name: sample.name, value, key: sample.key });
+        let result = self.output.add_text(at_us, instance, (LineKind::Out, &text), &mut report);
+        if result != LineResult::Stored {
+            self.output.lose_sample(at_us, instance);
+        }
+        self.after_line(at_us, instance, result);
+    }
+
     fn handle_check(&mut self, position: u32, at_us: u64, check: CheckReport) {
         match check {
             CheckReport::Violated { name, message, .. } => {
                 let text = format!("violated: {name}: {message}");
-                self.add_text(at_us, position, &text);
-                self.violations.entry(position).or_insert(text);
+                let report = ReportKind::Violated { name: shortened(&name), message: shortened(&message) };
+                if self.violations.contains_key(&position) {
+                    return self.add_text(at_us, position, &text, Some(report));
+                }
+                // The first violation stops the run, so it is reported even if the instance's log is full.
+                self.add_report(at_us, position, report);
+                self.add_text(at_us, position, &text, None);
+                self.violations.insert(position, text);
             }
-            CheckReport::Operation { .. } => self.warn_of_unchecked(position, at_us, "histories"),
-            CheckReport::Declared { .. } => self.warn_of_unchecked(position, at_us, "`check.reachable`"),
+            CheckReport::Operation { .. } => {
+                if let Some(text) = self.first_unchecked("histories") {
+                    self.add_warning(at_us, position, text);
+                }
+            }
+            CheckReport::Declared { name } => {
+                // Only a command that follows the reports checks it, so the warning is for the readers of the log.
+                if let Some(text) = self.first_unchecked("`check.reachable`") {
+                    self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
+                }
+                self.add_report(at_us, position, ReportKind::Declared { name: shortened(&name) });
+            }
+            CheckReport::Reached { name } => {
+                // A program can mark the same state any number of times.
+                let name = shortened(&name);
+                if !self.reached.contains(&name) {
+                    if self.reached.len() < MAX_REMEMBERED_STATES {
+                        self.reached.insert(name.clone());
+                    }
+                    self.add_report(at_us, position, ReportKind::Reached { name });
+                }
+            }
             _ => {}
         }
     }
 
-    fn warn_of_unchecked(&mut self, position: u32, at_us: u64, kind: &'static str) {
-        if self.unchecked.insert(kind) {
-            let text =
-                format!("[splayd] warning: a testbed does not check {kind}; `splay run` and `splay sim` do");
-            self.output.add_system_line(at_us, position, &text);
-        }
+    /// Returns the warning about a kind of check, the first time that a program uses it.
+    fn first_unchecked(&mut self, kind: &'static str) -> Option<String> {
+        let is_first = self.unchecked.insert(kind);
+        is_first.then(|| format!("a testbed does not check {kind}; `splay run` and `splay sim` do"))
     }
 
     /// Reports an ordered instance that was never loaded.
@@ -292,6 +366,7 @@ impl ReportWriter {
             position,
             at_us: 0,
             ending: Ending::Stopped,
+            own_end: Ending::Stopped.into(),
             detail: String::new(),
             usage: UsageTotals::default(),
             messages: CountsByKind::new(),
@@ -303,10 +378,11 @@ impl ReportWriter {
         }));
     }
 
-    /// Adds an error with its traceback, line by line.
-    fn add_text(&mut self, at_us: u64, position: u32, text: &str) {
+    /// Adds the text of an error, line by line. Its report counts against the instance's limit through the first line.
+    fn add_text(&mut self, at_us: u64, position: u32, text: &str, mut report: Option<ReportKind>) {
         for line in text.lines() {
-            self.add_line(at_us, position, LineKind::Err, line.as_bytes());
+            let result = self.output.add_text(at_us, position, (LineKind::Err, line), &mut report);
+            self.after_line(at_us, position, result);
         }
     }
 
@@ -340,11 +416,16 @@ impl ReportWriter {
             planned_us: 0,
             acted_us: 0,
         };
+        let exit_code = match reason {
+            EndReason::Exit(code) => Some(code),
+            _ => None,
+        };
+        let limit = (reason == EndReason::Memory).then(|| "max_memory_bytes".to_owned());
         let StopReason { ending, detail, step, planned_us, acted_us } = match reason {
             EndReason::Finished | EndReason::Exit(0) => plain(Ending::Finished, ""),
             EndReason::Exit(code) => plain(Ending::ExitCode, &format!("exit code {code}")),
             EndReason::Error(error) => {
-                self.add_text(at_us, position, &error);
+                self.add_text(at_us, position, &error, None);
                 plain(Ending::Error, &error)
             }
             EndReason::Memory => {
@@ -358,16 +439,18 @@ impl ReportWriter {
                 None => plain(Ending::Stopped, ""),
             },
         };
+        let own_end = OwnEnd { ending, exit_code, limit };
         let (ending, detail) = match (ending, violation) {
             (Ending::Finished | Ending::Stopped | Ending::Churn, Some(text)) => (Ending::Error, text),
             _ => (ending, detail),
         };
-        self.flush();
+        self.flush_with_traffic();
         self.send(FromJobd::Ended(EndReport {
             position,
             at_us,
             ending,
-            detail: truncate_detail(detail),
+            own_end,
+            detail: shortened(&detail),
             usage: usage_totals(usage),
             messages,
             step,
@@ -379,15 +462,13 @@ impl ReportWriter {
     }
 }
 
-/// Shortens an error message for the controller. The log has the whole text.
-fn truncate_detail(mut text: String) -> String {
-    const MAX_DETAIL_BYTES: usize = 16 << 10;
-    if text.len() > MAX_DETAIL_BYTES {
-        let end = (0..=MAX_DETAIL_BYTES).rev().find(|&end| text.is_char_boundary(end)).unwrap_or(0);
-        text.truncate(end);
-        text.push_str("...");
+/// Shortens a text for a report. The log has the whole text.
+fn shortened(text: &str) -> String {
+    const MAX_TEXT_BYTES: usize = 16 << 10;
+    if text.len() <= MAX_TEXT_BYTES {
+        return text.to_owned();
     }
-    text
+    format!("{}...", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)])
 }
 
 /// Converts the runtime's times.

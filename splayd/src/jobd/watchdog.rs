@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use splay_model::message_kind::CountsByKind;
-use splay_protocol::session::{Ending, UsageTotals};
+use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::vm::{ThreadClock, ThreadMoment};
 
 use super::worker::{WorkerHandle, WorkerState};
@@ -103,10 +103,12 @@ fn abandon(state: &WorkerState, culprit: u32, slice: Duration, outgoing: &Sender
         } else {
             (Ending::Lost, format!("instance {culprit} has blocked the worker that hosted both"))
         };
+        let limit = (ending == Ending::Limit).then(|| "slice_milliseconds".to_owned());
         send(FromJobd::Ended(EndReport {
             position,
             at_us,
             ending,
+            own_end: OwnEnd { limit, ..ending.into() },
             detail,
             usage: UsageTotals::default(),
             messages: CountsByKind::new(),

@@ -90,7 +90,7 @@ impl JobWorker {
         }
         if let Some(site) = self.context.traffic.as_ref().and_then(|traffic| traffic.site(position)) {
             let text = format!("[splayd] at site {site} of the topology");
-            self.reports.borrow_mut().output.add_system_line(local_us(), position, &text);
+            self.reports.borrow_mut().output.add_system_text(local_us(), position, &text);
         }
         self.create_state(position, number, job);
     }
@@ -242,6 +242,7 @@ impl JobWorker {
                 let (mut started, unwanted): (Vec<u32>, Vec<u32>) = loaded.into_iter().partition(wanted);
                 started.sort_unstable();
                 self.context.started_us.store(start.at_us, Ordering::Relaxed);
+                self.reports.borrow_mut().traffic.start_us = start.at_us;
                 // With churn, instances that start later are in no node list yet.
                 let lists = self.context.lists();
                 if !started.is_empty() && (1..lists.total() as usize).contains(&start.positions.len()) {

@@ -228,6 +228,7 @@ fn event() -> impl Strategy<Value = Event> {
                     step,
                     planned_us,
                     acted_us,
+                    own_end: None,
                 })
             }
         ),

@@ -3,16 +3,19 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::{Args, ValueHint};
 use splay_engines::failure::{Failure, print_status};
+use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
+use splay_engines::interrupt::Interrupt;
 use splay_engines::shipped::program;
 use splay_protocol::api::{Submit, Submitted};
 use splay_runtime::program::Program;
 
+use super::run::JobRun;
 use crate::testbed::client::{Client, path_segment};
-use crate::testbed::submission::{self, SubmissionFlags};
+use crate::testbed::submission::{self, JobRequest, SubmissionFlags};
 use crate::testbed::watch::{WatchOptions, watch};
-use crate::testbed::{ControllerArgs, fetch_job, job_files, outcome, print};
+use crate::testbed::{ControllerArgs, fetch_job, job_files, job_options, outcome, print};
 
 const SHORT_EXAMPLES: &str = "\
 Examples:
@@ -63,6 +66,13 @@ pub struct SubmitArgs {
     /// Send this file or folder with the program; repeatable.
     #[arg(long = "file", value_name = "PATH", help_heading = "Run")]
     files: Vec<PathBuf>,
+    /// Keep the job's results in this folder, as `splay run --on` does; needs --wait.
+    ///
+    /// A violated check then stops the job, and the exit statuses are those of `splay run --on`: reaching --max-time is no
+    /// failure.
+    #[arg(long, value_name = "DIR", requires = "wait", conflicts_with = "json", value_hint = ValueHint::DirPath)]
+    #[arg(help_heading = "Output")]
+    runs: Option<PathBuf>,
     #[command(flatten)]
     stay: StayArgs,
     #[command(flatten)]
@@ -89,6 +99,9 @@ struct StayArgs {
     /// Hide the progress; print only the log and the job's end.
     #[arg(short, long, help_heading = "Output")]
     quiet: bool,
+    /// Hide the progress line, which appears only if standard error is a terminal.
+    #[arg(long, help_heading = "Output", hide_short_help = true)]
+    no_progress: bool,
 }
 
 /// Checks the options and the files that they name. Submits nothing.
@@ -102,15 +115,48 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     Program::load(&args.app)?;
     let source =
         std::fs::read(&args.app).map_err(|source| Failure::Read { path: args.app.clone(), source })?;
-    let request =
+    let mut request =
         submission::collect_options(&args.app, &source, args.config.as_deref(), &args.options, &args.words)?;
     let files = job_files::collect(&args.app, source, &args.files)?;
     let client = args.target.client()?;
     client.check_upload(files.files.len(), files.bytes)?;
-    let submit =
-        Submit { submission: request.submission, app: files.app, files: files.files, native: request.native };
-    let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
-    stay(client, &submitted, &args.stay, args.target.json)
+    let job_of = |request: &JobRequest| Submit {
+        submission: request.submission.clone(),
+        app: files.app,
+        files: files.files,
+        native: request.native.clone(),
+    };
+    let Some(runs) = &args.runs else {
+        let submitted: Submitted = client.send("POST", "/jobs", &job_of(&request))?;
+        return stay(client, &submitted, &args.stay, args.target.json);
+    };
+    // The results folder names the seed, so the controller must not draw it.
+    let number = *request.submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    let seed = request.submission.seeding.unwrap_or_default().seed(number);
+    let options =
+        job_options::of_job(&args.app, &request, seed, client.url(), repeating_command(&args, number));
+    let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;
+    let run = JobRun {
+        submit: &job_of(&request),
+        options: &options,
+        churn: request.churn.as_ref(),
+        results: &ResultsArgs { runs: runs.clone(), no_progress, check_time: options.check_time },
+        output: &OutputArgs { quiet, ..OutputArgs::default() },
+        interrupt: &Interrupt::listen_with_hangup(|| {})?,
+        kill_on_exit,
+    };
+    Ok(run.execute(client, None)?.into())
+}
+
+/// The words of this command, with the seed that it has used.
+fn repeating_command(args: &SubmitArgs, seed: u64) -> Vec<String> {
+    let mut words = vec!["splay".to_owned()];
+    words.extend(std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    if !args.options.has("seed") {
+        let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.splice(end..end, ["--seed".to_owned(), seed.to_string()]);
+    }
+    words
 }
 
 /// Run a job again: same program, files, options and seed.
@@ -147,6 +193,6 @@ fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> R
         return Ok(ExitCode::SUCCESS);
     }
     let instances = fetch_job(&client, &submitted.id)?.summary.instances;
-    let StayArgs { wait, kill_on_exit, quiet, .. } = *stay;
-    watch(client, &submitted.id, instances, WatchOptions { wait, json, quiet, kill_on_exit })
+    let StayArgs { wait, kill_on_exit, quiet, no_progress, .. } = *stay;
+    watch(client, &submitted.id, instances, WatchOptions { wait, json, quiet, kill_on_exit, no_progress })
 }

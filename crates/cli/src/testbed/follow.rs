@@ -1,4 +1,4 @@
-//! Follows a job's events and log lines across lost connections and restarts of the controller. Each source
+//! Follows a job's events, log lines and reports across lost connections and restarts of the controller. Each source
 //! has an OS thread; all send to one channel.
 
 use std::collections::HashSet;
@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use splay_engines::failure::Failure;
-use splay_protocol::api::{JobEvent, LogLine};
+use splay_protocol::api::{ErrorCode, JobEvent, LogLine};
+use splay_protocol::job_reports::{JobReport, ReportKind};
 
 use super::client::{Client, Stream, is_temporary, path_segment};
 use super::{fetch_job, sse};
@@ -23,13 +24,14 @@ const OVERLAP_US: u64 = 120_000_000;
 pub enum JobUpdate {
     Event(JobEvent),
     Line(LogLine),
+    Report(JobReport),
     /// The controller does not answer. Attempts continue.
     ControllerLost(String),
     /// The controller answers again.
     ControllerBack,
     /// The job is over: no more events follow.
     EventsEnd,
-    /// No more lines follow.
+    /// No more lines or reports follow.
     LinesEnd,
     /// Attempts ended: the error is permanent.
     Failed(Failure),
@@ -44,15 +46,16 @@ pub fn events(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
         let connection = client.clone();
         let seen = updates.clone();
         let open = |last: &u64| connection.stream(&path, &[("last-event-id", &last.to_string())]);
-        let handle = |last: &mut u64, data: &str| {
-            let Ok(event) = serde_json::from_str::<JobEvent>(data) else { return true };
+        let handle = |last: &mut u64, sent: sse::Event| {
+            let Ok(event) = serde_json::from_str::<JobEvent>(&sent.data) else { return true };
             if event.number <= *last {
                 return true;
             }
             *last = event.number;
             seen.send(JobUpdate::Event(event)).is_ok()
         };
-        read_until_over(&client, &id, &updates, &mut last, open, handle, JobUpdate::EventsEnd);
+        let read = read_until_over(&client, Some(&id), &updates, &mut last, open, handle);
+        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::EventsEnd));
     });
 }
 
@@ -97,49 +100,69 @@ pub fn lines(client: Arc<Client>, id: String, query: String, tail: Option<u64>, 
             };
             connection.stream(&format!("{path}{more}"), &[("accept", "text/event-stream")])
         };
-        let handle = |seen: &mut SeenLines, data: &str| match serde_json::from_str::<LogLine>(data) {
-            Ok(line) if seen.add(&line) => sender.send(JobUpdate::Line(line)).is_ok(),
-            _ => true,
-        };
-        read_until_over(&client, &id, &updates, &mut seen, open, handle, JobUpdate::LinesEnd);
+        let handle =
+            |seen: &mut SeenLines, sent: sse::Event| match serde_json::from_str::<LogLine>(&sent.data) {
+                Ok(line) if seen.add(&line) => sender.send(JobUpdate::Line(line)).is_ok(),
+                _ => true,
+            };
+        let read = read_until_over(&client, Some(&id), &updates, &mut seen, open, handle);
+        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::LinesEnd));
     });
 }
 
-/// Reads a stream of events until the job is over or the receiver is dropped. Continues after a lost
-/// connection.
+/// Follows a job's reports on an OS thread. A controller of release 0.4.0 or earlier has none: then its lines are followed.
+pub fn reports(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
+    let path = format!("/jobs/{}/reports", path_segment(&id));
+    std::thread::spawn(move || {
+        let open = |last_id: &String| client.stream(&path, &[("last-event-id", last_id)]);
+        let handle = |last_id: &mut String, sent: sse::Event| {
+            *last_id = sent.id;
+            let report = serde_json::from_str(&sent.data).unwrap_or_else(|error| {
+                let why = format!("the controller sent a report that this version cannot read: {error}");
+                JobReport { at_us: 0, position: 0, what: ReportKind::Lost { why } }
+            });
+            report.what != ReportKind::End && updates.send(JobUpdate::Report(report)).is_ok()
+        };
+        match read_until_over(&client, None, &updates, &mut String::new(), open, handle) {
+            Err(Failure::Refused { code: ErrorCode::NotFound, .. }) => {
+                lines(client, id, String::new(), None, updates)
+            }
+            read => drop(updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::LinesEnd))),
+        }
+    });
+}
+
+/// Reads a stream of events until `handle` returns false or the receiver is dropped, and continues after a lost connection.
+/// A stream that doesn't announce its end has a `job`: it is over if it closes after that job has ended.
 fn read_until_over<S>(
     client: &Client,
-    id: &str,
+    job: Option<&str>,
     updates: &Sender<JobUpdate>,
     state: &mut S,
     open: impl Fn(&S) -> Result<Stream, Failure>,
-    handle: impl Fn(&mut S, &str) -> bool,
-    end: JobUpdate,
-) {
+    handle: impl Fn(&mut S, sse::Event) -> bool,
+) -> Result<(), Failure> {
     let mut pause = RETRY_DELAYS.0;
     let mut away = false;
     loop {
         let why = match open(state) {
             Ok(mut stream) => {
                 if std::mem::take(&mut away) && updates.send(JobUpdate::ControllerBack).is_err() {
-                    return;
+                    return Ok(());
                 }
                 loop {
                     match sse::next(&mut stream) {
                         Ok(Some(event)) => {
                             pause = RETRY_DELAYS.0;
-                            if !handle(state, &event.data) {
-                                return;
+                            if !handle(state, event) {
+                                return Ok(());
                             }
                         }
                         // A controller that shuts down closes its streams too: check whether the job is over.
-                        Ok(None) => match fetch_job(client, id) {
-                            Ok(job) if job.summary.state.is_final() => {
-                                let _ = updates.send(end);
-                                return;
-                            }
-                            Ok(_) => break None,
-                            Err(failure) => break Some(failure),
+                        Ok(None) => match job.map(|id| fetch_job(client, id)) {
+                            Some(Ok(job)) if job.summary.state.is_final() => return Ok(()),
+                            Some(Err(failure)) => break Some(failure),
+                            _ => break None,
                         },
                         Err(error) => break Some(connection_lost(client, &error)),
                     }
@@ -149,13 +172,12 @@ fn read_until_over<S>(
         };
         if let Some(failure) = why {
             if !is_temporary(&failure) {
-                let _ = updates.send(JobUpdate::Failed(failure));
-                return;
+                return Err(failure);
             }
             if !std::mem::replace(&mut away, true)
                 && updates.send(JobUpdate::ControllerLost(failure.to_string())).is_err()
             {
-                return;
+                return Ok(());
             }
         }
         std::thread::sleep(pause);

@@ -5,6 +5,7 @@ pub mod client;
 mod connector;
 pub mod follow;
 pub mod job_files;
+pub mod job_options;
 pub mod lines;
 pub mod missing_results;
 pub mod outcome;

@@ -52,6 +52,11 @@ pub fn summary_text(job: &JobSummary) -> String {
     text
 }
 
+/// Tells a user who has stopped following a job how to get back to it.
+pub fn goes_on_text(id: &str) -> String {
+    format!("job {id} goes on: `splay logs {id} -f` follows it, `splay kill {id}` ends it")
+}
+
 /// Reports the new seat of an instance. The splayd stays the same if only its jobd ended.
 pub fn move_text(position: u32, from: &str, to: &str) -> String {
     if from == to {

@@ -4,18 +4,19 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 use splay_engines::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
 use splay_engines::input::groups::{check_pins, divide};
 use splay_engines::input::scenario::initial_instances;
 use splay_engines::input::topology::{PlacedTopology, check_generator_units};
 use splay_model::churn::ExpandOptions;
-use splay_model::groups::Group;
+use splay_model::groups::{Group, Groups};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, SITES_VARIABLE};
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 use splay_protocol::submission::{PlaceOrder, Submission};
+use splay_report::warnings;
 
 /// The keys that `-h` shows; `--help` shows all.
 const IN_SHORT_HELP: [&str; 11] = [
@@ -89,7 +90,7 @@ impl Args for SubmissionFlags {
 }
 
 impl SubmissionFlags {
-    fn has(&self, key: &str) -> bool {
+    pub fn has(&self, key: &str) -> bool {
         self.0.iter().any(|(name, _)| *name == key)
     }
 
@@ -110,11 +111,20 @@ impl SubmissionFlags {
     }
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct JobRequest {
     pub submission: Submission,
     /// Names of the native libraries that the job needs.
     pub native: Vec<String>,
+    pub groups: Groups,
+    /// The nodes of the job, which churn can make more than `submission.instances`.
+    pub nodes: u32,
+    /// The nodes that `-n` gives to a churn script.
+    pub initial: Option<u32>,
+    pub churn_file: Option<PathBuf>,
+    pub churn: Option<ExpandedChurn>,
+    /// The file or description of the topology.
+    pub topology: Option<String>,
 }
 
 /// Reads all sources. `arguments`, from behind `--`, replace those of other sources.
@@ -163,15 +173,15 @@ pub fn collect_options(
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
-    if !groups.is_empty() || topology.is_some() {
+    if !groups.is_empty() || topology.is_some() || submission.churn.is_some() {
         // The seed decides how many nodes a script has, so the controller must not draw another.
         submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
     }
     let seed = submission.seeding.unwrap_or_default().seed(submission.seed.unwrap_or(1));
-    let mut expanded = None;
+    let (mut expanded, mut initial) = (None, None);
     if let Some(text) = submission.churn.take() {
         let file = file.as_deref().unwrap_or(Path::new("churn"));
-        let initial = initial_instances(Some(file), submission.instances).filter(|_| flags.has("instances"));
+        initial = initial_instances(Some(file), submission.instances).filter(|_| flags.has("instances"));
         let (text, churn) = complete_churn(file, text, initial, &groups, seed)?;
         (submission.churn, expanded) = (Some(text), Some(churn));
     }
@@ -182,16 +192,16 @@ pub fn collect_options(
     if expanded.is_none() {
         submission.instances = nodes;
     }
-    if let Some(topology) = topology {
-        check_generator_units(&topology)?;
-        let placed = PlacedTopology::new(&topology, nodes, &groups, seed, is_shuffled)?;
+    if let Some(topology) = &topology {
+        check_generator_units(topology)?;
+        let placed = PlacedTopology::new(topology, nodes, &groups, seed, is_shuffled)?;
         submission.topology = Some(placed.submit(&mut submission.environment));
         if groups.pinned().next().is_some() && submission.environment.contains_key(SITES_VARIABLE) {
             // Controllers up to release 0.3.0 would ignore the pins. They refuse this field.
             submission.seeding = Some(seed.seeding);
         }
     }
-    Ok(JobRequest { submission, native })
+    Ok(JobRequest { submission, native, groups, nodes, initial, churn_file: file, churn: expanded, topology })
 }
 
 /// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and
@@ -221,10 +231,7 @@ fn complete_churn(
         }
         (Some(nodes), Origin::Script { .. }) => return Ok((format!("at 0s join {nodes}\n{text}"), expanded)),
         (Some(_), Origin::Trace) => {
-            print_status(&format!(
-                "note: {}: a trace has its own nodes, so -n has no effect",
-                file.display()
-            ));
+            warnings::note(&format!("{}: a trace has its own nodes, so -n has no effect", file.display()));
         }
         (None, _) => {}
     }
@@ -248,7 +255,7 @@ fn path_in(named_in: &Path, name: Option<String>) -> Option<PathBuf> {
 
 fn print_notes(path: &Path, notes: &[(usize, Note)]) {
     for (line, note) in notes {
-        print_status(&format!("note: {}:{line}: {note}", path.display()));
+        warnings::note(&format!("{}:{line}: {note}", path.display()));
     }
 }
 

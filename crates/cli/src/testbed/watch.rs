@@ -14,7 +14,7 @@ use super::client::{Client, path_segment};
 use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
 use super::missing_results::{Missing, STATUS_MISSING_RESULTS};
-use super::outcome::{exit_status, move_text, state_text, summary_text};
+use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
 use super::{coloured, fetch_job, fetch_results, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,6 +32,7 @@ pub struct WatchOptions {
     /// Print no progress, only log lines and the end. As JSON, only the end.
     pub quiet: bool,
     pub kill_on_exit: bool,
+    pub no_progress: bool,
 }
 
 struct JobWatch {
@@ -57,7 +58,11 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
     if lines {
         follow::lines(client.clone(), id.to_owned(), String::new(), None, updates);
     }
-    let bar = if options.json || options.quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    let bar = if options.json || options.quiet || options.no_progress {
+        ProgressBar::hidden()
+    } else {
+        ProgressBar::new_spinner()
+    };
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").expect("a valid template"));
     let mut watch = JobWatch {
         client,
@@ -106,7 +111,7 @@ impl JobWatch {
                         return Ok(code);
                     }
                 }
-                None => {}
+                Some(JobUpdate::Report(_)) | None => {}
             }
             if let Some(since) = over {
                 if open_lines && since.elapsed() <= LAST_LINES_TIMEOUT {
@@ -189,10 +194,7 @@ impl JobWatch {
             self.print_note(&format!("killing job {} (Ctrl-C again: do not wait)", self.id));
             return Ok(None);
         }
-        let id = &self.id;
-        print_status(&format!(
-            "job {id} goes on: `splay logs {id} -f` follows it, `splay kill {id}` ends it"
-        ));
+        print_status(&goes_on_text(&self.id));
         Ok(Some(ExitCode::from(STATUS_INTERRUPTED)))
     }
 

@@ -3,8 +3,11 @@
 pub mod availability;
 mod columns;
 mod observation;
+mod schedule;
 mod states;
 pub mod trace;
+
+pub use schedule::expand_schedule;
 
 #[cfg(test)]
 mod measurement_tests;

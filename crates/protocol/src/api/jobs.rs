@@ -14,6 +14,15 @@ pub const TIME_LIMIT: &str = "it reached its time limit";
 /// How the controller begins the note that events of a job's churn were far too late, or never happened.
 pub const CHURN_NOT_KEPT: &str = "the churn differed from its schedule";
 
+/// The low bits of a churn step count extra steps, which restart the instances of a lost splayd.
+pub const EXTRA_STEP_BITS: u32 = 10;
+
+/// The index in a job's churn schedule of the event that a step carries out; `None`: it is an extra step, or the job's start.
+pub fn scheduled_event(step: u64) -> Option<usize> {
+    let is_extra = step & ((1 << EXTRA_STEP_BITS) - 1) != 0;
+    if is_extra { None } else { ((step >> EXTRA_STEP_BITS) as usize).checked_sub(1) }
+}
+
 /// States of a job in their order; docs/reference/jobs.md describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

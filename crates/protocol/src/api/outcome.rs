@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::jobs::JobState;
-use crate::session::{Ending, UsageTotals};
+use crate::session::{Ending, OwnEnd, UsageTotals};
 
 /// An event of a job. `GET /jobs/ID/events` sends them as server-sent events with the number as the id, so
 /// that a client continues with `Last-Event-ID`; the stream ends with the job.
@@ -56,6 +56,9 @@ pub enum JobEventKind {
         /// Resources that it used since its start, if they are known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         usage: Option<UsageTotals>,
+        /// Absent if the splayd is of release 0.4.0 or earlier, or has not reported the end.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        own_end: Option<OwnEnd>,
     },
     /// An instance met a limit.
     Limit {

@@ -300,6 +300,28 @@ pub struct InstanceEnded {
     /// the time of the report.
     #[serde(default)]
     pub acted_us: u64,
+    /// Splayds up to release 0.4.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_end: Option<OwnEnd>,
+}
+
+/// How an instance itself ended, as values instead of the text of `detail`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OwnEnd {
+    /// The reason, which a violated check does not turn into an error.
+    pub ending: Ending,
+    /// The status, if the program called `os.exit` or `events.exit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// Name of the limit, if the reason is `limit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<String>,
+}
+
+impl From<Ending> for OwnEnd {
+    fn from(ending: Ending) -> OwnEnd {
+        OwnEnd { ending, exit_code: None, limit: None }
+    }
 }
 
 /// Reasons for the end of an instance.
@@ -378,7 +400,7 @@ pub struct LogBatch {
     pub first_us: u64,
     /// Time of the last line.
     pub last_us: u64,
-    /// The lines as [`crate::log_lines`] writes them, compressed by zstd.
+    /// The lines as [`crate::log_lines`] writes them, compressed by zstd, and then their [reports](crate::job_reports).
     pub data: ByteBuf,
 }
 

@@ -1,98 +1,152 @@
-//! Translates the events and log lines of a job into the events of a run. Pure.
+//! Translates the events and reports of a job into the events of a run. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_model::churn::{ChurnSchedule, NodeAction};
-use splay_protocol::api::{JobEvent, JobEventKind, JobState, LogLine, TIME_LIMIT};
-use splay_protocol::sample_line::SampleLine;
-use splay_protocol::session::{self, UsageTotals};
-use splay_report::EndReason;
+use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
+use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
+use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
+use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_runtime::host::{OutputStream, ResourceUsage, Sample};
+use splay_report::run_state::{JobOutcome, first_line};
+use splay_report::{CheckReport, EndReason, OutputStream, ResourceUsage, Sample, SentTraffic};
+
+use super::untyped;
 
 pub struct Translator {
     /// Start of the job, in seconds since 1970.
     start: f64,
-    /// By instance: its events of churn.
-    churn: BTreeMap<u32, Vec<(Duration, NodeAction)>>,
+    instances: u32,
+    schedule: Option<ChurnSchedule>,
+    /// The instances of the churn schedule that have started with the job.
+    initial_starts: BTreeSet<u32>,
     warnings: BTreeSet<String>,
+    /// What the events and reports so far have added to the job's outcome.
+    pub outcome: JobOutcome,
 }
 
 impl Translator {
-    pub fn new(start: f64, schedule: Option<&ChurnSchedule>) -> Translator {
-        let mut churn: BTreeMap<u32, Vec<_>> = BTreeMap::new();
-        for event in schedule.into_iter().flat_map(ChurnSchedule::events) {
-            churn.entry(event.node).or_default().push((event.at, event.action));
-        }
-        Translator { start, churn, warnings: BTreeSet::new() }
+    pub fn new(start: f64, instances: u32, schedule: Option<ChurnSchedule>) -> Translator {
+        let (initial_starts, warnings, outcome) = Default::default();
+        Translator { start, instances, schedule, initial_starts, warnings, outcome }
     }
 
-    /// The time of the run for one since 1970.
+    /// Converts seconds since 1970 to the time of the run.
     pub fn time(&self, seconds: f64) -> Duration {
         Duration::from_micros(((seconds - self.start) * 1e6).round() as u64)
     }
 
     pub fn event(&mut self, event: JobEvent) -> Vec<Event> {
         let at = self.time(event.at);
-        let kinds = match event.what {
-            JobEventKind::Started { position, late_ms, .. } => {
-                vec![
-                    self.churn_event(position, at, late_ms, true),
-                    Some(EventKind::Started { instance: position }),
-                ]
+        let mut kinds = Vec::new();
+        match event.what {
+            JobEventKind::Started { position, late_ms, step } => {
+                kinds.extend(self.churn_event(position, step, late_ms, true));
+                kinds.push(EventKind::Started { instance: position });
             }
-            JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage } => {
-                let (ending, usage) = (ending_of(ending, detail), usage_of(usage.unwrap_or_default()));
-                let churn = self.churn_event(position, at, late_ms, false).filter(|_| step > 0);
-                vec![churn, Some(EventKind::Ended { instance: position, ending, usage })]
+            JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage, own_end } => {
+                // The controller itself reports the end of an instance whose splayd is lost.
+                self.outcome.is_untyped |= own_end.is_none() && ending != Ending::Lost;
+                let own_end = own_end.unwrap_or_else(|| untyped::own_end_of(ending, &detail));
+                let (ending, usage) = (end_reason(own_end, detail), usage_of(usage.unwrap_or_default()));
+                kinds.extend(self.churn_event(position, step, late_ms, false));
+                kinds.push(EventKind::Ended { instance: position, ending, usage });
             }
             JobEventKind::State { state: JobState::Stopping, why } if why.starts_with(TIME_LIMIT) => {
-                vec![Some(EventKind::Stopping { cause: StopCause::TimeLimit })]
+                kinds.push(EventKind::Stopping { cause: StopCause::TimeLimit });
             }
+            JobEventKind::State { .. } => {}
             JobEventKind::Limit { position, limit, allowed, .. } => {
-                vec![self.warning(position, format!("an instance has met the limit {limit} of {allowed}"))]
+                kinds.extend(
+                    self.warning(position, format!("an instance has met the limit {limit} of {allowed}")),
+                );
             }
             JobEventKind::Moved { position, from, .. } => {
-                vec![self.warning(position, format!("the instances of {from} start again elsewhere"))]
-            }
-            JobEventKind::Note { text } => vec![self.warning(0, text)],
-            JobEventKind::State { .. } => Vec::new(),
-        };
-        kinds.into_iter().flatten().map(|what| Event { at, what }).collect()
-    }
-
-    /// The scheduled start or end of an instance that is closest to a reported one.
-    fn churn_event(&self, instance: u32, at: Duration, late_ms: f64, is_start: bool) -> Option<EventKind> {
-        let late = Duration::from_micros((late_ms * 1e3) as u64);
-        let events = self
-            .churn
-            .get(&instance)?
-            .iter()
-            .filter(|(_, action)| (*action == NodeAction::Start) == is_start);
-        let &(due, action) = events.min_by_key(|(due, _)| at.abs_diff(*due + late))?;
-        // The instance of a lost machine starts again at a time that no schedule has.
-        let is_scheduled = !is_start || at.abs_diff(due + late) < Duration::from_secs(1);
-        is_scheduled.then_some(EventKind::Churn { instance, action, due, late, applied: true })
-    }
-
-    pub fn line(&mut self, line: LogLine) -> Option<Event> {
-        let LogLine { at_us, position: instance, kind, text, .. } = line;
-        let at = self.time(at_us as f64 / 1e6);
-        let output = |stream| EventKind::Output { instance, stream, line: text.clone().into_bytes() };
-        let what = match (kind.as_str(), text.strip_prefix("[splayd] warning: ")) {
-            ("system", Some(warning)) => self.warning(instance, warning.to_owned())?,
-            _ if instance == 0 => self.warning(instance, text.clone())?,
-            // places.csv has the sites.
-            ("system", None) if text.starts_with("[splayd] at site ") => return None,
-            ("system", None) => output(OutputStream::Err),
-            ("err", _) => error_in(instance, &text).unwrap_or_else(|| output(OutputStream::Err)),
-            _ => match SampleLine::parse(&text) {
-                Some(SampleLine { name, value, key }) => {
-                    EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
+                kinds
+                    .extend(self.warning(position, format!("the instances of {from} start again elsewhere")));
+                if !from.is_empty() {
+                    self.outcome.machines.insert(from);
                 }
-                None => output(OutputStream::Out),
+            }
+            JobEventKind::Note { text } => {
+                if text.starts_with(CHURN_NOT_KEPT) {
+                    self.outcome.flaws.push(text.clone());
+                }
+                kinds.extend(self.warning(0, text));
+            }
+        }
+        kinds.into_iter().map(|what| Event { at, what }).collect()
+    }
+
+    /// The event of the schedule that a start or an end has carried out, if any.
+    fn churn_event(&mut self, instance: u32, step: u64, late_ms: f64, is_start: bool) -> Option<EventKind> {
+        let events = self.schedule.as_ref()?.events();
+        let (due, action) = if step == 0 && is_start && self.initial_starts.insert(instance) {
+            (Duration::ZERO, NodeAction::Start)
+        } else {
+            let &ChurnEvent { at, action, .. } = events.get(scheduled_event(step)?)?;
+            (at, action)
+        };
+        let late = Duration::from_micros((late_ms * 1e3) as u64);
+        // A start can first end the old instance, which is no event of its own.
+        ((action == NodeAction::Start) == is_start).then_some(EventKind::Churn {
+            instance,
+            action,
+            due,
+            late,
+            applied: true,
+        })
+    }
+
+    pub fn report(&mut self, report: JobReport) -> Option<Event> {
+        let JobReport { at_us, position: instance, what } = report;
+        let at = self.time(at_us as f64 / 1e6);
+        let checked = |check| EventKind::Checked { instance, check: Box::new(check) };
+        let what = match what {
+            ReportKind::UntypedLine { kind, text } => {
+                self.outcome.is_untyped = true;
+                return self.report(JobReport {
+                    at_us,
+                    position: instance,
+                    what: untyped::report_of(kind, text)?,
+                });
+            }
+            ReportKind::Lost { why } => {
+                if !self.outcome.flaws.contains(&why) {
+                    self.outcome.flaws.push(why);
+                }
+                return None;
+            }
+            ReportKind::Warning { text } => self.warning(instance, text)?,
+            ReportKind::Output { text, .. } if instance == 0 => self.warning(instance, text)?,
+            ReportKind::Sent { rows } => {
+                let row =
+                    |SentRow { group, kind, messages, bytes }| SentTraffic { group, kind, messages, bytes };
+                EventKind::Sent { rows: rows.into_iter().map(row).collect() }
+            }
+            // The controller stores reports unread, so nobody has checked their positions.
+            _ if !(1..=self.instances).contains(&instance) => return None,
+            ReportKind::Output { kind, text } => {
+                let stream =
+                    if kind == "err" || kind == "system" { OutputStream::Err } else { OutputStream::Out };
+                EventKind::Output { instance, stream, line: text.into_bytes() }
+            }
+            ReportKind::ThreadDied { error, message, cut, lives_on } => EventKind::ThreadDied {
+                instance,
+                error,
+                reason: first_line(&message).to_owned(),
+                cut,
+                lives_on,
             },
+            ReportKind::Violated { name, message } => {
+                EventKind::Violated { instance: Some(instance), name, message }
+            }
+            ReportKind::Declared { name } => checked(CheckReport::Declared { name }),
+            ReportKind::Reached { name } => checked(CheckReport::Reached { name }),
+            ReportKind::Sample { name, value, key } => {
+                EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
+            }
+            ReportKind::End | ReportKind::Unknown => return None,
         };
         Some(Event { at, what })
     }
@@ -103,30 +157,14 @@ impl Translator {
     }
 }
 
-/// Recognises the lines with which a splayd reports a violated check or the error of a thread.
-fn error_in(instance: u32, text: &str) -> Option<EventKind> {
-    if let Some((name, message)) = text.strip_prefix("violated: ").and_then(|rest| rest.split_once(": ")) {
-        return Some(EventKind::Violated {
-            instance: Some(instance),
-            name: name.into(),
-            message: message.into(),
-        });
-    }
-    let (_, reason) = text.strip_prefix("[splay.events] E: ")?.split_once(" DIE (error: ")?;
-    let reason = reason.strip_suffix(')').unwrap_or(reason).to_owned();
-    Some(EventKind::ThreadDied { instance, error: text.to_owned(), reason, cut: false, lives_on: false })
-}
-
-fn ending_of(ending: session::Ending, detail: String) -> EndReason {
+fn end_reason(OwnEnd { ending, exit_code, limit }: OwnEnd, detail: String) -> EndReason {
     match ending {
-        session::Ending::Finished => EndReason::Finished,
-        session::Ending::ExitCode => {
-            EndReason::Exit(detail.trim_start_matches("exit code ").parse().unwrap_or(1))
-        }
-        session::Ending::Limit if detail.starts_with("max_memory_bytes") => EndReason::Memory,
-        session::Ending::Error | session::Ending::Limit => EndReason::Error(detail),
-        session::Ending::Stopped | session::Ending::Churn => EndReason::Stopped,
-        session::Ending::Lost => EndReason::Lost,
+        Ending::Finished => exit_code.map_or(EndReason::Finished, EndReason::Exit),
+        Ending::ExitCode => EndReason::Exit(exit_code.unwrap_or(1)),
+        Ending::Limit if limit.as_deref() == Some("max_memory_bytes") => EndReason::Memory,
+        Ending::Error | Ending::Limit => EndReason::Error(detail),
+        Ending::Stopped | Ending::Churn => EndReason::Stopped,
+        Ending::Lost => EndReason::Lost,
     }
 }
 
@@ -142,4 +180,41 @@ fn usage_of(usage: UsageTotals) -> ResourceUsage {
     } = usage;
     let cpu = Duration::from_micros(cpu_us);
     ResourceUsage { cpu, memory_bytes, sent_bytes, received_bytes, calls_made, calls_served, thread_errors }
+}
+
+#[cfg(test)]
+mod tests {
+    use splay_import::churn::expand_schedule;
+    use splay_model::seed::Seed;
+    use splay_protocol::api::EXTRA_STEP_BITS;
+
+    use super::*;
+
+    #[test]
+    fn a_late_start_carries_out_the_event_of_its_step() {
+        let schedule = expand_schedule("0 1 2 3 4\n", Seed::new(1)).unwrap();
+        let mut translator = Translator::new(100.0, 1, Some(schedule));
+        let mut due_of = |step| {
+            let what = JobEventKind::Started { position: 1, late_ms: 0.0, step };
+            match translator.event(JobEvent { number: 1, at: 104.0, what })[0].what {
+                EventKind::Churn { due, .. } => Some(due.as_secs()),
+                _ => None,
+            }
+        };
+        let third = 3 << EXTRA_STEP_BITS;
+        assert_eq!([0, 0, third, third + 1].map(&mut due_of), [Some(0), None, Some(2), None]);
+    }
+
+    #[test]
+    fn churn_that_was_not_kept_is_a_flaw() {
+        for (text, flaws) in [(CHURN_NOT_KEPT, 1), ("another note", 0)] {
+            let mut translator = Translator::new(0.0, 1, None);
+            translator.event(JobEvent {
+                number: 1,
+                at: 1.0,
+                what: JobEventKind::Note { text: text.to_owned() },
+            });
+            assert_eq!(translator.outcome.flaws.len(), flaws);
+        }
+    }
 }

@@ -1,117 +1,276 @@
-//! Follows the job of `splay run --on`, passes its events to the reporters, and stops it as a local run would stop.
+//! Runs a job as a source of reports: submits it, hands its events and reports to the run's sink, and kills it when the run has
+//! to stop. `splay run --on` and `splay submit --runs` both do this.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
+use splay_engines::input::churn::ExpandedChurn;
+use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::interrupt::Interrupt;
-use splay_model::churn::ChurnSchedule;
-use splay_protocol::api::{Job, JobState, Kill};
-use splay_report::RunSink;
+use splay_engines::report::draw::draw;
+use splay_engines::report::options::Options;
+use splay_engines::report::run_folder::RunFolder;
+use splay_engines::run::place_instances;
+use splay_import::churn::expand_schedule;
+use splay_model::churn::{ChurnSchedule, NodeAction};
+use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
+use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_report::event::{Event, EventKind, StopCause};
+use splay_report::results::Results;
 use splay_report::run_state::JobOutcome;
+use splay_report::terminal::instances;
+use splay_report::warnings::{note, remark};
+use splay_report::{EndReason, RunSink};
 
 use super::events::Translator;
-use crate::testbed::client::Client;
+use super::results;
+use crate::testbed::client::{Client, is_temporary};
+use crate::testbed::fetch_job;
 use crate::testbed::follow::{self, JobUpdate};
-use crate::testbed::outcome::state_text;
+use crate::testbed::missing_results::STATUS_MISSING_RESULTS;
+use crate::testbed::outcome::{goes_on_text, state_text};
 use crate::testbed::up::Testbed;
-use crate::testbed::{fetch_job, times};
 
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub struct RemoteRun {
+/// A job to run, and where its results go.
+pub struct JobRun<'a> {
+    pub submit: &'a Submit,
+    pub options: &'a Options,
+    pub churn: Option<&'a ExpandedChurn>,
+    pub results: &'a ResultsArgs,
+    pub output: &'a OutputArgs,
+    pub interrupt: &'a Interrupt,
+    /// False: the job outlives an interrupted command.
+    pub kill_on_exit: bool,
+}
+
+impl JobRun<'_> {
+    /// Returns the exit status. `testbed` is the testbed's processes, if this command has to keep them running.
+    pub fn execute(&self, client: Client, testbed: Option<&mut Testbed>) -> Result<u8, Failure> {
+        let options = self.options;
+        let churn = self.submit.submission.churn.as_deref();
+        let schedule =
+            churn.map(|text| expand_schedule(text, options.seed)).transpose().map_err(Failure::Usage)?;
+        if schedule.as_ref().is_some_and(has_restarts) {
+            note("an instance that churn starts again has lost its files, unlike in a local run");
+        }
+        let folder = RunFolder::create(self.results, options, self.churn)?;
+        if let Some(name) = &options.topology {
+            place_instances(name, options, &folder.results)?;
+        }
+        let sink = folder.sink(self.results, self.output, options)?;
+        let Submitted { id, .. } = client.send("POST", "/jobs", self.submit)?;
+        if testbed.is_none() && !self.output.quiet {
+            print_status(&format!("job {id} submitted (seed {})", options.seed));
+        }
+        let mut job = FollowedJob {
+            run: self,
+            client: Arc::new(client),
+            id,
+            sink,
+            is_killed: false,
+            lacks_file: false,
+        };
+        let mut translator = Translator::new(job.await_start()?, options.instances, schedule);
+        job.follow(&mut translator, testbed)?;
+        let status = job.finish(translator.outcome, &folder.results)?;
+        let drawn = draw(folder.results.folder(), &options.plot);
+        Ok(if status == 0 { drawn } else { status })
+    }
+}
+
+fn has_restarts(schedule: &ChurnSchedule) -> bool {
+    let mut started = BTreeSet::new();
+    schedule.events().iter().any(|event| event.action == NodeAction::Start && !started.insert(event.node))
+}
+
+struct FollowedJob<'a> {
+    run: &'a JobRun<'a>,
     client: Arc<Client>,
     id: String,
-    schedule: Option<ChurnSchedule>,
     sink: RunSink,
-    /// An instance has reported a file that it cannot open.
+    /// The controller has answered the request to kill the job.
+    is_killed: bool,
+    /// An instance has mentioned a file that it cannot open. This only decides about a hint.
     lacks_file: bool,
 }
 
-impl RemoteRun {
-    pub fn new(client: Arc<Client>, id: String, schedule: Option<ChurnSchedule>, sink: RunSink) -> RemoteRun {
-        RemoteRun { client, id, schedule, sink, lacks_file: false }
+impl FollowedJob<'_> {
+    /// Returns the time of the start. A job that fails earlier has the reason in its events.
+    fn await_start(&mut self) -> Result<f64, Failure> {
+        while !self.is_interrupted()? {
+            match fetch_job(&self.client, &self.id) {
+                Ok(Job { summary, .. }) => {
+                    if let Some(start) = summary.started_at.or(summary.ended_at) {
+                        return Ok(start);
+                    }
+                }
+                Err(failure) if is_temporary(&failure) => {}
+                Err(failure) => return Err(failure),
+            }
+            std::thread::sleep(TICK_INTERVAL);
+        }
+        self.kill();
+        Err(Failure::Interrupted)
     }
 
-    /// Returns the job when its last event and its last line have been reported.
-    pub fn follow(&mut self, testbed: &mut Testbed, interrupt: &Interrupt) -> Result<Job, Failure> {
-        let mut translator = Translator::new(self.await_start(interrupt)?, self.schedule.as_ref());
+    /// Returns when the sink has the job's last event and its last report.
+    fn follow(
+        &mut self,
+        translator: &mut Translator,
+        mut testbed: Option<&mut Testbed>,
+    ) -> Result<(), Failure> {
         let (sender, updates) = crossbeam_channel::unbounded();
         follow::events(self.client.clone(), self.id.clone(), sender.clone());
-        follow::lines(self.client.clone(), self.id.clone(), String::new(), None, sender);
+        follow::reports(self.client.clone(), self.id.clone(), sender);
         let (mut open_streams, mut next_tick) = (2, Instant::now());
+        // This machine's clock may differ from the controller's, so the run's time counts on from its latest event.
+        let mut latest = (Duration::ZERO, Instant::now());
         while open_streams > 0 {
             match updates.recv_deadline(next_tick) {
                 Ok(JobUpdate::Event(event)) => {
                     for event in translator.event(event) {
-                        self.sink.publish(&event);
+                        self.publish(&event);
                     }
                 }
-                Ok(JobUpdate::Line(line)) => {
-                    self.lacks_file |= line.text.contains("Error opening file ");
-                    if let Some(event) = translator.line(line) {
-                        self.sink.publish(&event);
-                    }
+                Ok(JobUpdate::Report(report)) => self.publish_report(translator, report),
+                Ok(JobUpdate::Line(LogLine { at_us, position, kind, text, .. })) => {
+                    let what = ReportKind::UntypedLine { kind, text };
+                    self.publish_report(translator, JobReport { at_us, position, what });
                 }
                 Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
                 Ok(JobUpdate::Failed(failure)) => return Err(failure),
-                Ok(JobUpdate::ControllerLost(_) | JobUpdate::ControllerBack | JobUpdate::Interrupt)
-                | Err(_) => {}
+                Ok(JobUpdate::ControllerLost(why)) => print_status(&format!("{why}; asking again")),
+                Ok(JobUpdate::ControllerBack | JobUpdate::Interrupt) | Err(_) => {}
             }
             if Instant::now() >= next_tick {
                 next_tick = Instant::now() + TICK_INTERVAL;
-                testbed.restart_ended()?;
-                self.tick(translator.time(times::now()), interrupt, testbed.splayd_count() > 0);
+                if self.sink.state().latest() > latest.0 {
+                    latest = (self.sink.state().latest(), Instant::now());
+                }
+                self.tick(latest.0 + latest.1.elapsed())?;
+                if let Some(testbed) = &mut testbed {
+                    testbed.restart_ended()?;
+                    if testbed.splayd_count() == 0 {
+                        self.kill();
+                    }
+                }
             }
         }
-        fetch_job(&self.client, &self.id)
-    }
-
-    /// Returns the time of the start. A job that fails earlier has the reason in its events.
-    fn await_start(&self, interrupt: &Interrupt) -> Result<f64, Failure> {
-        while !interrupt.is_requested() {
-            let job = fetch_job(&self.client, &self.id)?.summary;
-            if let Some(start) = job.started_at.or(job.ended_at) {
-                return Ok(start);
-            }
-            std::thread::sleep(TICK_INTERVAL);
+        // The job has ended by itself before the next tick could stop it.
+        if let Some(cause) = self.sink.wanted_stop() {
+            self.sink.stop(cause, self.sink.state().latest());
         }
-        Err(Failure::Interrupted)
+        Ok(())
     }
 
-    fn tick(&mut self, now: Duration, interrupt: &Interrupt, has_splayds: bool) {
-        let cause = self.sink.wanted_stop().or(interrupt.is_requested().then_some(StopCause::Interrupted));
-        if cause.is_some_and(|cause| self.sink.stop(cause, now)) || !has_splayds {
-            let kill = Kill { grace_time: Some(0.0), ..Kill::default() };
-            // The controller refuses this if the job has just ended.
-            let _ = self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill));
+    fn publish_report(&mut self, translator: &mut Translator, report: JobReport) {
+        if let Some(event) = translator.report(report) {
+            self.publish(&event);
+        }
+    }
+
+    fn publish(&mut self, event: &Event) {
+        let text = match &event.what {
+            EventKind::Output { line, .. } => str::from_utf8(line).unwrap_or_default(),
+            EventKind::ThreadDied { error, .. }
+            | EventKind::Ended { ending: EndReason::Error(error), .. } => error,
+            _ => "",
+        };
+        self.lacks_file |= text.contains("Error opening file ");
+        self.sink.publish(event);
+    }
+
+    fn tick(&mut self, now: Duration) -> Result<(), Failure> {
+        let interrupted = self.is_interrupted()?.then_some(StopCause::Interrupted);
+        if let Some(cause) = self.sink.wanted_stop().or(interrupted) {
+            self.sink.stop(cause, now);
+            // A job that stops at its time limit keeps its grace time.
+            if self.sink.state().cause() != Some(StopCause::TimeLimit) {
+                self.kill();
+            }
         }
         self.sink.tick(now);
         self.sink.caught_up();
+        Ok(())
     }
 
-    /// Writes the summary, and returns the exit status.
-    pub fn finish(&mut self, job: &Job) -> Result<u8, Failure> {
+    /// Whether the user wants the job stopped. Fails if they only want this command to end.
+    fn is_interrupted(&self) -> Result<bool, Failure> {
+        let is_requested = self.run.interrupt.is_requested();
+        if is_requested && !self.run.kill_on_exit {
+            print_status(&goes_on_text(&self.id));
+            return Err(Failure::Interrupted);
+        }
+        Ok(is_requested)
+    }
+
+    /// Asks the controller to kill the job, unless it has already answered that request.
+    fn kill(&mut self) {
+        if self.is_killed {
+            return;
+        }
+        let send = |grace_time| {
+            let kill = Kill { grace_time, ..Kill::default() };
+            self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill))
+        };
+        let answer = match send(Some(0.0)) {
+            // Older controllers refuse a grace time. All of them refuse to kill a job that has just ended.
+            Err(failure) if !is_temporary(&failure) => send(None),
+            answer => answer,
+        };
+        self.is_killed = !answer.is_err_and(|failure| is_temporary(&failure));
+    }
+
+    /// Fetches what only the controller has, writes the summary, and returns the exit status.
+    fn finish(&mut self, mut outcome: JobOutcome, folder: &Results) -> Result<u8, Failure> {
+        let job = fetch_job(&self.client, &self.id)?;
         let kinds = job.messages.clone().into_iter().collect();
         self.sink.publish(&Event { at: self.sink.state().latest(), what: EventKind::Counted { kinds } });
-        let status = self.sink.finish_job(JobOutcome { is_untyped: true, ..JobOutcome::default() })?;
+        self.sink.caught_up();
         if job.messages.keys().any(|kind| kind.contains("rpc")) {
-            print_status("the bytes include 24 in each call and ping that a local run does not send");
+            remark("the bytes include 24 in each call and ping that a local run does not send");
         }
         if self.lacks_file {
-            print_status(
-                "other machines have only the files that --file sends, named from the program's folder",
+            remark("other machines have only the files that --file sends, named from the program's folder");
+        }
+        if outcome.is_untyped {
+            remark(
+                "the testbed has a splayd or a controller of an earlier release, so there is no traffic.csv",
             );
         }
-        let job = &job.summary;
-        match status {
-            0 if job.state != JobState::Ended && self.sink.state().cause().is_none() => {
-                Err(Failure::Testbed(format!("job {}: {}", state_text(job.state), job.why)))
-            }
-            // A full log can lack the line of an error.
-            0 if job.failed > 0 || job.thread_errors > 0 => Ok(STATUS_INSTANCE_FAILED),
-            status => Ok(status),
+        outcome.machines.extend(job.members.iter().map(|member| member.splayd_name.clone()));
+        let unfinished = self.sink.state().unfinished().len();
+        if unfinished > 0 {
+            outcome
+                .flaws
+                .push(format!("the job's history lacks the end of {}", instances(unfinished as u32)));
         }
+        let failure = match results::fetch(&self.client, &job, self.run.options, folder) {
+            Ok(flaws) => {
+                outcome.flaws.extend(flaws);
+                None
+            }
+            Err(failure) => Some(failure),
+        };
+        let job = &job.summary;
+        let is_cut_short = job.state != JobState::Ended && self.sink.state().cause().is_none();
+        let cut_short =
+            is_cut_short.then(|| Failure::Testbed(format!("job {}: {}", state_text(job.state), job.why)));
+        outcome.status = match cut_short.as_ref().or(failure.as_ref()) {
+            Some(failure) => failure.status(),
+            // A full log can lack the report of an error.
+            None if job.failed > 0 || job.thread_errors > 0 => STATUS_INSTANCE_FAILED,
+            None if !outcome.flaws.is_empty() => STATUS_MISSING_RESULTS,
+            None => 0,
+        };
+        outcome.flaws.extend(cut_short.iter().chain(&failure).map(ToString::to_string));
+        for flaw in &outcome.flaws {
+            print_status(flaw);
+        }
+        Ok(self.sink.finish_job(outcome)?)
     }
 }

@@ -1,6 +1,5 @@
 //! Makes a job from the options of `splay run --on`, and refuses those that cannot work on other machines.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
@@ -77,10 +76,6 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
     let has_leaves = events.iter().any(|event| event.action == NodeAction::Leave);
     if has_leaves && options.time_limit.is_some() {
         note("if the program has job.on_stop, it also runs at the end of --for, unlike in a local run");
-    }
-    let mut started = BTreeSet::new();
-    if events.iter().any(|event| event.action == NodeAction::Start && !started.insert(event.node)) {
-        note("an instance that churn starts again has lost its files, unlike in a local run");
     }
     Ok(Submission {
         name: options.name.clone(),

@@ -1,25 +1,22 @@
-//! `splay run`. With `--on`, the run is the job of a temporary testbed, and its events go to the reporters of a local run.
+//! `splay run`. With `--on`, the run is the job of a temporary testbed, and its reports go to the same sink as those of a local run.
 
 mod events;
 mod follow;
 mod job;
 mod results;
+mod untyped;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use clap::Args;
 use splay_engines::failure::Failure;
 use splay_engines::interrupt::Interrupt;
-use splay_engines::report::draw::draw;
-use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::{self, args::RunArgs};
 use splay_machines::{MachineArgs, NetworkArgs, Target};
-use splay_protocol::api::Submitted;
 
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
-use follow::RemoteRun;
+pub use follow::JobRun;
 
 #[derive(Debug, Args)]
 pub struct RunCommand {
@@ -54,17 +51,16 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
     let interrupt = Interrupt::listen_with_hangup(|| {})?;
     let plan = TestbedPlan::temporary(target, &command.network, Seats::ForJob(options.instances))?;
     let mut testbed = Testbed::start(plan, || interrupt.is_requested(), |_| {})?;
-    let client = Arc::new(testbed.client()?);
-    let folder = RunFolder::create(&args.results, &options, scenario.churn.as_ref())?;
-    if let Some(name) = &options.topology {
-        run::place_instances(name, &options, &folder.results)?;
-    }
-    let Submitted { id, .. } = client.send("POST", "/jobs", &submit)?;
-    let sink = folder.sink(&args.results, &args.output, &options)?;
-    let mut run = RemoteRun::new(client.clone(), id, scenario.schedule(), sink);
-    let job = run.follow(&mut testbed, &interrupt)?;
-    let fetched = results::fetch(&client, &job, &options, &folder.results);
-    let statuses = [run.finish(&job)?, fetched?, draw(folder.results.folder(), &options.plot)];
+    let run = JobRun {
+        submit: &submit,
+        options: &options,
+        churn: scenario.churn.as_ref(),
+        results: &args.results,
+        output: &args.output,
+        interrupt: &interrupt,
+        kill_on_exit: true,
+    };
+    let status = run.execute(testbed.client()?, Some(&mut testbed))?;
     testbed.end();
-    Ok(statuses.into_iter().find(|status| *status != 0).unwrap_or(0).into())
+    Ok(status.into())
 }

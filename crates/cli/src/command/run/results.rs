@@ -1,8 +1,8 @@
-//! Saves what only the controller has of the job of `splay run --on`: counters, views, machines and the files of instances.
+//! Saves what only the controller has of a job: counters, views, machines and the files of instances.
 
 use std::io::Write;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_engines::failure::Failure;
 use splay_engines::report::job_counters;
 use splay_engines::report::options::Options;
 use splay_overlay_svg::Overlay;
@@ -13,10 +13,15 @@ use splay_report::views::VIEW_FILE;
 use crate::command::results::download;
 use crate::testbed::client::Client;
 use crate::testbed::fetch_results;
-use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};
+use crate::testbed::missing_results::{Missing, is_whole};
 
-/// Returns an exit status: 0 if nothing is missing.
-pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -> Result<u8, Failure> {
+/// Returns a text for each thing that is missing.
+pub fn fetch(
+    client: &Client,
+    job: &Job,
+    options: &Options,
+    results: &Results,
+) -> Result<Vec<String>, Failure> {
     let id = &job.summary.id;
     let rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
     job_counters::write(results.folder(), &rows, job.duration().unwrap_or_default())?;
@@ -48,6 +53,5 @@ pub fn fetch(client: &Client, job: &Job, options: &Options, results: &Results) -
         (lost > 0)
             .then(|| format!("{lost} lines of the log were lost, and samples may have been among them")),
     );
-    messages.iter().for_each(|message| print_status(message));
-    Ok(if messages.is_empty() { 0 } else { STATUS_MISSING_RESULTS })
+    Ok(messages)
 }
