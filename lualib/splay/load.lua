@@ -21,7 +21,8 @@
 ---
 --- A `pending` that grows shows an overloaded service, whose slowest requests have no `latency`.
 --- Give requests a timeout: a client of a closed loop waits forever for a lost message. An error in
---- `request` ends its thread, and so its client.
+--- `request` ends its thread, and so its client; the request is then no longer pending, and it
+--- gives no sample.
 ---
 --- A request that returns nothing, or only `nil`, counts as a success. So pass on both results of a
 --- call, as in `return rpc.call(server, "get")`, because only the reason shows that it failed.
@@ -80,10 +81,20 @@ end
 -- By the prefix of their measures: the counts of the workloads that run.
 local meters = {}
 
+-- A request whose thread has died of an error or was killed has ended without saying so.
+local function count_pending(meter)
+  local count = 0
+  for thread in pairs(meter.requesting) do
+    if events.dead(thread) then meter.requesting[thread] = nil else count = count + 1 end
+  end
+  return count
+end
+
 -- Gives `throughput` and `pending` for each second after `from`, while a workload uses the meter.
 local function start_meter(prefix, from)
   -- `successes` is by second. A paused instance gives the samples of its seconds afterwards.
-  local meter = { from = from, workloads = 0, pending = 0, successes = {} }
+  -- `requesting` is the set of the threads that wait for an answer.
+  local meter = { from = from, workloads = 0, requesting = {}, successes = {} }
   events.thread(function()
     if from > clock() then events.sleep(from - clock()) end
     if meter.workloads > 0 then mark(prefix .. "load_active", true) end
@@ -91,7 +102,7 @@ local function start_meter(prefix, from)
       events.sleep(math.max(0, from + second - clock()))
       if meter.workloads == 0 then return end
       measure(prefix .. "throughput", meter.successes[second] or 0)
-      measure(prefix .. "pending", meter.pending)
+      measure(prefix .. "pending", count_pending(meter))
       meter.successes[second] = nil
     end
   end)
@@ -105,10 +116,10 @@ local function begin(settings)
   local prefix, is_running = settings.name and settings.name .. "." or "", true
   local meter = meters[prefix] or start_meter(prefix, measured_from)
   meter.workloads = meter.workloads + 1
-  local function request(start, ...)
-    meter.pending = meter.pending + 1
+  local function request(thread, start, ...)
+    meter.requesting[thread] = true
     local result, reason = settings.request(...)
-    meter.pending = meter.pending - 1
+    meter.requesting[thread] = nil
     local has_failed = result == false or (result == nil and reason ~= nil)
     local now = clock()
     if not is_running then return end
@@ -154,14 +165,15 @@ function M.closed(settings)
     return settings.think
   end
   for client = 1, settings.clients do
-    events.thread(function()
+    local thread
+    thread = events.thread(function()
       -- The random part keeps the clients of different instances out of step too.
       local spread = think() or 0
       if spread > 0 then events.sleep(spread * (client - math.random()) / settings.clients) end
       local number = 0
       while is_running() do
         number = number + 1
-        request(clock(), client, number)
+        request(thread, clock(), client, number)
         events.sleep(think())
       end
     end)
@@ -192,8 +204,8 @@ function M.open(settings)
       due = due - math.log(1 - math.random()) / settings.rate
       if due > clock() then events.sleep(due - clock()) end
       if not is_running() then return end
-      local start = due
-      events.thread(function() request(start, number) end)
+      local start, thread = due, nil
+      thread = events.thread(function() request(thread, start, number) end)
     end
   end)
   return handle

@@ -15,17 +15,20 @@
 local core = require "splay.measure_core"
 
 ---@class splay.measure
----@overload fun(name: string, value: number, key?: string|number)
+---@overload fun(name: string, value: number, key?: string|number|boolean|splay.Node)
 local M = {}
 
 --- Records a sample. `measure(name, value, key)` is short for it.
 ---
 --- `measure.record("latency", 0.0123)`
 ---
---- Errors: a value that is no finite number, a name that is empty or longer than 100 bytes.
+--- A node as the key is written as `ip:port`, and bytes that aren't UTF-8 are written as `\xff`.
+---
+--- Errors: a value that isn't a finite number, an empty name, a name or key longer than 100 bytes,
+--- or a key of any other type.
 ---@param name string what is measured, the same for all its samples
 ---@param value number in one unit for all samples of a name
----@param key? string|number what the sample belongs to, such as a message's identifier
+---@param key? string|number|boolean|splay.Node what the sample belongs to, such as its sender
 function M.record(name, value, key) core.record(name, value, key) end
 
 return setmetatable(M, { __call = function(_, name, value, key) core.record(name, value, key) end })

@@ -16,6 +16,12 @@ describe("measure", function()
     expect(function() measure("x", "soon") end).errors("number expected")
     expect(function() measure(("x"):rep(101), 1) end).errors("more than 100 bytes")
   end)
+
+  it("refuses a key that it cannot write", function()
+    for _, key in ipairs { {}, { ip = "10.0.0.1" }, print, coroutine.create(function() end) } do
+      expect(function() measure("x", 1, key) end).errors("the key of a sample must be")
+    end
+  end)
 end)
 
 test.run()

@@ -106,6 +106,50 @@ fn an_overloaded_service_has_pending_requests() {
     assert!(workspace.summary()["usage"]["cpu_seconds"].as_f64().unwrap() <= 10.5);
 }
 
+#[test]
+fn a_request_whose_thread_has_ended_is_not_pending() {
+    for (ending, status) in [("error 'refused'", 1), ("events.kill(tostring(coroutine.running()))", 0)] {
+        for clients in ["open { rate = 10,", "closed { clients = 20,"] {
+            let workspace = Workspace::with(&format!(
+                r#"require "splay.base"
+                local function request() events.sleep(0.001) {ending} end
+                events.run(function() require("splay.load").{clients} request = request }} end)"#
+            ));
+            Outcome::of(workspace.splay(&["sim", "app.lua", "--for", "5.5s"])).ended(status);
+            assert_eq!(samples(&workspace, "pending"), [0.0; 5], "{clients} {ending}");
+        }
+    }
+}
+
+#[test]
+fn samples_keep_their_keys() {
+    let workspace = Workspace::with(
+        r#"local measure, messages = require "splay.measure", require "splay.messages"
+        local keys = { messages.node { ip = "10.1.2.3", port = 4 }, { ip = "10.1.2.3", port = 4 },
+          { ip = "::1", port = 4 }, { ip = "host", port = 4 }, false, 2 ^ 53 - 1, 0.5, "\255a\254" }
+        for _, key in ipairs(keys) do measure("x", 1, key) end"#,
+    );
+    for engine in ["sim", "run"] {
+        Outcome::of(workspace.splay(&[engine, "app.lua"])).ended(0);
+        let table = workspace.result("samples.csv");
+        let keys: Vec<&str> = table.lines().skip(1).map(|row| row.split(',').nth(4).unwrap()).collect();
+        assert_eq!(
+            keys,
+            [
+                "10.1.2.3:4",
+                "10.1.2.3:4",
+                "[::1]:4",
+                "host:4",
+                "false",
+                "9007199254740991",
+                "0.5",
+                r"\xffa\xfe"
+            ],
+            "{engine}"
+        );
+    }
+}
+
 fn samples(workspace: &Workspace, name: &str) -> Vec<f64> {
     let table = workspace.result("samples.csv");
     let mut rows = table.lines().map(|row| row.split(',').collect::<Vec<_>>());

@@ -2,11 +2,12 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use super::function_table;
 use crate::host::Sample;
 use crate::native;
-use crate::vm::{Ctx, NativeModule, Return, Stack};
+use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.measure_core",
@@ -22,7 +23,51 @@ fn text(stack: Stack, index: i32, what: &str) -> Result<String, String> {
     if bytes.len() > MAX_TEXT_BYTES {
         return Err(format!("the {what} of a sample has more than {MAX_TEXT_BYTES} bytes"));
     }
-    Ok(String::from_utf8_lossy(bytes).into_owned())
+    // Bytes that are not UTF-8 are escaped rather than replaced, so that different binary keys stay different.
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    Ok(text)
+}
+
+/// Lua writes numbers with 14 digits, which would give neighbouring identifiers from here on the same key.
+const FIRST_ROUNDED_INTEGER: f64 = 1e14;
+
+/// The key of a sample as text; empty if there is none.
+fn key(stack: Stack, index: i32) -> Result<String, String> {
+    let written = match stack.kind(index) {
+        _ if stack.is_cdata(index) => None,
+        LuaType::None | LuaType::Nil => Some(String::new()),
+        LuaType::Boolean => Some(stack.truth(index).to_string()),
+        LuaType::Number => match stack.number(index) {
+            Some(whole) if whole.fract() == 0.0 && whole.abs() >= FIRST_ROUNDED_INTEGER => {
+                Some(format!("{whole:.0}"))
+            }
+            _ => stack.text(index),
+        },
+        LuaType::String => Some(text(stack, index, "key")?),
+        LuaType::Table => address_in_table(stack, index),
+        _ => stack.node(index).map(|address| address.to_string()),
+    };
+    written.ok_or_else(|| {
+        format!(
+            "the key of a sample must be a string, a number, a boolean or a node, not a {}",
+            stack.type_name(index)
+        )
+    })
+}
+
+/// The `ip` and `port` of a table, written like a node value; `None`: the table is no node.
+fn address_in_table(stack: Stack, index: i32) -> Option<String> {
+    stack.field(index, c"ip");
+    stack.field(index, c"port");
+    let (host, port) = (stack.text(-2)?, stack.text(-1)?.parse().ok()?);
+    Some(match host.parse() {
+        Ok(ip) => SocketAddr::new(ip, port).to_string(),
+        Err(_) => format!("{host}:{port}"),
+    })
 }
 
 /// The measures whose last mark is 1.
@@ -51,7 +96,7 @@ native! {
         if !value.is_finite() {
             return Err(format!("the sample `{name}` is no finite number: {value}").into());
         }
-        add(cx, name, value, text(stack, 3, "key")?);
+        add(cx, name, value, key(stack, 3)?);
         Ok(Return::Values(0))
     }
 
