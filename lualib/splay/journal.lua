@@ -13,8 +13,8 @@
 ---
 --- Each instance needs a file of its own. A simulation and the sandbox see to that. The instances
 --- of a plain `splay run` share the current folder, so put `job.position` into the name there.
---- `open` warns of a shared file. In a simulation of several instances, it also warns of a journal
---- in the current folder. A single instance keeps its journal there, and finds it in the next run.
+--- `open` warns if instances share a file, or if an earlier run has left the journal in the current
+--- folder.
 ---
 --- The bytes of the file are in [wire formats](../wire-formats.md#splayjournal-a-file-of-records).
 ---

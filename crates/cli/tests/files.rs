@@ -253,10 +253,35 @@ fn a_journal_warns_of_the_records_of_others() {
     }
     let shared = workspace.run(2, &["--workers=2", "--", "state"]).ended(0).err;
     assert!(shared.contains("share the journal `state`"), "{shared}");
-    for words in [&simulation[..], &["hunt", "app.lua", "-n3", "--failures", "--seeds=1", "--", "state"]] {
+    let again = workspace.run(1, &["--", "state"]).ended(0).err;
+    assert!(again.contains("continues the journal `state` of an earlier run"), "{again}");
+    for words in [
+        &simulation[..],
+        &["sim", "app.lua", "--", "state"],
+        &["hunt", "app.lua", "-n3", "--failures", "--seeds=1", "--", "state"],
+    ] {
         assert!(said(words).contains("begin with the journal `state`"), "{words:?}");
     }
     assert!(!said(&["sim", "app.lua", "-n3", "--sandbox", "--", "state"]).contains("journal"));
+}
+
+#[test]
+fn a_single_simulated_instance_has_its_own_files() {
+    let workspace = Workspace::with(
+        r#"local log, records = require("splay.journal").open("state")
+        log:append(1)
+        io.open("table.csv", "a"):write("row\n"):close()
+        print(#records, io.open("input"):read("*a"))"#,
+    );
+    workspace.write("input", "given");
+    for _ in 0..2 {
+        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua"])).ended(0);
+        assert_eq!(outcome.lines(), ["0\tgiven"]);
+        let folder = outcome.err.lines().find_map(|line| line.split_once("both read and wrote are in "));
+        assert!(workspace.path().join(folder.expect(&outcome.err).1).join("state").is_file());
+    }
+    assert!(!workspace.path().join("state").exists());
+    assert_eq!(workspace.read("table.csv"), "row\nrow\n");
 }
 
 #[test]

@@ -55,9 +55,16 @@ impl InstanceDisks {
         single.filter(is_result).collect()
     }
 
+    /// Whether an instance's own folder contains a file that it has both read and written.
     pub(crate) fn has_state_in_files(&self) -> bool {
-        let mut folders = self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref());
-        folders.any(|folder| folder.uses().iter().any(|(_, file_use)| file_use.writes && file_use.reads))
+        for folder in self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref()) {
+            for (path, file_use) in folder.uses() {
+                if file_use.writes && file_use.reads && folder.path_within(&path).is_file() {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Loses a part of what the killed instance has not synced.

@@ -42,7 +42,7 @@ pub struct StartedRun {
 
 impl StartedRun {
     pub fn new(options: &Options, program: &Arc<Program>, recorder: Recorder) -> Result<StartedRun, Failure> {
-        let files = InstanceFolders::temporary("page", true)?;
+        let files = InstanceFolders::temporary("page")?;
         let config = configuration(options, &scenario(options)?, program.clone(), network(options)?, &files)?;
         let reports = Rc::new(RefCell::new(VecDeque::new()));
         let added = reports.clone();

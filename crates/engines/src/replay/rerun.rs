@@ -100,7 +100,7 @@ impl Setup {
         &mut self,
         sink: impl FnMut(Report) + 'static,
     ) -> Result<(Simulation, InstanceFolders), Failure> {
-        let files = InstanceFolders::temporary("replay", false)?;
+        let files = InstanceFolders::temporary("replay")?;
         let network = options::network(&self.options)?;
         let scenario = options::scenario(&self.options)?;
         let config = options::configuration(&self.options, &scenario, self.program.clone(), network, &files)?;

@@ -112,7 +112,7 @@ pub struct RunArgs {
     pub topology_places: PlaceKind,
     /// Turn LuaJIT's compiler on or off.
     ///
-    /// With the compiler off, instances also collect their garbage eagerly to stay small, as they do on a testbed. Both
+    /// With the compiler off, instances also collect garbage eagerly and fill node lists on demand, as they do on a testbed. Both
     /// affect CPU time and memory, so use the same value for runs that you compare.
     #[arg(long, value_name = "WHEN", default_value = "auto", help_heading = "Run", hide_short_help = true)]
     pub jit: Jit,

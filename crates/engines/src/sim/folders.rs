@@ -21,13 +21,11 @@ use crate::temporary::TemporaryFolder;
 const DESCRIPTOR: RawFd = 100;
 
 /// Name of the folder with a folder for each instance.
-const FILES: &str = "files";
+pub(super) const FILES: &str = "files";
 
 pub struct InstanceFolders {
     /// The folder that contains [`FILES`].
     parent: OwnedFd,
-    /// A single instance does not write to the current folder either.
-    always: bool,
     temporary: Option<TemporaryFolder>,
     /// Descriptors that were open before the simulation.
     inherited: BTreeSet<RawFd>,
@@ -49,23 +47,18 @@ struct OpenFile {
 }
 
 impl InstanceFolders {
-    /// The folders below one that exists. `always`: a single instance has one too.
-    pub fn within(parent: &Path, always: bool) -> Result<InstanceFolders, Failure> {
+    /// The folders below one that exists.
+    pub fn within(parent: &Path) -> Result<InstanceFolders, Failure> {
         let opened =
             File::open(parent).and_then(|file| Ok(rustix::io::fcntl_dupfd_cloexec(file, DESCRIPTOR)?));
         let parent = opened.map_err(|source| Failure::Folder { path: parent.to_owned(), source })?;
-        Ok(InstanceFolders {
-            parent,
-            always,
-            temporary: None,
-            inherited: open_descriptors().unwrap_or_default(),
-        })
+        Ok(InstanceFolders { parent, temporary: None, inherited: open_descriptors().unwrap_or_default() })
     }
 
     /// As [`InstanceFolders::within`], in a folder that is removed with this value.
-    pub fn temporary(what: &str, always: bool) -> Result<InstanceFolders, Failure> {
+    pub fn temporary(what: &str) -> Result<InstanceFolders, Failure> {
         let temporary = TemporaryFolder::create(what)?;
-        let folders = InstanceFolders::within(temporary.path(), always)?;
+        let folders = InstanceFolders::within(temporary.path())?;
         Ok(InstanceFolders { temporary: Some(temporary), ..folders })
     }
 
@@ -93,8 +86,7 @@ impl InstanceFolders {
 
     /// See [`splay_simulator::SimulationConfig::own_folders`]. The sandbox has folders of its own.
     pub(super) fn own_folders(&self, options: &Options) -> Option<PathBuf> {
-        let separate = !options.sandbox && (self.always || options.instances > 1);
-        separate.then(|| self.path())
+        (!options.sandbox).then(|| self.path())
     }
 
     /// Lists the open files. Returns `None` if a copy cannot have its own: a pipe, a removed file, an object store, or a

@@ -150,7 +150,7 @@ impl Prefix {
         let options = Options::simulated(args)?;
         let program = Arc::new(Program::load(&options.app)?);
         let (scenario, network) = (options::scenario(&options)?, options::network(&options)?);
-        let files = InstanceFolders::within(&args.world.results.runs, false)?;
+        let files = InstanceFolders::within(&args.world.results.runs)?;
         let config = options::configuration(&options, &scenario, program, network, &files)?;
         let reports = ReportQueue::default();
         let simulation = Simulation::new(config, Recorder::new(), append_to(&reports))?;

@@ -19,7 +19,7 @@ use splay_viewer::{ViewerRecorder, watch, write_page};
 
 use super::args::SimArgs;
 use super::capture::Capture;
-use super::folders::{InstanceFolders, copy_result};
+use super::folders::{FILES, InstanceFolders, copy_result};
 use super::listing::{format_entry, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
@@ -103,7 +103,7 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             forked.adopt(faults, results.folder(), &mut lock(&reporter))?
         }
         None => {
-            let files = InstanceFolders::within(results.folder(), args.own_files)?;
+            let files = InstanceFolders::within(results.folder())?;
             let config = options::configuration(&options, &scenario, program, network, &files)?;
             let reports = lock(&reporter).reports();
             (files, Simulation::new(config, recorder, append_to(&reports))?)
@@ -150,6 +150,14 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if !args.own_files {
         for (path, file_use) in simulation.result_files() {
             copy_result(&path, &file_use).map_err(|source| Failure::Write { path: file_use.name, source })?;
+        }
+        // A single instance looks like an ordinary script, so its user expects the files in the current folder.
+        if options.instances == 1 && simulation.has_state_in_files() {
+            let folder = results.folder().join(FILES).join("1");
+            print_status(&format!(
+                "the files that the instance both read and wrote are in {}",
+                folder.display()
+            ));
         }
     }
     if let Some(capture) = capture {

@@ -138,8 +138,7 @@ impl Rerun<'_> {
         if let Some(script) = faults {
             scenario = scenario.with_faults(PathBuf::from("found.faults"), script);
         }
-        let (files, network) =
-            (InstanceFolders::temporary("explain", true)?, options::network(self.options)?);
+        let (files, network) = (InstanceFolders::temporary("explain")?, options::network(self.options)?);
         Ok((options::configuration(self.options, &scenario, self.program.clone(), network, &files)?, files))
     }
 

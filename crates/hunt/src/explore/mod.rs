@@ -57,7 +57,7 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     args.check()?;
     let options = Options::simulated(&args.simulation(None))?;
     let program = Arc::new(Program::load(&options.app)?);
-    let files = InstanceFolders::temporary("explore", true)?;
+    let files = InstanceFolders::temporary("explore")?;
     let config = configuration(&options, program.clone(), &files)?;
     let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
     shared.has_checks.store(has_unreachable_places(&program), SeqCst);

@@ -212,13 +212,12 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             user_faults,
             may_reduce_instances: !has_fixed_size && failing.case.script.core().is_none(),
             most_rules: failing.case.script.faults.len(),
-            has_state_in_files: false,
             runs: 0,
         };
         let before = shrinker.run_detailed(&failing.case)?;
         if let Some(before) = &before {
             (shrinker.events, shrinker.most_events) = (before.events.all(), before.events.all());
-            (shrinker.longest, shrinker.has_state_in_files) = (before.now, before.has_state_in_files);
+            shrinker.longest = before.now;
         }
         let smallest = shrinker.shrink(failing.case.clone(), &failing.targeted)?;
         let after = shrinker.run_detailed(&smallest)?;

@@ -57,7 +57,7 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     let scenario = with_faults(options::scenario(&options)?, &request)?;
     options.twins = scenario.twins(options.instances)?;
     options.instances += options.twins.len() as u32;
-    let files = InstanceFolders::temporary("hunt", true)?;
+    let files = InstanceFolders::temporary("hunt")?;
     let config =
         options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;
     let verdict_after = request.judge_after.filter(|_| request.needs_verdict);

@@ -156,7 +156,6 @@ impl RunMonitor {
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
             ends_before_agreement: !self.pending.is_empty(),
-            has_state_in_files: simulation.has_state_in_files(),
             warnings: self.warnings,
             failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },

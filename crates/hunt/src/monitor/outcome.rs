@@ -49,8 +49,6 @@ pub struct Outcome<Injections = ()> {
     pub excuses_eventually: bool,
     /// The run ended within the time that `check.converges` gives the nodes.
     pub ends_before_agreement: bool,
-    /// Some instance has both written and read a file of its own folder.
-    pub has_state_in_files: bool,
     /// Warnings of the runtime.
     pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.

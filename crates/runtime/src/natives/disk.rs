@@ -127,7 +127,16 @@ fn foreign_records(cx: &Ctx, name: &Path) -> Option<String> {
         });
     }
     let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    // `splay lua` and `splay test` have no job; their programs are ordinary scripts, which keep their files.
+    let is_of_earlier_run = cx.job.is_some()
+        && !owners.contains_key(name)
+        && std::fs::metadata(name).is_ok_and(|metadata| metadata.len() > 0);
     let (owner, own) = (*owners.entry(name.to_owned()).or_insert(cx.number()), cx.number());
+    if is_of_earlier_run {
+        return Some(format!(
+            "instance {own} continues the journal `{shown}` of an earlier run: remove it, or add --sandbox"
+        ));
+    }
     (owner != own).then(|| {
         format!("instances {owner} and {own} share the journal `{shown}`: put job.position into its name, or add --sandbox")
     })

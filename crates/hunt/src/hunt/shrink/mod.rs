@@ -88,8 +88,6 @@ pub struct Shrinker<'a> {
     pub user_faults: bool,
     /// Whether the number of instances may change. Churn, groups and twins fix it.
     pub may_reduce_instances: bool,
-    /// Whether the program reads files that it writes.
-    pub has_state_in_files: bool,
     /// Runs so far, without those that started after the accepted one.
     pub runs: u32,
 }
@@ -334,8 +332,6 @@ impl Shrinker<'_> {
         let fewest = match self.found.within {
             // Too few instances for a quorum miss every deadline.
             Some(_) => smallest_cluster(self.pool.generator.nodes),
-            // A single instance of `splay sim` leaves its files in the current folder, so its next run would differ.
-            None if self.has_state_in_files => 2,
             None => 1,
         };
         let smaller = (fewest..case.instances).filter(few);
