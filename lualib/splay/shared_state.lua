@@ -1,9 +1,11 @@
 --- Separates instances that share one Lua state, as in a large simulation. Each instance has its
---- own loaded modules, default files and garbage collection. The runtime loads this file before the
---- program.
+--- own loaded modules, default files and finalisers. A program that asks for something that the
+--- state cannot provide for a single instance gets a warning or an error. The runtime loads this
+--- file before the program.
 
 local core, base = require "splay.shared_state_core", require "splay.base_core"
-local own_modules, declare_module = base.own_modules, module
+local own, own_modules, declare_module = base.own, base.own_modules, module
+local warn = core.warn
 
 -- LuaJIT looks for loaded modules in one place of the state. The call is a tail call, so that
 -- errors name the line of the program.
@@ -12,16 +14,46 @@ function _G.module(...)
   return declare_module(...)
 end
 
--- A Lua state has only one ffi. The first declaration of a text serves all instances.
+-- A Lua state has only one ffi. If all instances make the same declarations in the same order, the
+-- first one makes them for the others. `declared` has them both as an array and as a set.
 package.preload.ffi = function()
   local shared, declared = core.ffi()
-  local ffi = {}
+  local ffi, declarations, has_metatype = {}, 0, {}
   for name, value in pairs(shared) do ffi[name] = value end
+
   function ffi.cdef(text, ...)
-    if select("#", ...) == 0 and declared[text] then return end
-    shared.cdef(text, ...)
-    declared[text] = true
+    local key = tostring(text)
+    for i = 1, select("#", ...) do key = key .. "\0" .. tostring((select(i, ...))) end
+    local expected = declared[declarations + 1]
+    if expected ~= nil and expected ~= key then warn "ffi.cdef" end
+    if expected == nil or not declared[key] then
+      local ok, reason = pcall(shared.cdef, text, ...)
+      if not ok then error(reason, 2) end
+      declared[key], declared[#declared + 1] = true, key
+    end
+    declarations = declarations + 1
   end
+
+  function ffi.metatype(ctype, metatable)
+    local ok, result = pcall(shared.metatype, ctype, metatable)
+    if ok then
+      has_metatype[tonumber(result)] = true
+      if type(metatable.__gc) == "function" then warn "ffi.gc" end
+      return result
+    end
+    local is_taken = result == "cannot change a protected metatable"
+    if is_taken and not has_metatype[tonumber(shared.typeof(ctype))] then
+      result = "the instances share one Lua state, so only one of them can call ffi.metatype for a "
+        .. "type; use --lua-states separate"
+    end
+    error(result, 2)
+  end
+
+  function ffi.gc(object, finaliser)
+    if type(finaliser) == "function" then warn "ffi.gc" end
+    return shared.gc(object, finaliser)
+  end
+
   return ffi
 end
 
@@ -41,20 +73,78 @@ local function finalise(proxy, is_owner_live)
   set_meta(proxy, nil)
 end
 
+-- Closing a state finalises the newest object first. The runtime calls this when an instance ends.
+local sort = table.sort
+
+local function finalise_proxies()
+  local ages, proxies = own().proxies, {}
+  for proxy in pairs(ages) do proxies[#proxies + 1] = proxy end
+  sort(proxies, function(a, b) return ages[a] > ages[b] end)
+  for _, proxy in ipairs(proxies) do finalise(proxy, true) end
+end
+
 function _G.newproxy(model)
   local proxy = new_proxy(model)
-  if model then set_environment(proxy, { on_collection(finalise, proxy) }) end
+  if not model then return proxy end
+  set_environment(proxy, { on_collection(finalise, proxy) })
+  local own = own()
+  if not own.proxies then
+    own.proxies, own.proxy_count = setmetatable({}, { __mode = "k" }), 0
+    own.finalise_proxies = finalise_proxies
+  end
+  own.proxy_count = own.proxy_count + 1
+  own.proxies[proxy] = own.proxy_count
   return proxy
 end
 
--- Settings of the compiler would affect all instances.
-jit.on = jit.off
+-- The compiler is on or off for all instances. With a function as their argument, `jit.on` and
+-- `jit.off` change only its speed.
+local compiler_off, is_compiler_on = jit.off, jit.status
+
+function jit.on(f)
+  if f == nil and not is_compiler_on() then warn "jit.on" end
+end
+
+function jit.off(...)
+  if ... == nil and is_compiler_on() then warn "jit.off" end
+  return compiler_off(...)
+end
+
+local set_hook, get_registry = debug.sethook, debug.getregistry
+
+function debug.sethook(...)
+  if ... ~= nil then warn "debug.sethook" end
+  return set_hook(...)
+end
+
+function debug.getregistry()
+  warn "debug.getregistry"
+  return get_registry()
+end
+
+-- Only tables and userdata have metatables of their own; all other values have that of their type.
+local is_node = base.is_node
+
+function debug.setmetatable(value, ...)
+  local kind = type(value)
+  if kind ~= "table" and (kind ~= "userdata" or is_node(value)) then warn "debug.setmetatable" end
+  return set_meta(value, ...)
+end
+
+local get_metatable, warn_of_file_metatable = getmetatable, core.warn_of_file_metatable
+local stdin, stdout = io.stdin, io.stdout
+
+function _G.getmetatable(value)
+  local metatable = get_metatable(value)
+  if type(value) == "userdata" and metatable == get_metatable(stdin) then
+    warn_of_file_metatable()
+  end
+  return metatable
+end
 
 -- The state has one default file for reading and one for writing. Each instance sets its own files
 -- before it uses them.
-local own = base.own
 local input, output = io.input, io.output
-local stdin, stdout = io.stdin, io.stdout
 
 for _, name in ipairs { "read", "write", "lines", "close" } do
   local f = io[name]

@@ -270,7 +270,7 @@ fn a_single_simulated_instance_has_its_own_files() {
     let workspace = Workspace::with(
         r#"local log, records = require("splay.journal").open("state")
         log:append(1)
-        io.open("table.csv", "a"):write("row\n"):close()
+        io.open("table.csv", "a"):write("row\n")
         print(#records, io.open("input"):read("*a"))"#,
     );
     workspace.write("input", "given");

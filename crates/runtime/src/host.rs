@@ -175,8 +175,8 @@ pub struct InstanceConfig {
     pub mode: InstanceMode,
     /// Whether LuaJIT's compiler is on.
     pub jit: bool,
-    /// Keeps the instance small: little garbage, and a collection when it first idles. For many instances in
-    /// a process.
+    /// Keeps the instance small: little garbage, a collection when it first idles, and a node list that gets its
+    /// entries on demand.
     pub compact: bool,
     /// Seed of `math.random`; `None`: unpredictable.
     pub seed: Option<u64>,

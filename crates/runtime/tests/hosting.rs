@@ -144,27 +144,29 @@ fn one_instance_does_not_stop_the_others() {
 
 #[test]
 fn long_lists_are_made_when_asked_for() {
-    for total in [3_u16, 200] {
+    for total in [3_u16, 1000, 1001] {
         let lines = run_job(
             total,
             r#"
-            local before = rawget(job, "nodes") ~= nil
-            print(job.nothing, job.position, before)
             print(#job.nodes, job.nodes[2].port, job.nodes()[2] == job.nodes[2])
+            collectgarbage "stop"
+            local kilobytes, whole = collectgarbage "count", job.nodes
+            local was_made = collectgarbage "count" - kilobytes < 1
+            print(job.nothing, job.position, was_made)
             print(job.get_live_nodes() == job.nodes, rawget(job, "nodes") == job.nodes)
             job.nodes = nil
             print(job.nodes)
         "#,
         );
-        let first = format!("1 nil\t1\t{}", total == 3);
-        let second = format!("1 {total}\t20001\ttrue");
+        let first = format!("1 {total}\t20001\ttrue");
+        let second = format!("1 nil\t1\t{}", total <= 1000);
         assert_eq!(lines, [&first, &second, "1 true\ttrue", "1 nil", "1 END Finished"], "{total} nodes");
     }
 }
 
 #[test]
 fn single_nodes_do_not_need_the_list() {
-    for total in [1_u16, 3, 200] {
+    for total in [1_u16, 3, 1001] {
         let lines = run_job(
             total,
             r#"
@@ -174,7 +176,9 @@ fn single_nodes_do_not_need_the_list() {
             math.randomseed(1)
             local found, seen = nodes.random(1000), {}
             for _, node in ipairs(found) do seen[node.port] = node.port ~= job.me.port end
-            local made = rawget(job, "nodes") ~= nil
+            collectgarbage "stop"
+            local kilobytes, whole = collectgarbage "count", job.nodes
+            local made = collectgarbage "count" - kilobytes < 1
             math.randomseed(1)
             local same = require("splay.misc").random_pick(nodes.without(job.nodes, job.me), 1000)
             for i, node in ipairs(found) do assert(nodes.same(node, same[i]) and node ~= same[i]) end
@@ -183,7 +187,7 @@ fn single_nodes_do_not_need_the_list() {
         );
         let others = total - 1;
         let first = format!("1 true\t{others}\tnil\tnil");
-        let second = format!("1 {others}\t{}\t{others}\tnil\t{}", others.min(2), total <= 64);
+        let second = format!("1 {others}\t{}\t{others}\tnil\t{}", others.min(2), total <= 1000);
         assert_eq!(lines, [&first, &second, "1 END Finished"], "{total} nodes");
     }
 }

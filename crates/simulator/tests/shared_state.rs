@@ -301,7 +301,7 @@ events.run(function()
   assert(math.abs(gcinfo() / collectgarbage "count" - 1) < 0.1, "both are the part of the instance")
   events.sleep(1)
 end)"#;
-    assert_eq!(run(program(source), 3, true).lines, ["1: of 1\t1"]);
+    assert_eq!(run(program(source), 3, true).lines, ["2: of 2\t2", "1: of 1\t1"]);
 }
 
 #[test]

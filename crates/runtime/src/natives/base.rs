@@ -83,7 +83,7 @@ pub(crate) fn install_own(cx: &Ctx, stack: Stack) {
     push_arguments(cx, stack);
     stack.set_global(c"arg");
     if cx.job.is_some() {
-        super::job::push(cx, stack, false);
+        super::job::push(cx, stack);
         stack.set_global(c"job");
     }
 }

@@ -194,8 +194,8 @@ pub(super) fn push_cheap_field(cx: &Ctx, stack: Stack) -> bool {
     push_plain_field(cx, stack, stack.bytes(2).unwrap_or_default()) || node_list::push_cheap_list(cx, stack)
 }
 
-/// Pushes the job table. `is_only_read`: the program cannot see whether it has its nodes before their first use.
-pub(crate) fn push(cx: &Ctx, stack: Stack, is_only_read: bool) {
+/// Pushes the job table.
+pub(crate) fn push(cx: &Ctx, stack: Stack) {
     let Some(job) = &cx.job else { return stack.push_nil() };
     let list = job.list();
     stack.new_table(0, 10);
@@ -217,7 +217,7 @@ pub(crate) fn push(cx: &Ctx, stack: Stack, is_only_read: bool) {
         stack.raw_set(-3);
     }
     stack.set_field(-2, c"env");
-    node_list::install(cx, stack, list.len(), is_only_read);
+    node_list::install(cx, stack);
     stack.push_value(-1);
     cx.extension::<JobTable>().table.set(stack.store());
 }

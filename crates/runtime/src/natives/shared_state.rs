@@ -3,7 +3,7 @@
 
 use super::function_table;
 use crate::native;
-use crate::vm::{NativeError, NativeModule, Return, State, finalise, preloaded};
+use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack, State, finalise, preloaded};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.shared_state_core",
@@ -15,10 +15,40 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"ffi", ffi),
                 (c"on_collection", on_collection),
                 (c"preloaded", preloaded),
+                (c"warn", warn),
+                (c"warn_of_file_metatable", warn_of_file_metatable),
             ],
         );
     },
 };
+
+/// Things that a shared state cannot do for a single instance, and what it does instead.
+const LIMITS: [(&str, &str); 11] = [
+    (
+        "count",
+        "collectgarbage(\"count\") and gcinfo() return the mean of all instances, not this instance's memory",
+    ),
+    ("collect", "collectgarbage() has skipped a collection, which weak tables and finalisers can notice"),
+    ("collector", "collectgarbage cannot stop, step or tune the collector"),
+    ("ffi.cdef", "ffi.cdef declares types for all instances, and their declarations differ"),
+    ("ffi.gc", "a finaliser of ffi.gc or ffi.metatype may run as another instance, or not at all"),
+    ("debug.sethook", "debug.sethook sets the hook of all instances"),
+    ("debug.getregistry", "debug.getregistry returns the registry of all instances"),
+    ("debug.setmetatable", "debug.setmetatable cannot give a type a metatable for this instance alone"),
+    ("file metatable", "getmetatable returns the metatable that the standard files of all instances have"),
+    ("jit.on", "jit.on() has no effect"),
+    ("jit.off", "jit.off() turns the compiler off for all instances"),
+];
+
+/// Tells the user of one of the [`LIMITS`], once in a run.
+fn warn_of(cx: &Ctx, stack: Stack, name: &[u8]) {
+    let (topic, effect) =
+        LIMITS.iter().find(|(topic, _)| topic.as_bytes() == name).expect("the name of a limit");
+    cx.warn(topic, || {
+        let line = stack.line_of_program().map_or(String::new(), |line| format!("{line}: "));
+        format!("{line}the instances share one Lua state, so {effect}; use --lua-states separate")
+    });
+}
 
 /// The finaliser of the result of `on_collection`.
 unsafe extern "C-unwind" fn call_as_owner(state: State) -> std::ffi::c_int {
@@ -53,7 +83,7 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `ffi() -> module, declared`: LuaJIT's ffi, of which a state has one, and a table of the declarations
+    /// `ffi() -> module, declared`: LuaJIT's ffi, of which a state has one, and a table for the declarations
     /// made to it.
     fn ffi(cx, stack) {
         let module = cx.common(stack, "ffi", || {
@@ -66,22 +96,54 @@ native! {
         Ok(Return::Values(2))
     }
 
-    /// `collectgarbage(option)`: all instances share the heap. A program can collect garbage and read its own
-    /// part, but cannot change when the collector runs.
+    /// `warn(name)` of one of the [`LIMITS`].
+    fn warn(cx, stack) {
+        let name = stack.check_bytes(1)?;
+        if !LIMITS.iter().any(|(topic, _)| topic.as_bytes() == name) {
+            return Err(NativeError::Argument(1, "unknown limit".to_owned()));
+        }
+        warn_of(cx, stack, name);
+        Ok(Return::Values(0))
+    }
+
+    /// `warn_of_file_metatable()`, for `getmetatable`. The libraries only read that metatable.
+    fn warn_of_file_metatable(cx, stack) {
+        if !stack.is_library_at(2) {
+            warn_of(cx, stack, b"file metatable");
+        }
+        Ok(Return::Values(0))
+    }
+
+    /// `collectgarbage(option)`: all instances share the heap, so most options only give a warning and a plausible result.
     fn collectgarbage(cx, stack) {
         let option = if stack.is_nil(1) { &b"collect"[..] } else { stack.check_bytes(1)? };
         let result = match option {
             b"collect" => {
-                cx.collect();
+                if !cx.collect() {
+                    warn_of(cx, stack, b"collect");
+                }
                 0.0
             }
-            b"count" => cx.usage().memory_bytes as f64 / 1024.0,
+            b"count" => {
+                warn_of(cx, stack, b"count");
+                cx.usage().memory_bytes as f64 / 1024.0
+            }
             b"step" | b"isrunning" => {
+                if option == b"step" {
+                    warn_of(cx, stack, b"collector");
+                }
                 stack.push_bool(true);
                 return Ok(Return::Values(1));
             }
-            b"stop" | b"restart" => 0.0,
-            b"setpause" | b"setstepmul" => 200.0,
+            b"restart" => 0.0,
+            b"stop" => {
+                warn_of(cx, stack, b"collector");
+                0.0
+            }
+            b"setpause" | b"setstepmul" => {
+                warn_of(cx, stack, b"collector");
+                200.0
+            }
             _ => {
                 let option = String::from_utf8_lossy(option);
                 return Err(NativeError::Argument(1, format!("invalid option '{option}'")));

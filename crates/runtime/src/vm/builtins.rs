@@ -25,7 +25,7 @@ pub(crate) struct Builtins {
     /// Pushes the table `arg`.
     pub push_arguments: fn(&Ctx, Stack),
     /// Pushes the table `job`.
-    pub push_job: fn(&Ctx, Stack, is_only_read: bool),
+    pub push_job: fn(&Ctx, Stack),
     /// For an `__index` of `job`: pushes the field, if that needs no table.
     pub push_job_field: fn(&Ctx, Stack) -> bool,
     /// The position of a node in the job.

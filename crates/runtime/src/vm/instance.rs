@@ -160,7 +160,10 @@ impl Instance {
         if cx.member.is_none() {
             (BUILTINS.install_own)(cx, stack);
         }
-        // Before the other libraries, which keep the functions that they find in `os` and `io`.
+        // Before the other libraries, which keep the standard functions that they find.
+        if cx.has_partial_job() {
+            libraries::run_library(stack, "splay.partial_job")?;
+        }
         if cx.driver().is_virtual() {
             libraries::run_library(stack, "splay.virtual")?;
         }
@@ -320,6 +323,7 @@ impl Drop for Instance {
             watch.close();
         }
         // Finalisers need the rest of the context.
+        self.context.finalise_proxies();
         let heap = self.context.heap.take();
         drop(heap);
         if let Some(tasks) = self.context.tasks.get().filter(|_| self.context.member.is_some()) {

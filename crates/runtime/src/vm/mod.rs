@@ -6,6 +6,7 @@ mod ctx;
 pub mod inspection;
 mod instance;
 pub mod loading;
+mod partial_job;
 mod parts;
 pub mod raw;
 pub(crate) mod reporting;
@@ -29,6 +30,7 @@ pub(crate) use loading::libraries::{
     is_library, is_offered, load_file, load_source, push_library, search_embedded,
 };
 pub(crate) use loading::package::{known_module, push_package, search_shipped};
+pub(crate) use partial_job::PARTIAL_JOB;
 pub use raw::addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};
 pub use raw::native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
 pub use raw::stack::{GLOBALS, LuaType, NativeFunction, REGISTRY, Stack, State, upvalue};

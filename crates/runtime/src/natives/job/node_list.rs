@@ -1,11 +1,13 @@
 //! `job.nodes` and `job.get_live_nodes`. An entry takes 120 bytes, so 10,000 instances with complete lists would take 12 GB.
 //!
-//! A long list gets its entries when the program uses them. `ipairs` and `#` ignore metamethods of tables, so a program must never
+//! The list of a [partial](Ctx::has_partial_job) `job` gets its entries when the program uses them.
+//! `ipairs` and `#` ignore metamethods of tables, so a program must never
 //! have an incomplete table. Instead it gets a *view*, but only where its bytecode shows that the value goes straight into an index,
 //! `#` or `misc.random_pick`. Any other use completes the table.
 
 use std::borrow::Cow;
 use std::cell::{Cell, OnceCell, RefCell};
+use std::ffi::CStr;
 use std::rc::Rc;
 
 use splay_model::list::NodeList;
@@ -15,10 +17,14 @@ use super::{changed_lists, push_me, push_node};
 use crate::native;
 use crate::natives::function_table;
 use crate::vm::raw::layout::{FieldUse, use_of_field};
-use crate::vm::{Ctx, LuaType, Return, Stack, WorkerTotals};
+use crate::vm::{Ctx, LuaType, PARTIAL_JOB, Return, Stack, WorkerTotals};
 
-/// Longest list that is always complete.
-const MAX_EAGER_NODES: u32 = 64;
+/// An instance with at most this many entries is not to blame for the memory of the lists.
+const FEW_ENTRIES: u64 = 64;
+
+/// A partial table has this field, whose value is a function, in place of `get_live_nodes`. The encoders read tables without
+/// metamethods, and they reject functions, so they treat a partial table exactly as they treat a complete one.
+const PLACEHOLDER: &CStr = c"(nodes not yet listed)";
 
 /// The entries in a worker from which on the user gets a warning: 240 MB.
 const MANY_ENTRIES: u64 = 2_000_000;
@@ -43,8 +49,6 @@ struct Lists {
     live: RefCell<Option<Rc<LuaList>>>,
     /// Registry references of the two views.
     views: [OnceCell<i32>; 2],
-    /// The job table has, or had, the field `nodes`.
-    has_field: Cell<bool>,
 }
 
 impl Drop for LuaList {
@@ -87,7 +91,7 @@ impl LuaList {
         stack.raw_set_index(-2, index as i32);
         self.entries.update(|entries| entries + 1);
         self.totals.listed_nodes.update(|all| all + 1);
-        if self.entries.get() > MAX_EAGER_NODES.into() && self.totals.listed_nodes.get() >= MANY_ENTRIES {
+        if self.entries.get() > FEW_ENTRIES && self.totals.listed_nodes.get() >= MANY_ENTRIES {
             cx.warn("node lists", || self.advice(stack));
         }
     }
@@ -192,17 +196,32 @@ impl ListView {
     }
 }
 
-/// Gives the job table on top its list of `length` nodes. `is_only_read`: the program cannot see whether the table has the fields
-/// before their first use.
-pub(super) fn install(cx: &Ctx, stack: Stack, length: u32, is_only_read: bool) {
-    if length <= MAX_EAGER_NODES && !is_only_read {
+/// Gives the job table on top its list, or makes it a partial table.
+pub(super) fn install(cx: &Ctx, stack: Stack) {
+    if !cx.has_partial_job() {
         ListView::Initial.push_whole(cx, stack);
         stack.set_field(-2, c"nodes");
-        stack.add_function(c"get_live_nodes", live_nodes);
-    } else {
-        function_table(stack, &[(c"__index", missing_field)]);
-        stack.set_metatable(-2);
+        return stack.add_function(c"get_live_nodes", live_nodes);
     }
+    stack.add_function(PLACEHOLDER, live_nodes);
+    stack.stored(cx.common(stack, "metatable of a partial job", || {
+        function_table(stack, &[(c"__index", missing_field), (c"__newindex", new_field)]);
+        stack.push_str(PARTIAL_JOB);
+        stack.set_field(-2, c"__metatable");
+    }));
+    stack.set_metatable(-2);
+}
+
+/// Completes the partial job table at index 1. The value on top, which is popped, becomes its field `nodes`.
+fn complete(stack: Stack) {
+    stack.push_nil();
+    stack.set_metatable(1);
+    stack.set_field(1, c"nodes");
+    stack.push_value(1);
+    stack.push_nil();
+    stack.set_field(-2, PLACEHOLDER);
+    stack.add_function(c"get_live_nodes", live_nodes);
+    stack.pop(1);
 }
 
 /// For an `__index` of the job table: pushes a value that serves the caller as well as the field, without the whole list. Returns
@@ -220,25 +239,43 @@ pub(crate) fn push_cheap_list(cx: &Ctx, stack: Stack) -> bool {
 }
 
 native! {
-    /// `__index` of a job table without its list.
+    /// `__index` of a partial job table.
     fn missing_field(cx, stack) {
         stack.check_table(1)?;
         stack.set_top(2);
-        let has_field = || cx.extension::<Lists>().has_field.get();
         match stack.bytes(2) {
-            Some(b"nodes") if has_field() => stack.push_nil(),
             _ if push_cheap_list(cx, stack) => {}
             Some(b"nodes") => {
                 ListView::Initial.push_whole(cx, stack);
-                cx.extension::<Lists>().has_field.set(true);
-                stack.push_value(2);
-                stack.push_value(3);
-                stack.raw_set(1);
+                stack.push_value(-1);
+                complete(stack);
             }
-            Some(b"get_live_nodes") => stack.push_native(live_nodes),
+            // The same function as the complete table has.
+            Some(b"get_live_nodes") => stack.field(1, PLACEHOLDER),
             _ => stack.push_nil(),
         }
         Ok(Return::Values(1))
+    }
+
+    /// `__newindex` of a partial job table.
+    fn new_field(cx, stack) {
+        stack.check_table(1)?;
+        stack.set_top(3);
+        // Reading a number as bytes would turn the key into a string.
+        let name = if stack.kind(2) == LuaType::String { stack.bytes(2) } else { None };
+        match name {
+            Some(b"nodes") => {
+                stack.push_value(3);
+                complete(stack);
+            }
+            Some(b"get_live_nodes") => {
+                ListView::Initial.push_whole(cx, stack);
+                complete(stack);
+            }
+            _ => {}
+        }
+        stack.raw_set(1);
+        Ok(Return::Values(0))
     }
 
     /// `job.nodes()` and `job.get_live_nodes()`: the list of the start, or the live nodes if they have changed.

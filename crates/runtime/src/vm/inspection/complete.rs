@@ -6,6 +6,7 @@ use crate::host::{Completion, InstanceMode};
 use crate::registry::sources;
 use crate::vm::ctx::Ctx;
 use crate::vm::loading::libraries::{is_library, is_offered};
+use crate::vm::partial_job::complete_job;
 use crate::vm::raw::stack::{LuaType, Stack};
 
 /// Further candidates are dropped.
@@ -95,6 +96,7 @@ fn name_step(name: &str) -> PathStep {
 fn fields(stack: Stack, prefix: &str, method: bool, found: &mut Vec<String>) {
     for _ in 0..MAX_CHAIN {
         if stack.kind(-1) == LuaType::Table {
+            complete_job(stack, -1);
             keys(stack, |name, kind| {
                 let fits =
                     name.starts_with(prefix) && is_name(name) && (!method || kind == LuaType::Function);

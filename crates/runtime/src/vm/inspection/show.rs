@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 use std::ffi::c_void;
 
+use crate::vm::partial_job::complete_job;
 use crate::vm::raw::stack::{LuaType, Stack};
 use crate::vm::running::run::push_display_handler;
 
@@ -119,6 +120,7 @@ impl ValuePrinter<'_> {
             }
             return self.leaf(if filled { "{...}" } else { "{}" }.to_owned());
         }
+        complete_job(stack, index);
         self.path.push(identity);
         let length = stack.raw_len(index);
         let mut entries = Vec::new();

@@ -79,6 +79,7 @@ const PARTS: &[Part] = &[
     // It loads any module for any caller.
     Part::hidden("splay.lazy"),
     Part::hidden("splay.loading"),
+    Part::hidden("splay.partial_job"),
     Part::hidden("splay.prelude"),
     Part::hidden("splay.published"),
     Part::hidden("splay.sandbox"),

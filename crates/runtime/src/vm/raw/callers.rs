@@ -30,6 +30,14 @@ impl Stack<'_> {
         })
     }
 
+    /// Whether the function at a level belongs to a library of SPLAY.
+    pub(crate) fn is_library_at(self, level: i32) -> bool {
+        self.caller(level, c"S").is_some_and(|info| {
+            // SAFETY: LuaJIT ends the text with a zero.
+            unsafe { CStr::from_ptr(info.short_src.as_ptr()) }.to_bytes().starts_with(b"splay/")
+        })
+    }
+
     /// Whether the function at a level is `pcall` or `xpcall`.
     pub(crate) fn is_protecting(self, level: i32) -> bool {
         self.caller(level, c"f").is_some_and(|_| {

@@ -21,6 +21,7 @@ impl Instance {
             disk.kill_program();
         }
         // Only simulated instances share a state, and their disks have their buffers.
+        cx.cancel_finalisers_of_proxies();
         let Some(heap) = &cx.heap else { return };
         // SAFETY: the state is open, and no Lua code runs.
         unsafe {

@@ -66,11 +66,11 @@ impl LateGlobal {
         is_loaded
     }
 
-    /// Pushes the value. `is_only_read`: the program cannot list its fields.
-    pub fn push(self, cx: &Ctx, member: &SharedInstance, stack: Stack, is_only_read: bool) {
+    /// Pushes the value.
+    pub fn push(self, cx: &Ctx, member: &SharedInstance, stack: Stack) {
         match (self, self.module()) {
             (LateGlobal::Arguments, _) => (BUILTINS.push_arguments)(cx, stack),
-            (LateGlobal::Job, _) => (BUILTINS.push_job)(cx, stack, is_only_read),
+            (LateGlobal::Job, _) => (BUILTINS.push_job)(cx, stack),
             (_, None) => push_namespace(cx, member, stack),
             (_, Some(module)) => {
                 push_require(stack);

@@ -98,11 +98,6 @@ impl Loans {
         self.find(name)?.table.get()
     }
 
-    /// Whether the program only reads fields of the global.
-    pub fn is_only_read(&self, name: Slot) -> bool {
-        self.find(name).is_some()
-    }
-
     /// Makes the table for a global from the new, unchanged one on top, if all instances can have the fields that are read.
     pub fn derive(&self, member: &SharedInstance, stack: Stack, name: Slot) {
         let loan =

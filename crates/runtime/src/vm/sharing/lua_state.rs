@@ -2,6 +2,7 @@
 //! instance.
 
 use std::cell::Cell;
+use std::ffi::CStr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -13,6 +14,9 @@ use crate::vm::raw::memory::Heap;
 use crate::vm::raw::native::NativeError;
 use crate::vm::raw::stack::Stack;
 use crate::vm::running::watchdog::{SliceWatch, Watchdog};
+
+/// The field of an instance's own table in which `splay.shared_state` leaves the function that finalises its proxies.
+const FINALISE_PROXIES: &CStr = c"finalise_proxies";
 
 pub(in crate::vm) enum LuaState {
     Own(Heap),
@@ -62,6 +66,35 @@ impl Ctx {
     pub(in crate::vm) fn unregister(&self) {
         if let Some(cell) = self.rare.get().and_then(|rare| rare.instance_cell.get()) {
             cell.0.set(std::ptr::null());
+        }
+    }
+
+    /// Runs the finalisers of the instance's proxies in a shared state, as closing a state of its own would.
+    pub(in crate::vm) fn finalise_proxies(&self) {
+        // After a panic no Lua code may run.
+        if !self.shares_state() || self.own.get() == 0 || self.killed.get() || std::thread::panicking() {
+            return;
+        }
+        let stack = self.main_stack();
+        let top = stack.top();
+        self.push_own(stack);
+        stack.field(-1, FINALISE_PROXIES);
+        if !stack.is_nil(-1) {
+            // LuaJIT ignores the errors of finalisers too.
+            stack.protected_call(0, 0, 0);
+        }
+        stack.set_top(top);
+    }
+
+    /// Makes [`Ctx::finalise_proxies`] do nothing, because the instance is killed.
+    pub(in crate::vm) fn cancel_finalisers_of_proxies(&self) {
+        if self.shares_state() && self.own.get() != 0 {
+            let _entered = self.enter();
+            let stack = self.main_stack();
+            self.push_own(stack);
+            stack.push_nil();
+            stack.set_field(-2, FINALISE_PROXIES);
+            stack.pop(1);
         }
     }
 
@@ -137,12 +170,13 @@ impl Ctx {
         }
     }
 
-    /// Collects garbage at the program's request.
-    pub fn collect(&self) {
+    /// Collects garbage at the program's request. Returns false if a shared state has skipped the collection.
+    pub fn collect(&self) -> bool {
         match (&self.heap, &self.member) {
             (Some(heap), _) => heap.collect(),
-            (None, Some(member)) => member.collect(),
+            (None, Some(member)) => return member.collect(),
             (None, None) => {}
         }
+        true
     }
 }

@@ -3,21 +3,12 @@
 //! only once. Each instance has globals and loaded modules of its own. It gets its standard libraries when it uses them
 //! ([`super::standard_globals`]), and borrows those that its program only reads ([`super::loans`]).
 //!
-//! Programs share, and can reach, library functions without state ([`super::common_functions`]), the metatables of files
-//! and of plain types other than strings, the debug hook and the registry.
+//! The instances have the heap, the debug hook, the registry, the types of `ffi` and the metatables of standard files and plain
+//! types in common. `splay.shared_state` warns a program that asks for something that depends on them.
 //!
-//! The instances also share
-//!
-//! * the standard functions that the libraries of SPLAY call. If a program replaces one, a library that is
-//!   already loaded keeps the original. `splay.utils`, `splay.cli` and `splay.proof` always write with the
-//!   program's `print`;
-//! * the types of `ffi`. All instances may make the same declaration; only one may call `ffi.metatype` for a
-//!   type;
-//! * the heap. `collectgarbage("count")` returns the instance's part of it. `collectgarbage("collect")`
-//!   collects only when there may be enough garbage. The collector cannot be stopped. Files that an ended
-//!   instance left open are closed at a later collection. The `__gc` of a `newproxy` runs as its instance if
-//!   that is live, and the proxy then loses its metatable. A function of `ffi.gc` runs as whichever instance
-//!   starts the collection.
+//! They also share library functions without state ([`super::common_functions`]), and the standard functions that those call: if
+//! a program replaces one, a library that is already loaded keeps the original. `splay.utils`, `splay.cli` and `splay.proof`
+//! always write with the program's `print`.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::{CStr, c_int};
@@ -527,13 +518,15 @@ impl SharedInstance {
     }
 
     /// Collects garbage at a program's request, if an eighth of the heap may be garbage. Otherwise thousands
-    /// of instances would wait for each other's collections.
-    pub fn collect(&self) {
+    /// of instances would wait for each other's collections. Returns whether it has collected.
+    pub fn collect(&self) -> bool {
         let (used, before) = (self.vm.heap.used(), self.vm.collected.get());
-        if used < before || used - before >= before / 8 {
+        let is_worthwhile = used < before || used - before >= before / 8;
+        if is_worthwhile {
             self.vm.heap.collect();
             self.vm.collected.set(self.vm.heap.used());
         }
+        is_worthwhile
     }
 }
 

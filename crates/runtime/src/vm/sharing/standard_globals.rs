@@ -223,8 +223,7 @@ impl StandardGlobals {
         member.globals.late.update(|late| late & !global.bit());
         stack.reserve(20);
         stack.push_str(global.name());
-        let is_only_read = stack.slot(-1).is_some_and(|name| cx.setup.loans.is_only_read(name));
-        global.push(cx, member, stack, is_only_read && member.globals.borrows.get());
+        global.push(cx, member, stack);
         set_global(cx, stack, stack.slot(-2).expect("the name is there"));
         stack.remove(-2);
     }
@@ -498,7 +497,9 @@ native! {
     /// `__index` of the libraries' globals: those of the program.
     fn global_of_library(cx, stack) {
         let all = stack.bytes(2) == Some(b"_G");
-        cx.member.iter().filter(|_| all).for_each(|member| cx.end_loans(member, stack));
+        if all && let Some(member) = &cx.member {
+            cx.end_loans(member, stack);
+        }
         cx.push_globals(stack);
         if !all {
             stack.replace(1);
@@ -507,7 +508,7 @@ native! {
         Ok(Return::Values(1))
     }
 
-/// `__newindex` of the libraries' globals.
+    /// `__newindex` of the libraries' globals.
     fn new_global_of_library(cx, stack) {
         cx.push_globals(stack);
         stack.replace(1);

@@ -1,0 +1,38 @@
+//! Decides whether the table `job` begins without its node list, and recognises such a *partial* table.
+//!
+//! A partial table provides `nodes` and `get_live_nodes` through a metatable. Reading `nodes` as a whole completes it: it gets
+//! both fields and loses the metatable. Everything that looks at a table without metamethods therefore reads `nodes` first;
+//! `splay.partial_job` does so for Lua's own functions.
+
+use super::ctx::Ctx;
+use super::raw::stack::Stack;
+
+/// The `__metatable` of a partial table, which `splay.partial_job` knows too.
+pub(crate) const PARTIAL_JOB: &str = "partial job";
+
+/// Longer lists are partial in every mode: complete ones would take more memory than the Lua states themselves.
+const MAX_COMPLETE_NODES: u32 = 1000;
+
+impl Ctx {
+    /// Whether `job` begins as a partial table. All instances of a shared state give the same answer, because the first one
+    /// prepares the standard functions for the others.
+    pub(crate) fn has_partial_job(&self) -> bool {
+        self.shares_state()
+            || self
+                .job
+                .as_ref()
+                .is_some_and(|job| self.setup.compact || job.list().len() > MAX_COMPLETE_NODES)
+    }
+}
+
+/// Completes the value at an index if it is a partial `job`.
+pub(super) fn complete_job(stack: Stack, index: i32) {
+    let (index, top) = (stack.absolute(index), stack.top());
+    if stack.reserve(2)
+        && stack.meta_field(index, c"__metatable")
+        && stack.bytes(-1) == Some(PARTIAL_JOB.as_bytes())
+    {
+        stack.field(index, c"nodes");
+    }
+    stack.set_top(top);
+}
