@@ -126,7 +126,8 @@ fn on_real_sockets() {
 fn on_a_testbed() {
     let workspace = Workspace::with(SOURCE);
     let names = ["job_copied", "job_encoded", "job_rawget", "job_with_defaults", "job_without_metatable"];
-    let script = format!("for name in {}; do splay submit app.lua -n 2 --wait -- $name; done", names.join(" "));
+    let script =
+        format!("for name in {}; do splay submit app.lua -n 2 --wait -- $name; done", names.join(" "));
     let outcome = inside(&workspace, 1, &script).ended(0);
     let passed = outcome.out.lines().filter(|line| line.ends_with(" ok")).count();
     assert_eq!(passed, 2 * names.len(), "{}", outcome.out);

@@ -74,10 +74,7 @@ impl Setup {
         } else if recording::build() != header.build {
             print_status("it was recorded by another build of splay");
         }
-        let (mut options, limit) = (Options::simulated(&sim)?, sim.time_limit);
-        if header.lua_states.is_none() {
-            release::use_earlier_lua_states(&mut options);
-        }
+        let (options, limit) = (Options::simulated(&sim)?, sim.time_limit);
         Ok((Setup { recording, first_reader: Some(first_reader), options, program, limit }, header))
     }
 

@@ -123,9 +123,6 @@ pub struct Simulated {
     /// See `--lua-states`.
     #[serde(rename = "lua_states", serialize_with = "shared_or_separate")]
     pub shares_lua_state: bool,
-    /// Whether separate states collect their garbage eagerly. Only replays of earlier releases' recordings set it.
-    #[serde(skip)]
-    pub compact: bool,
     /// See `--garbage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garbage_percent: Option<u32>,

@@ -38,6 +38,12 @@ impl Header {
     pub fn explain(&self, difference: &str) -> String {
         if self.notes.is_none() {
             format!("{}\n{difference}", release::explain(&self.version, "this recording"))
+        } else if self.lua_states.is_none() && self.instances > release::MAX_INSTANCES_WITH_EARLIER_HEAPS {
+            format!(
+                "release {0} made this recording, and with this many instances `pairs` had another order there. If the program \
+                 depends on that order, use release {0} for an exact repetition\n{difference}",
+                self.version
+            )
         } else {
             difference.to_owned()
         }

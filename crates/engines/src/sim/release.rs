@@ -6,7 +6,6 @@ use splay_model::seed::Seeding;
 use splay_report::warnings::remark;
 
 use super::args::SimArgs;
-use crate::report::options::Options;
 
 /// The first release with the present model of networks and files.
 const FIRST_WITH_PRESENT_MODEL: [u32; 2] = [0, 3];
@@ -28,17 +27,8 @@ pub fn has_earlier_bytecode(version: &str) -> bool {
     version.starts_with("0.1.")
 }
 
-/// Releases up to 0.4.0 had no `--lua-states`. Above this number of instances they shared a state among those that could
-/// share one, and collected the garbage of the others eagerly, which can change the order of `pairs`.
-const EARLIER_MAX_SEPARATE_INSTANCES: u32 = 64;
-
-/// Gives a run the Lua states that releases up to 0.4.0 chose for its size.
-pub fn use_earlier_lua_states(options: &mut Options) {
-    if let Some(simulated) = &mut options.simulation {
-        simulated.shares_lua_state = options.instances > EARLIER_MAX_SEPARATE_INSTANCES;
-        simulated.compact = simulated.shares_lua_state;
-    }
-}
+/// Releases up to 0.4.0 had no `--lua-states`. Above this number of instances they filled their Lua heaps in another way.
+pub const MAX_INSTANCES_WITH_EARLIER_HEAPS: u32 = 64;
 
 /// Says why runs of such a release can differ. `what` names them.
 pub fn explain(version: &str, what: &str) -> String {

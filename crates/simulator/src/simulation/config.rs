@@ -65,8 +65,6 @@ pub struct SimulationConfig {
     pub resume_cost: Duration,
     /// Whether all instances share one Lua state: see [`splay_runtime::worker::Worker::share_lua_state`].
     pub shares_lua_state: bool,
-    /// See [`splay_runtime::host::InstanceConfig::compact`]. Only replays of earlier releases' recordings set it.
-    pub compact: bool,
     /// Garbage that starts a collection of that state, in percent of the live data; `None`: by the number of instances.
     pub garbage_percent: Option<u32>,
     /// Whether LuaJIT compiles the programs. That changes the order of `pairs`, so it is a part of the run.
@@ -105,7 +103,6 @@ impl SimulationConfig {
             alone: false,
             resume_cost: Duration::ZERO,
             shares_lua_state: false,
-            compact: false,
             garbage_percent: None,
             jit: false,
             network: NetworkConfig { latency: Duration::from_millis(20), ..NetworkConfig::default() },

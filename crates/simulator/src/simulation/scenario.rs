@@ -131,7 +131,7 @@ impl ScenarioEngine for Simulation {
             job: (!self.config.alone).then_some(job),
             mode: (self.config.modes.0)(position),
             jit: self.config.jit,
-            compact: self.config.compact,
+            compact: false,
             seed: Some(seed),
             max_memory_bytes: self.config.max_memory_bytes,
         }
