@@ -1,7 +1,7 @@
 --- Hides from a program that `job` gets its node list only at the first use. Until then `job` is a
---- partial table with a metatable, and reading `job.nodes` completes it. Lua's functions that ignore
---- metamethods would see the difference, so their replacements read that field first. The runtime
---- loads this file before the program, and only if `job` begins as a partial table.
+--- partial table with a metatable, and reading `job.nodes` completes it. Lua's functions that
+--- ignore metamethods would see the difference, so their replacements read that field first. The
+--- runtime loads this file before the program, and only if `job` begins as a partial table.
 --
 -- The originals are called in tail calls, so that errors name the line of the program.
 

@@ -144,7 +144,7 @@ fn one_instance_does_not_stop_the_others() {
 
 #[test]
 fn long_lists_are_made_when_asked_for() {
-    for total in [3_u16, 1000, 1001] {
+    for total in [3_u16, 256, 257] {
         let lines = run_job(
             total,
             r#"
@@ -159,14 +159,14 @@ fn long_lists_are_made_when_asked_for() {
         "#,
         );
         let first = format!("1 {total}\t20001\ttrue");
-        let second = format!("1 nil\t1\t{}", total <= 1000);
+        let second = format!("1 nil\t1\t{}", total <= 256);
         assert_eq!(lines, [&first, &second, "1 true\ttrue", "1 nil", "1 END Finished"], "{total} nodes");
     }
 }
 
 #[test]
 fn single_nodes_do_not_need_the_list() {
-    for total in [1_u16, 3, 1001] {
+    for total in [1_u16, 3, 257] {
         let lines = run_job(
             total,
             r#"
@@ -187,7 +187,7 @@ fn single_nodes_do_not_need_the_list() {
         );
         let others = total - 1;
         let first = format!("1 true\t{others}\tnil\tnil");
-        let second = format!("1 {others}\t{}\t{others}\tnil\t{}", others.min(2), total <= 1000);
+        let second = format!("1 {others}\t{}\t{others}\tnil\t{}", others.min(2), total <= 256);
         assert_eq!(lines, [&first, &second, "1 END Finished"], "{total} nodes");
     }
 }

@@ -113,7 +113,7 @@ fn in_simulations() {
 
 #[test]
 fn with_long_lists_in_separate_states() {
-    assert_pass(&["job_with_defaults"], &[("sim", 1001, &["--lua-states=separate"])]);
+    assert_pass(&["job_with_defaults"], &[("sim", 257, &["--lua-states=separate"])]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ pub struct Program {
     pub name: &'static str,
     /// The line that each instance prints, by the number of instances.
     pub answer: fn(u32) -> String,
-    /// Further thresholds: judges and snapshots (100), complete node lists (1,000), prefetching (2,000), the collector (5,000).
+    /// Further thresholds: judges and snapshots (100), complete node lists (256), prefetching (2,000), the collector (5,000).
     pub more_sizes: &'static [u32],
 }
 
@@ -19,7 +19,7 @@ pub const PROGRAMS: &[Program] = &[
     Program {
         name: "node_list",
         answer: |n| format!("{n} true true"),
-        more_sizes: &[1000, 1001, 1999, 2000, 4999, 5000],
+        more_sizes: &[256, 257, 1999, 2000, 4999, 5000],
     },
     Program { name: "node_forms", answer: |_| "1".to_owned(), more_sizes: &[1000] },
     Program { name: "streams", answer: |_| "late".to_owned(), more_sizes: &[1000] },

@@ -10,8 +10,9 @@ use super::raw::stack::Stack;
 /// The `__metatable` of a partial table, which `splay.partial_job` knows too.
 pub(crate) const PARTIAL_JOB: &str = "partial job";
 
-/// Longer lists are partial in every mode: complete ones would take more memory than the Lua states themselves.
-const MAX_COMPLETE_NODES: u32 = 1000;
+/// Longer lists are partial in every mode: complete ones take memory that grows with the square of the job's size. At this
+/// length, a list adds about a seventh to a Lua state.
+const MAX_COMPLETE_NODES: u32 = 256;
 
 impl Ctx {
     /// Whether `job` begins as a partial table. All instances of a shared state give the same answer, because the first one
