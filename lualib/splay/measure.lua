@@ -20,7 +20,7 @@ local M = {}
 
 --- Records a sample. `measure(name, value, key)` is short for it.
 ---
---- `measure.record("latency", 0.0123)`
+--- `measure.record("latency", 0.0123, job.me)`
 ---
 --- A node as the key is written as `ip:port`, and bytes that aren't UTF-8 are written as `\xff`.
 ---
