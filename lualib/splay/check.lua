@@ -3,7 +3,7 @@
 --- a check, also if an earlier one has the same name.
 ---
 --- All engines check `always`, `eventually` and `unreachable`. `global` and `converges` need a
---- simulation. A testbed does not check `history` and `reachable` either.
+--- simulation. A testbed doesn't check `history` either.
 ---
 --- ```lua
 --- local holding = 0
@@ -144,8 +144,8 @@ end
 function M.unreachable(name, reason) violate(name, reason == nil and "was reached" or reason) end
 
 --- Requires that at least one instance reaches a point in the program. Call the returned function
---- at that point. If no instance calls it during the run, the run violates the property. A testbed
---- does not check it, and warns.
+--- at that point. If no instance calls it during the run, the run violates the property. On a
+--- testbed, only `splay run --on` and `splay submit --runs` check it.
 ---
 --- ```lua
 --- local repaired = check.reachable("a successor was replaced")
