@@ -124,9 +124,7 @@ fn printed_lines_are_never_taken_for_reports() {
         lines.map(|line| format!("print({line:?}) io.stderr:write({line:?}, '\\n')\n")).concat();
     let workspace = program(&format!("{body} events.sleep(0.5)"));
     submit(&workspace, "-n 1").ended(0);
-    let mut printed: Vec<&str> = lines.iter().flat_map(|line| [*line, *line]).collect();
-    // A space keeps the readers of earlier releases from taking the line for a sample.
-    printed[10..].fill(" measured hops 3");
+    let printed: Vec<&str> = lines.iter().flat_map(|line| [*line, *line]).collect();
     assert_eq!(fields(&workspace, "output", "line"), printed);
     assert_eq!(events(&workspace).len(), printed.len() + 2, "besides the start and the end");
     assert_eq!(workspace.summary()["warnings"], json!([]));
@@ -204,10 +202,10 @@ fn warnings_reach_the_summary() {
     submit(&workspace, "--churn day.trace --max-time 2s").ended(0);
     let lost_files = "an instance that churn starts again has lost its files, unlike in a local run";
     assert_eq!(workspace.summary()["warnings"], json!([lost_files]));
-    let workspace = program("check.global('all', function() return true end)");
+    let workspace = program("check.converges('all', 5)");
     let outcome = workspace.run(2, &[]).ended(0);
     let warnings: Vec<String> = serde_json::from_value(workspace.summary()["warnings"].clone()).unwrap();
-    assert!(warnings.iter().any(|text| text.contains("global")), "{warnings:?}");
+    assert!(warnings.iter().any(|text| text.contains("needs a simulation")), "{warnings:?}");
     assert!(warnings.iter().all(|text| outcome.err.contains(text)), "{outcome:#?}");
 }
 

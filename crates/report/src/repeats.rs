@@ -43,7 +43,7 @@ impl RepeatCounter {
 
     fn format(&mut self, text: &str) -> String {
         let times = if self.times == 1 { "once".to_owned() } else { format!("{} times", self.times) };
-        let instances = super::terminal::instances(self.instances.len() as u32);
+        let instances = super::summary::instances(self.instances.len() as u32);
         (self.times, self.interval, self.due) = (0, self.interval * 2, None);
         self.instances.clear();
         format!("{times} more, in {instances}: {text}")

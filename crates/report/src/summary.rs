@@ -17,7 +17,6 @@ use crate::event::{Event, StopCause, UsageFields, rounded_seconds};
 use crate::reporter::{Reporter, ReporterError};
 use crate::results::{Results, read_json};
 use crate::run_state::{InstanceState, RunState, first_line};
-use crate::terminal::instances;
 use crate::warnings;
 use crate::{InstanceNumber, MessageCounts};
 
@@ -162,6 +161,11 @@ fn list_messages(text: &mut String, all: impl Iterator<Item = (u32, String)>, wh
     if more > 0 {
         let _ = writeln!(text, "  ... and {more} more that {what} (all in summary.txt)");
     }
+}
+
+/// `1 instance`, `2 instances`.
+pub fn instances(count: u32) -> String {
+    if count == 1 { "1 instance".to_owned() } else { format!("{count} instances") }
 }
 
 fn one_line(ending: &EndReason) -> String {

@@ -17,7 +17,7 @@ use crate::repeats::{Repeats, SharedLines};
 use crate::reporter::{Reporter, ReporterError};
 use crate::run_state::{RunState, first_line};
 use crate::status::STATUS_INSTANCE_FAILED;
-use crate::summary::short_summary;
+use crate::summary::{instances, short_summary};
 use crate::{INSTANCE_CONTINUES, InstanceNumber, OutputStream};
 
 /// Selects the output on the terminal.
@@ -448,9 +448,4 @@ impl Reporter for Terminal {
         self.buffer.extend_from_slice(summary.as_bytes());
         self.flush()
     }
-}
-
-/// `1 instance`, `2 instances`.
-pub fn instances(count: u32) -> String {
-    if count == 1 { "1 instance".to_owned() } else { format!("{count} instances") }
 }

@@ -107,11 +107,11 @@ impl LogBuffer {
         &mut self,
         at_us: u64,
         position: u32,
-        (kind, text): (LineKind, &str),
+        (kind, text): (LineKind, &[u8]),
         report: &mut Option<ReportKind>,
     ) -> LineResult {
         let index = self.lines;
-        let result = self.add_line(at_us, position, kind, text.as_bytes());
+        let result = self.add_line(at_us, position, kind, text);
         if result == LineResult::Stored {
             if let Some(report) = report.take() {
                 push_entry(&mut self.reports, at_us, position, index, &Entry::Report(report));

@@ -247,11 +247,15 @@ impl ReportWriter {
                     (OutputStream::Out, 4) => LineKind::Error,
                     (OutputStream::Out, _) => LineKind::Out,
                 };
-                if SampleLine::resembles(&line) {
-                    // Readers of releases without typed reports would take it for a sample.
+                let result = if SampleLine::resembles(&line) {
+                    // Readers of earlier releases would take it for a sample, so the log has a space before it.
+                    let text = shortened(&String::from_utf8_lossy(&line));
+                    let mut output = Some(ReportKind::Output { kind: kind.name().to_owned(), text });
                     line.insert(0, b' ');
-                }
-                let result = self.output.add_line(micros(at), instance, kind, &line);
+                    self.output.add_text(micros(at), instance, (kind, &line), &mut output)
+                } else {
+                    self.output.add_line(micros(at), instance, kind, &line)
+                };
                 self.after_line(micros(at), instance, result);
             }
             Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
@@ -308,7 +312,7 @@ impl ReportWriter {
         let (at_us, sample) = (micros(at), SampleLine { name, value, key });
         let text = sample.to_string();
         let mut report = Some(ReportKind::Sample { name: sample.name, value, key: sample.key });
-        let result = self.output.add_text(at_us, instance, (LineKind::Out, &text), &mut report);
+        let result = self.output.add_text(at_us, instance, (LineKind::Out, text.as_bytes()), &mut report);
         if result != LineResult::Stored {
             self.output.lose_sample(at_us, instance);
         }
@@ -381,7 +385,7 @@ impl ReportWriter {
     /// Adds the text of an error, line by line. Its report counts against the instance's limit through the first line.
     fn add_text(&mut self, at_us: u64, position: u32, text: &str, mut report: Option<ReportKind>) {
         for line in text.lines() {
-            let result = self.output.add_text(at_us, position, (LineKind::Err, line), &mut report);
+            let result = self.output.add_text(at_us, position, (LineKind::Err, line.as_bytes()), &mut report);
             self.after_line(at_us, position, result);
         }
     }

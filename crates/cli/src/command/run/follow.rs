@@ -20,7 +20,7 @@ use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::results::Results;
 use splay_report::run_state::JobOutcome;
-use splay_report::terminal::instances;
+use splay_report::summary::instances;
 use splay_report::warnings::{note, remark};
 use splay_report::{EndReason, RunSink};
 
