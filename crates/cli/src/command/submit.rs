@@ -13,7 +13,7 @@ use splay_runtime::program::Program;
 
 use super::run::JobRun;
 use crate::testbed::client::{Client, path_segment};
-use crate::testbed::submission::{self, JobRequest, SubmissionFlags};
+use crate::testbed::submission::{self, SubmissionFlags};
 use crate::testbed::watch::{WatchOptions, watch};
 use crate::testbed::{ControllerArgs, fetch_job, job_files, job_options, outcome, print};
 
@@ -106,7 +106,8 @@ struct StayArgs {
 
 /// Checks the options and the files that they name. Submits nothing.
 pub fn check(args: &SubmitArgs) -> Result<(), Failure> {
-    submission::collect_options(&args.app, b"", args.config.as_deref(), &args.options, &args.words).map(drop)
+    submission::collect_options(&args.app, b"", args.config.as_deref(), &args.options, &args.words, false)
+        .map(drop)
 }
 
 pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
@@ -115,29 +116,34 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     Program::load(&args.app)?;
     let source =
         std::fs::read(&args.app).map_err(|source| Failure::Read { path: args.app.clone(), source })?;
-    let mut request =
-        submission::collect_options(&args.app, &source, args.config.as_deref(), &args.options, &args.words)?;
+    let request = submission::collect_options(
+        &args.app,
+        &source,
+        args.config.as_deref(),
+        &args.options,
+        &args.words,
+        args.runs.is_some(),
+    )?;
     let files = job_files::collect(&args.app, source, &args.files)?;
     let client = args.target.client()?;
     client.check_upload(files.files.len(), files.bytes)?;
-    let job_of = |request: &JobRequest| Submit {
+    let submit = Submit {
         submission: request.submission.clone(),
         app: files.app,
         files: files.files,
         native: request.native.clone(),
     };
     let Some(runs) = &args.runs else {
-        let submitted: Submitted = client.send("POST", "/jobs", &job_of(&request))?;
+        let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
         return stay(client, &submitted, &args.stay, args.target.json);
     };
-    // The results folder names the seed, so the controller must not draw it.
-    let number = *request.submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
+    let number = request.submission.seed.expect("collect_options was told to choose one");
     let seed = request.submission.seeding.unwrap_or_default().seed(number);
     let options =
         job_options::of_job(&args.app, &request, seed, client.url(), repeating_command(&args, number));
     let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;
     let run = JobRun {
-        submit: &job_of(&request),
+        submit: &submit,
         options: &options,
         churn: request.churn.as_ref(),
         results: &ResultsArgs { runs: runs.clone(), no_progress, check_time: options.check_time },

@@ -127,13 +127,15 @@ pub struct JobRequest {
     pub topology: Option<String>,
 }
 
-/// Reads all sources. `arguments`, from behind `--`, replace those of other sources.
+/// Reads all sources. `arguments`, from behind `--`, replace those of other sources. `needs_seed`: the caller has to know the
+/// seed before it submits the job.
 pub fn collect_options(
     app: &Path,
     source: &[u8],
     config: Option<&Path>,
     flags: &SubmissionFlags,
     arguments: &[String],
+    needs_seed: bool,
 ) -> Result<JobRequest, Failure> {
     let mut draft = Draft::at(jiff::Zoned::now());
     let wrong = |path: &Path, error: FileError| Failure::Options {
@@ -173,7 +175,7 @@ pub fn collect_options(
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
-    if !groups.is_empty() || topology.is_some() || submission.churn.is_some() {
+    if needs_seed || !groups.is_empty() || topology.is_some() {
         // The seed decides how many nodes a script has, so the controller must not draw another.
         submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
     }
@@ -293,7 +295,7 @@ mod tests {
             "9",
         ]);
         let submission =
-            collect_options(Path::new("x/ring.lua"), source, Some(&config), &flags, &["-v".into()])
+            collect_options(Path::new("x/ring.lua"), source, Some(&config), &flags, &["-v".into()], false)
                 .unwrap()
                 .submission;
         assert_eq!(
@@ -322,7 +324,7 @@ mod tests {
                 "--[[ BEGIN SPLAY RESOURCES RESERVATION\n{header}\nEND SPLAY RESOURCES RESERVATION ]]"
             );
             let flags = flags(&[words, &["--churn", file.to_str().unwrap()]].concat());
-            collect_options(Path::new("a.lua"), source.as_bytes(), None, &flags, &[])
+            collect_options(Path::new("a.lua"), source.as_bytes(), None, &flags, &[], false)
                 .map(|job| job.submission.churn.unwrap())
         };
         let storm = "seed 3\nfrom 1s to 2s const churn 30%\n";
@@ -349,8 +351,9 @@ mod tests {
                 "--[[ BEGIN SPLAY RESOURCES RESERVATION\ntopology {file}\nEND SPLAY RESOURCES RESERVATION ]]"
             )
         };
-        let ask =
-            |source: &str, words: &[&str]| collect_options(&app, source.as_bytes(), None, &flags(words), &[]);
+        let ask = |source: &str, words: &[&str]| {
+            collect_options(&app, source.as_bytes(), None, &flags(words), &[], false)
+        };
         let submission = ask(&header("net.csv"), &["-n", "2"]).unwrap().submission;
         assert_eq!(submission.topology.as_deref(), Some("0,5\n5,0\n"));
         let error = ask(&header("bad.csv"), &[]).unwrap_err();
@@ -368,7 +371,8 @@ mod tests {
     fn mistakes_name_their_place() {
         let wrong = |source: &str, words: &[&str]| {
             let error =
-                collect_options(Path::new("a.lua"), source.as_bytes(), None, &flags(words), &[]).unwrap_err();
+                collect_options(Path::new("a.lua"), source.as_bytes(), None, &flags(words), &[], false)
+                    .unwrap_err();
             (error.status(), error.to_string())
         };
         assert_eq!(wrong("", &["-n", "0"]), (2, "--instances: must be at least 1".to_owned()));
