@@ -122,7 +122,7 @@ fn counters_do_not_fall_at_the_end() {
     let keys = "for = '5.2s'\nplot = [{ x = 'time', y = 'messages' }, { x = 'time', y = 'messages', every = '2s' }, \
                 { x = 'time', y = 'live' }]";
     let study = Study::run(body, keys, &[]).ended(0);
-    assert_eq!([study.column(1, "messages"), study.column(3, "live")], ["10 10 10 10 10", "1 1 1 1 1"]);
+    assert_eq!([study.column(1, "messages"), study.column(3, "live")], ["10 10 10 10 10 10", "1 1 1 1 1"]);
     assert_eq!([study.column(2, "seconds"), study.column(2, "messages")], ["0 2 4", "10 10 10"]);
     let uneven = Study::run(body, &keys.replace("'2s'", "1.5"), &[]).ended(0);
     assert_eq!(uneven.column(2, "messages"), "10 10 10 10");

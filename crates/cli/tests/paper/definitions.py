@@ -146,13 +146,15 @@ def measure_over_time(runs: list[Run], metric: str, every: float) -> list[Point]
 def counter_over_time(runs: list[Run], counter: str, every: int) -> list[Point]:
     def of_run(run: Run) -> dict[float, float]:
         rows = run.counters.assign(begin=run.counters.seconds.shift(fill_value=0))
-        rows = rows.assign(x=np.floor(rows.seconds / every) * every, covered=rows.seconds - rows.begin)
+        time = rows.seconds if counter == "live" else rows.begin
+        rows = rows.assign(x=np.floor(time / every) * every, covered=rows.seconds - rows.begin)
         rows = rows.iloc[:-1] if counter == "live" else rows
         rows = rows[rows.begin >= run.warm_up]
         intervals = rows.groupby("x")
         if counter == "live":
             return intervals.live.mean().to_dict()
-        return (intervals[counter].sum() / intervals.covered.sum()).to_dict()
+        covered = intervals.covered.sum()
+        return (intervals[counter].sum() / covered)[covered.round(6) > (0.1 if len(run.counters) > 1 else 0)].to_dict()
 
     return [point | {"margin": np.nan} for point in means_by_x(list(map(of_run, runs)))]
 

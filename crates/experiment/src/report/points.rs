@@ -113,37 +113,47 @@ impl Intervals {
         statistics(measured.map(|(start, value)| (start / self.length, *value)), Statistic::Mean, 0..0, 0.0)
     }
 
-    /// A counter per second in each interval, by the number of intervals before it. A row counts as a sample at its time, and
-    /// has the count since the row before.
+    /// A counter per second in each interval, by the number of intervals before it. A row has the count since the row before,
+    /// and belongs to the interval in which that time begins. The moment in which a run stops is too short for a rate.
     pub fn of_counter(self, rows: &[(f64, f64)]) -> Values {
+        let shortest = if rows.len() > 1 { nanoseconds(STOP_SECONDS) } else { 0 };
         let rate = |rows: Vec<(i64, f64)>| {
             let time: i64 = rows.iter().map(|row| row.0).sum();
-            (time > 0).then(|| rows.iter().map(|row| row.1).sum::<f64>() / (time as f64 / 1e9))
+            (time > shortest).then(|| rows.iter().map(|row| row.1).sum::<f64>() / (time as f64 / 1e9))
         };
-        self.rows_by_interval(rows)
+        self.rows_by_interval(rows, |covered| covered.start)
             .into_iter()
             .filter_map(|(number, rows)| Some((number, rate(rows)?)))
             .collect()
     }
 
-    /// The same for the mean of the live instances. The last row counts them after they have been stopped.
+    /// The mean of the live instances at the times of the rows in each interval. The last row counts them after they have been stopped.
     pub fn of_live_instances(self, rows: &[(f64, f64)], is_real: bool) -> Values {
         let is_stopping = is_real
             && matches!(rows, [.., before, row, last] if last.0 - row.0 < STOP_SECONDS && row.1 < before.1);
-        let intervals =
-            self.rows_by_interval(&rows[..rows.len().saturating_sub(1 + usize::from(is_stopping))]);
+        let intervals = self
+            .rows_by_interval(&rows[..rows.len().saturating_sub(1 + usize::from(is_stopping))], |covered| {
+                covered.end
+            });
         let live = |rows: Vec<(i64, f64)>| mean(&rows.iter().map(|row| row.1).collect::<Vec<_>>());
         intervals.into_iter().filter_map(|(number, rows)| Some((number, live(rows)?))).collect()
     }
 
     /// The length and the value of each row after the warm-up.
-    fn rows_by_interval(self, rows: &[(f64, f64)]) -> BTreeMap<i64, Vec<(i64, f64)>> {
+    fn rows_by_interval(
+        self,
+        rows: &[(f64, f64)],
+        time: fn(Range<i64>) -> i64,
+    ) -> BTreeMap<i64, Vec<(i64, f64)>> {
         let mut intervals: BTreeMap<i64, Vec<(i64, f64)>> = BTreeMap::new();
         let mut end = 0;
         for &(seconds, value) in rows {
             let start = std::mem::replace(&mut end, nanoseconds(seconds));
             if start >= self.warm_up {
-                intervals.entry((end + CLOCK_TICK) / self.length).or_default().push((end - start, value));
+                intervals
+                    .entry((time(start..end) + CLOCK_TICK) / self.length)
+                    .or_default()
+                    .push((end - start, value));
             }
         }
         intervals
@@ -225,11 +235,12 @@ mod tests {
     #[test]
     fn counters_are_rates_over_the_time_that_their_rows_cover() {
         let rows = [(1.0, 10.0), (2.0, 20.0), (3.0, 30.0), (4.0, 50.0), (4.25, 10.0)];
-        assert_eq!(intervals(1000, 2000).of_counter(&rows), [(3, 30.0), (4, 48.0)].into());
-        assert_eq!(intervals(2000, 0).of_counter(&rows), [(0, 10.0), (1, 25.0), (2, 48.0)].into());
+        assert_eq!(intervals(1000, 2000).of_counter(&rows), [(2, 30.0), (3, 50.0), (4, 40.0)].into());
+        assert_eq!(intervals(2000, 0).of_counter(&rows), [(0, 15.0), (1, 40.0), (2, 40.0)].into());
         assert_eq!(intervals(1000, 0).of_counter(&[(0.25, 5.0)]), [(0, 20.0)].into());
         // After an hour, a row of a testbed covers a minute.
-        assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(1, 5.0), (61, 5.0)].into());
+        assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (61.0, 300.0)]), [(0, 5.0), (1, 5.0)].into());
+        assert_eq!(intervals(1000, 0).of_counter(&[(1.0, 5.0), (1.003, 0.0)]), [(0, 5.0)].into());
         assert_eq!(intervals(2000, 0).of_seconds(&[40.0, 40.0, 20.0, 10.0]), [(0, 40.0), (1, 15.0)].into());
         assert_eq!(
             intervals(1000, 0).of_live_instances(&[(1.0, 5.0), (2.0, 0.0), (2.001, 0.0)], true),

@@ -210,9 +210,9 @@ impl References<'_> {
             PlotKind::Versus { .. } => interpolate(points, x).map(|y| Point::new(x, y)),
             PlotKind::Time { every, .. } => {
                 let length = every.as_secs_f64() * plot.x.times;
-                // The row of a counter has the end of its second.
-                let is_counter = matches!(self.view.series, Some(Series::Counter(_)));
-                let time = if is_counter { -floor(-x / plot.x.times) * plot.x.times } else { x };
+                // The live nodes are counted at the end of each second.
+                let is_live = self.view.series == Some(Series::Counter(crate::metrics::LIVE));
+                let time = if is_live { -floor(-x / plot.x.times) * plot.x.times } else { x };
                 at(length * floor(time / length))
             }
             PlotKind::Distribution { .. } => or_zero(last_up_to(x).cloned()),
