@@ -32,7 +32,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: splay
-          image: splay:0.4.0
+          image: splay:0.5.0
           imagePullPolicy: IfNotPresent
           workingDir: /experiments
           command: [sh, -c]
