@@ -1,4 +1,4 @@
-//! Stands in for the functions of the C library that use a file by its name, and passes the name to
+//! Stands in for the functions of the C library that use a file or an environment variable by its name, and passes the name to
 //! [`splay_drivers::opened_files`] and [`splay_drivers::mirror`]. LuaJIT, the runtime, C modules and `ffi` all call these
 //! functions. `build.rs` gives each hook the names of the functions that it replaces.
 
@@ -193,5 +193,20 @@ unsafe extern "C" fn __wrap_dlopen(name: *const c_char, flags: c_int) -> *mut c_
             name.as_ptr(),
             flags
         )
+    }
+}
+
+/// Gets the calls of this program, which include LuaJIT's `os.getenv`. It must not allocate outside of instances, because the
+/// allocator reads variables while it starts.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn __wrap_getenv(name: *const c_char) -> *const c_char {
+    unsafe extern "C" {
+        fn __real_getenv(name: *const c_char) -> *const c_char;
+    }
+    // SAFETY: the argument is that of `getenv`, which returns null or a C string.
+    unsafe {
+        let value = __real_getenv(name);
+        opened_files::note_variable(bytes(name), (!value.is_null()).then(|| bytes(value)));
+        value
     }
 }

@@ -8,6 +8,7 @@ mod testbed;
 use std::process::ExitCode;
 
 use splay_engines::input::opened_files;
+use splay_engines::report::loaded_program;
 use splay_lualib as _;
 use splay_runtime::memory::Allocator;
 
@@ -18,7 +19,10 @@ static ALLOCATOR: Allocator<mimalloc::MiMalloc> = Allocator(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
     // SAFETY: the process has no other thread yet.
-    unsafe { opened_files::start_if_requested() };
+    unsafe {
+        opened_files::start_if_requested();
+        loaded_program::start_recording();
+    }
     splay_drivers::mirror::start_if_requested();
     splay_services::init();
     splay_runtime::registry::ship_modules(splay_engines::shipped::module);

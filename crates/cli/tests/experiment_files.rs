@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
+use crate::support::experiment::{column, experiment};
 use crate::support::{Outcome, Workspace};
 
 const EXPERIMENT: &str = "app = 'app.lua'\ninstances = 2\n";
@@ -24,20 +25,8 @@ fn workspace(expression: &str, keys: &str) -> Workspace {
     workspace
 }
 
-fn experiment(workspace: &Workspace, words: &[&str]) -> Outcome {
-    Outcome::of(workspace.splay(&[&["experiment"], words].concat()))
-}
-
 fn run(workspace: &Workspace) -> Outcome {
     experiment(workspace, &["run", "e.toml"]).ended(0)
-}
-
-/// A column of runs.csv.
-fn column(workspace: &Workspace, name: &str) -> Vec<String> {
-    let table = workspace.read("runs/experiments/e/runs.csv");
-    let mut reader = csv::Reader::from_reader(table.as_bytes());
-    let at = reader.headers().unwrap().iter().position(|column| column == name).expect(&table);
-    reader.records().map(|row| row.unwrap()[at].to_owned()).collect()
 }
 
 fn folder(workspace: &Workspace, name: &str) {
@@ -120,7 +109,10 @@ fn a_file_that_appears_or_disappears_counts() {
         run(&workspace);
         assert_eq!(column(&workspace, "size"), ["2"], "{looks}");
         std::fs::remove_file(workspace.path().join("more.lua")).unwrap();
-        assert!(run(&workspace).err.contains("more.lua is missing"), "{looks}");
+        // A run with other modules is stored beside the first one, which counts again now.
+        let said = if looks.contains("require") { " 0 of them missing" } else { "more.lua is missing" };
+        assert!(run(&workspace).err.contains(said), "{looks}");
+        assert_eq!(column(&workspace, "size"), ["1"], "{looks}");
         assert_eq!(column(&workspace, "size"), ["1"], "{looks}");
     }
 }

@@ -49,7 +49,10 @@ fn an_archived_run_that_differs_names_its_release() {
         .write("results/runs.csv", &recordings.fold(table.clone(), |text, hash| text.replace(hash, "0")));
     let outcome = Outcome::of(workspace.splay(&["experiment", "verify", "."])).ended(1);
     assert!(outcome.err.contains("release 0.2.0 made 2 of the runs above"), "{outcome:?}");
-    assert!(outcome.err.ends_with("2 of 2 runs repeated: the corrected model changes 2\n"), "{outcome:?}");
+    assert!(
+        outcome.err.ends_with("2 of 2 runs repeated: this release computes 2 differently\n"),
+        "{outcome:?}"
+    );
 }
 
 #[test]

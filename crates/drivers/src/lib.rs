@@ -6,6 +6,7 @@ pub mod disk;
 pub mod disk_share;
 pub mod driver;
 pub mod emulation;
+pub mod lua_files;
 pub mod mirror;
 pub mod opened_files;
 pub mod real;

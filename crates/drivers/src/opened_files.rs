@@ -1,5 +1,6 @@
-//! Lists the files that the instances of this process read or look for, if the host asks for that. The list has no effect on
-//! Lua states, so a simulation is the same with it. The host passes on the calls of the C library.
+//! Lists the files that the instances of this process read or look for, and the environment variables that they read, if the
+//! host asks for that. The list has no effect on Lua states, so a simulation is the same with it. The host passes on the calls of
+//! the C library.
 
 mod listing;
 
@@ -13,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::caller;
 use crate::mirror::{self, KERNEL_FOLDERS};
@@ -77,6 +79,21 @@ pub struct OpenedFile {
     pub stamp: Stamp,
 }
 
+/// Environment variables by name, each with the [`fingerprint`] of its value. `None`: the variable is not set.
+pub type Variables = BTreeMap<String, Option<String>>;
+
+/// Stands in for the value of an environment variable, which can be a secret.
+pub fn fingerprint(value: &[u8]) -> String {
+    hex::encode(&Sha256::digest(value)[..4])
+}
+
+/// What the instances of a process have read.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Inputs {
+    pub files: Vec<OpenedFile>,
+    pub variables: Variables,
+}
+
 struct FileList {
     /// Seconds since 1970 and nanoseconds.
     started: (i64, i64),
@@ -85,6 +102,7 @@ struct FileList {
     files: BTreeMap<PathBuf, Entry>,
     /// Folders and patterns, at their first use.
     listings: BTreeMap<PathBuf, Stamp>,
+    variables: Variables,
 }
 
 struct Entry {
@@ -97,7 +115,8 @@ impl FileList {
     fn new() -> FileList {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let started = (now.as_secs() as i64, now.subsec_nanos().into());
-        FileList { started, has_children: false, files: BTreeMap::new(), listings: BTreeMap::new() }
+        let (files, listings, variables) = Default::default();
+        FileList { started, has_children: false, files, listings, variables }
     }
 
     fn add(&mut self, path: &Path, file_use: Use) {
@@ -109,6 +128,16 @@ impl FileList {
             self.files.insert(path.to_owned(), Entry { first, may_write: false });
         }
         self.files.get_mut(path).expect("it was added").may_write |= file_use != Use::Read;
+    }
+
+    fn is_output(&self, path: &Path) -> bool {
+        // A program can read `./a` and write `a`.
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
+        self.files.iter().any(|(known, entry)| {
+            known.file_name() == path.file_name()
+                && entry.first.is_none_or(|stamp| entry.may_write && Stamp::of(known) != stamp)
+                && absolute(known) == absolute(path)
+        })
     }
 
     fn inputs(&self) -> Vec<OpenedFile> {
@@ -157,6 +186,30 @@ pub fn note(path: &Path, file_use: Use) {
         && let Some(mut list) = list()
     {
         list.add(path, file_use);
+    }
+}
+
+/// Adds a file that the instances of a job would use if it existed.
+pub fn note_for_job(path: &Path) {
+    if let Some(mut list) = list() {
+        list.add(path, Use::Read);
+    }
+}
+
+/// Whether the run itself has written a file. Without the list, that is not known.
+pub(crate) fn is_output(path: &Path) -> bool {
+    list().is_some_and(|list| list.is_output(path))
+}
+
+/// Adds an environment variable that the running instance reads.
+pub fn note_variable(name: &[u8], value: Option<&[u8]>) {
+    if LIST.get().is_some()
+        && caller::is_instance()
+        && let Some(mut list) = list()
+    {
+        list.variables
+            .entry(String::from_utf8_lossy(name).into_owned())
+            .or_insert_with(|| value.map(fingerprint));
     }
 }
 
@@ -230,9 +283,9 @@ pub fn note_command(command: &[u8]) {
     }
 }
 
-/// The files that were inputs of the instances so far.
-pub fn inputs() -> Vec<OpenedFile> {
-    list().map(|list| list.inputs()).unwrap_or_default()
+/// The inputs of the instances so far.
+pub fn inputs() -> Inputs {
+    list().map(|list| Inputs { files: list.inputs(), variables: list.variables.clone() }).unwrap_or_default()
 }
 
 #[cfg(test)]

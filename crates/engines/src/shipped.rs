@@ -135,7 +135,7 @@ impl Application {
     /// The files that it requires from the folder of another application.
     pub fn borrowed_files(&self) -> impl Iterator<Item = &'static FigureFile> {
         let own_folder = format!("{}/", self.name);
-        let modules = required(self.source.as_bytes());
+        let modules = required(self.source.as_bytes()).names;
         let paths: Vec<String> =
             modules.iter().map(|module| format!("{}.lua", module.replace('.', "/"))).collect();
         let is_required = move |name: &str| paths.iter().any(|path| path == name);
@@ -157,7 +157,7 @@ impl Application {
         let mut found: Vec<&Application> = Vec::new();
         let mut sources = vec![self.source];
         while let Some(source) = sources.pop() {
-            for module in required(source.as_bytes()).iter().filter_map(|name| find(name)) {
+            for module in required(source.as_bytes()).names.iter().filter_map(|name| find(name)) {
                 if !found.iter().any(|known| known.name == module.name) {
                     found.push(module);
                     sources.push(module.source);
@@ -222,9 +222,13 @@ pub fn without_folder(text: String) -> String {
     }
 }
 
+/// The path in apps/ of a file that [`resolve`] or [`figure`] has made available. `None` for any other file.
+pub fn path_in_apps(path: &Path) -> Option<&str> {
+    path.strip_prefix(FOLDER.get()?.as_ref().ok()?).ok()?.to_str()
+}
+
 fn shipped_name(path: &Path) -> Option<&'static str> {
-    let folder = FOLDER.get()?.as_ref().ok()?;
-    let name = path.strip_prefix(folder).ok()?.to_str()?.strip_suffix(".lua")?;
+    let name = path_in_apps(path)?.strip_suffix(".lua")?;
     find(name).map(|application| application.name)
 }
 

@@ -12,16 +12,19 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::read_file;
+use splay_engines::input::program_files::{files_below, read_file};
+use splay_engines::report::loaded_program::sha256;
+use splay_engines::shipped;
 
-use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::engine::Engine;
-use crate::file::is_shipped;
 use crate::loaded::Loaded;
+use crate::provenance::RELEASE;
 use crate::report::{PLOT_ENDINGS, Report};
+use crate::selection::Selection;
 use crate::store::DEFINITIONS;
 use crate::table::Format;
+use crate::{FileArgs, StoredMachines, warnings};
 use sources::Sources;
 
 /// Folder of the results in the archive.
@@ -29,6 +32,9 @@ pub const RESULTS: &str = "results";
 
 /// File there with an [`Index`].
 pub const INDEX: &str = "results/archive.json";
+
+/// Folder there with the shipped files that the runs have loaded. Each version of a program has its own folder.
+const SHIPPED: &str = "results/shipped";
 
 /// Results that belong into the archive, if they are there.
 const TABLES: [&str; 7] = [
@@ -45,6 +51,8 @@ const TABLES: [&str; 7] = [
 pub struct PackArgs {
     #[command(flatten)]
     file: FileArgs,
+    #[command(flatten)]
+    machines: StoredMachines,
     /// Write the archive to this file [default: the experiment's name, with .tar.gz].
     #[arg(long, short, value_name = "FILE.tar.gz", value_hint = ValueHint::FilePath)]
     output: Option<PathBuf>,
@@ -71,12 +79,34 @@ pub struct Index {
     /// The folder in the archive from which the programs find their files. `None`: they read none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub working_folder: Option<PathBuf>,
+    /// The build that drew the plots. Archives of releases up to 0.4.0 have none, nor any of the following fields.
+    pub packed_by_build: Option<String>,
+    /// By run, for those that record it: how it was made.
+    #[serde(default)]
+    pub runs: BTreeMap<String, ArchivedRun>,
+    /// By the hash of a program: the shipped files among those that it has loaded, by their path in apps/.
+    #[serde(default)]
+    pub shipped: BTreeMap<String, Vec<String>>,
+    /// The SHA-256 of every file but the README and the experiment's file, whose wording an author may improve.
+    #[serde(default)]
+    pub checksums: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ArchivedRun {
+    pub build: String,
+    pub mode: Option<String>,
+}
+
+/// The place of a shipped file in an archive.
+pub fn shipped_file(program: &str, path_in_apps: &str) -> PathBuf {
+    Path::new(SHIPPED).join(program.get(..12).unwrap_or(program)).join(path_in_apps)
 }
 
 /// Puts the experiment, its program and its results into one archive.
 pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::open(&args.file, cli)?;
-    let report = loaded.report()?;
+    let loaded = Loaded::open(&args.file, &Selection::default(), args.machines.choice(), cli)?;
+    let mut report = loaded.report()?;
     let missing = loaded.planned.len() - report.records.len();
     if missing > 0 {
         loaded.warn_of_changed_files();
@@ -84,6 +114,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
             format!("{missing} runs are missing: splay experiment run {}", args.file.file.display());
         return Err(Failure::NotFound(message));
     }
+    report.warnings = warnings::print(loaded.warnings(&report.records), warnings::of_runs(&report.records));
     report.write(false)?;
     let name = loaded.store.name();
     let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
@@ -112,23 +143,32 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let releases = report.records.iter().map(|record| (record.id.clone(), record.version.clone())).collect();
     let (file, working_folder) =
         (sources.experiment.to_string_lossy().into_owned(), sources.working_folder.clone());
-    let own = loaded.finished().filter(|(run, _)| !is_shipped(&run.app));
+    let own = loaded.finished().filter(|(run, _)| shipped::path_in_apps(&run.app).is_none());
     let program_names =
         own.filter_map(|(_, record)| Some((record.id, record.command.get(2)?.clone()))).collect();
-    let index = Index {
+    let mut index = Index {
         experiment: file,
         definitions: DEFINITIONS,
-        packed_by: env!("CARGO_PKG_VERSION").to_owned(),
+        packed_by: RELEASE.to_owned(),
         figures,
         releases,
         program_names,
         working_folder,
+        packed_by_build: Some(loaded.store.build.id.clone()),
+        runs: BTreeMap::new(),
+        shipped: BTreeMap::new(),
+        checksums: BTreeMap::new(),
     };
+    add_shipped_files(loaded, &mut index, &mut files)?;
+    for (path, content) in files.iter().chain(&sources.files).filter(|(path, _)| **path != sources.experiment)
+    {
+        index.checksums.insert(path.to_string_lossy().into_owned(), sha256(content));
+    }
     let versions =
         Vec::from_iter(BTreeSet::from_iter(index.releases.values().map(String::as_str))).join(" and ");
     let index = serde_json::to_vec_pretty(&index).expect("plain data always has a JSON form");
     files.insert(INDEX.into(), index);
-    let is_repeated = experiment.engine == Engine::Sim;
+    let is_repeated = loaded.engines().contains(&Engine::Sim);
     let table = report.summary(Format::Text)?.print(Format::Text);
     let readme = readme(&loaded.store.name(), &sources, &versions, is_repeated, &table);
     files.insert("README.md".into(), readme.into_bytes());
@@ -142,11 +182,47 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     Ok(files)
 }
 
+/// Packs the shipped files in the versions that the runs have loaded, so that any later release can repeat them.
+fn add_shipped_files(
+    loaded: &Loaded,
+    index: &mut Index,
+    files: &mut BTreeMap<PathBuf, Vec<u8>>,
+) -> Result<(), Failure> {
+    let mut unlisted = BTreeSet::new();
+    for (run, record) in loaded.finished() {
+        let Some(build) = record.build else {
+            unlisted.insert(record.version);
+            continue;
+        };
+        index.runs.insert(record.id, ArchivedRun { build, mode: record.mode });
+        if record.shipped.is_empty() || index.shipped.contains_key(&record.program) {
+            continue;
+        }
+        let folder = loaded.store.versions_folder(run).join(&record.program);
+        let copies =
+            files_below(&folder)?.iter().map(|file| read_file(file)).collect::<Result<Vec<_>, _>>()?;
+        for (path, hash) in &record.shipped {
+            let copy = copies.iter().find(|copy| sha256(copy) == *hash);
+            let copy = copy.ok_or_else(|| {
+                Failure::NotFound(format!("{}: the copy of {path} is damaged", folder.display()))
+            })?;
+            files.insert(shipped_file(&record.program, path), copy.clone());
+        }
+        index.shipped.insert(record.program, record.shipped.into_keys().collect());
+    }
+    for release in unlisted {
+        print_status(&format!(
+            "note: release {release} kept no copies of shipped protocols; if its runs use any, only that release repeats them exactly"
+        ));
+    }
+    Ok(())
+}
+
 fn readme(name: &str, sources: &Sources, versions: &str, is_repeated: bool, table: &str) -> String {
     let (file, command) = (sources.experiment.display(), sources.command());
     let verify = if is_repeated {
         "
-Repeat ten of the runs, and compare their recordings and metrics with these:
+Repeat ten of the simulations, and compare their recordings and metrics with these:
 
     splay experiment verify . --runs 10
 "
@@ -157,7 +233,7 @@ Repeat ten of the runs, and compare their recordings and metrics with these:
         "# {name}
 
 `{file}` describes the experiment. `results/` has the report, each plot with its data, a row for each run in `runs.csv`,
-and the samples and counters of all runs. splay {versions} executed the runs.
+and the samples and counters of all runs. Any shipped Lua files that the runs loaded are in `results/shipped/`. splay {versions} executed the runs.
 {verify}
 Repeat the whole experiment:
 

@@ -1,5 +1,7 @@
 //! Finds wrong keys and levels of an experiment's file, with their lines, before anything runs.
 
+use std::collections::BTreeSet;
+
 use splay_engines::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 
@@ -10,6 +12,12 @@ use crate::plan::option_word;
 
 /// The command line of `splay`, against which the keys of an experiment are checked.
 pub trait CommandLine {
+    /// What `splay --version` prints.
+    fn version(&self) -> &'static str;
+
+    /// Names the machines of the testbed that commands use by default. `None`: nobody is logged in.
+    fn testbed_name(&self) -> Option<String>;
+
     /// The long options of a command, without their dashes.
     fn options_of(&self, command: &str) -> Vec<String>;
 
@@ -64,6 +72,7 @@ pub fn wrong(experiment: &Experiment, factor: &Factor, message: String) -> Failu
 
 /// Options that occur together in some run. One of them is to be checked.
 pub struct Example<'a> {
+    pub engine: Engine,
     pub options: Vec<(&'a Factor, &'a Setting)>,
     pub checked: usize,
 }
@@ -74,33 +83,86 @@ impl Example<'_> {
     }
 
     /// The words of the command line, without one of the options.
-    fn words(&self, engine: Engine, left_out: Option<usize>) -> Vec<String> {
+    fn words(&self, left_out: Option<usize>) -> Vec<String> {
         let kept = self.options.iter().enumerate().filter(|(at, _)| Some(*at) != left_out);
-        kept.filter_map(|(_, (factor, level))| option_word(engine, factor, level)).collect()
+        kept.filter_map(|(_, (factor, level))| option_word(self.engine, factor, level)).collect()
     }
 }
 
-/// Each level of each option, beside the first levels of the others.
+/// Each level of each option, beside the first levels of the others, with each engine that it runs on.
 pub fn examples(experiment: &Experiment) -> Vec<Example<'_>> {
     let options = || experiment.factors.iter().filter(|factor| factor.role.is_option());
     let first: Vec<(&Factor, &Setting)> = options().map(|factor| (factor, &factor.levels[0])).collect();
+    let engines = engines(experiment);
     let mut examples = Vec::new();
-    for (at, factor) in options().enumerate() {
-        for level in &factor.levels {
-            let mut options = first.clone();
-            options[at].1 = level;
-            examples.push(Example { options, checked: at });
+    for &engine in &engines {
+        for (at, factor) in options().enumerate() {
+            if is_replaced(experiment, factor, engine) {
+                continue;
+            }
+            for level in &factor.levels {
+                let mut options = first.clone();
+                options[at].1 = level;
+                options.retain(|(other, _)| !is_replaced(experiment, other, engine));
+                let checked =
+                    options.iter().position(|(other, _)| other.is_key(factor)).expect("it was kept");
+                examples.push(Example { engine, options, checked });
+            }
         }
     }
     for level in experiment.factors.iter().flat_map(|factor| &factor.levels) {
         let sets = || level.sets.iter().filter(|set| set.role.is_option());
-        let mut options = first.clone();
-        options.retain(|(factor, _)| !sets().any(|set| set.is_key(factor)));
-        let begin = options.len();
-        options.extend(sets().map(|set| (set, &set.levels[0])));
-        examples.extend((begin..options.len()).map(|checked| Example { options: options.clone(), checked }));
+        for engine in engines_of_level(experiment, level, &engines) {
+            let mut options = first.clone();
+            options.retain(|(factor, _)| {
+                !sets().any(|set| set.is_key(factor)) && !is_replaced(experiment, factor, engine)
+            });
+            let begin = options.len();
+            options.extend(sets().map(|set| (set, &set.levels[0])));
+            examples.extend((begin..options.len()).map(|checked| Example {
+                engine,
+                options: options.clone(),
+                checked,
+            }));
+        }
     }
     examples
+}
+
+fn own_engine(level: &Setting) -> Option<Engine> {
+    Engine::named(&level.sets.iter().find(|set| set.role == Role::Engine)?.levels[0].value)
+}
+
+/// The factor of `together` whose levels choose the engine, if there is one.
+fn chooser(experiment: &Experiment) -> Option<&Factor> {
+    experiment.factors.iter().find(|factor| factor.levels.iter().any(|level| own_engine(level).is_some()))
+}
+
+/// The engines of an experiment's runs.
+fn engines(experiment: &Experiment) -> BTreeSet<Engine> {
+    if let Some(factor) = chooser(experiment) {
+        return factor.levels.iter().map(|level| own_engine(level).unwrap_or(experiment.engine)).collect();
+    }
+    match experiment.factors.iter().find(|factor| factor.role == Role::Engine) {
+        Some(factor) => factor.levels.iter().filter_map(|level| Engine::named(&level.value)).collect(),
+        None => [experiment.engine].into(),
+    }
+}
+
+fn engines_of_level(experiment: &Experiment, level: &Setting, all: &BTreeSet<Engine>) -> BTreeSet<Engine> {
+    match chooser(experiment).filter(|factor| factor.levels.contains(level)) {
+        Some(_) => [own_engine(level).unwrap_or(experiment.engine)].into(),
+        None => all.clone(),
+    }
+}
+
+/// Whether every level of `together` that runs on an engine replaces a key, so that its own value never meets that engine.
+fn is_replaced(experiment: &Experiment, key: &Factor, engine: Engine) -> bool {
+    chooser(experiment).is_some_and(|factor| {
+        let mut own =
+            factor.levels.iter().filter(|level| own_engine(level).unwrap_or(experiment.engine) == engine);
+        own.all(|level| level.sets.iter().any(|set| set.is_key(key)))
+    })
 }
 
 /// Checks that the engine has each key, and that its command line can be parsed with each level.
@@ -114,10 +176,12 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
             format!("`{}` is set by `splay experiment` itself: write seeds in `seeds`", factor.name);
         return Err(wrong(experiment, factor, message));
     }
-    check_engine(experiment, &examples, cli)?;
-    let start = ["splay", experiment.engine.command(), "app.lua"].map(str::to_owned);
+    for engine in engines(experiment) {
+        check_engine(experiment, engine, &examples, cli)?;
+    }
     let parse = |example: &Example<'_>, left_out| {
-        cli.check_words(&[&start[..], &example.words(experiment.engine, left_out)].concat())
+        let start = ["splay", example.engine.command(), "app.lua"].map(str::to_owned);
+        cli.check_words(&[&start[..], &example.words(left_out)].concat())
     };
     for example in &examples {
         let Err(message) = parse(example, None) else { continue };
@@ -133,6 +197,7 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
 /// Names all keys that only other engines have.
 fn check_engine(
     experiment: &Experiment,
+    engine: Engine,
     examples: &[Example<'_>],
     cli: &dyn CommandLine,
 ) -> Result<(), Failure> {
@@ -147,8 +212,11 @@ fn check_engine(
     };
     let mut strange: Vec<&Factor> = examples
         .iter()
+        .filter(|example| {
+            example.engine == engine && example.words(None) != example.words(Some(example.checked))
+        })
         .map(Example::factor)
-        .filter(|factor| !has(experiment.engine, factor) && !others(factor).is_empty())
+        .filter(|factor| !has(engine, factor) && !others(factor).is_empty())
         .collect();
     strange.dedup_by_key(|factor| factor.line);
     let Some(first) = strange.first() else { return Ok(()) };
@@ -159,6 +227,9 @@ fn check_engine(
             format!("`{}` (line {}) needs engine = \"{engines}\"", factor.name, factor.line)
         })
         .collect();
-    let message = format!("not with engine = \"{}\": {}", experiment.engine.name(), keys.join("; "));
+    let mut message = format!("not with engine = \"{}\": {}", engine.name(), keys.join("; "));
+    if engines(experiment).len() > 1 {
+        message += "; to give an engine keys of its own, write it in a level of [together.NAME]";
+    }
     Err(wrong(experiment, first, message))
 }

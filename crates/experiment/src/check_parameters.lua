@@ -4,11 +4,21 @@ local cjson, cli = require "cjson", require "splay.cli"
 local program, folder, report = unpack(arg, 1, 3)
 local parameters = cli.parameters
 
-local function report_refusal(defaults, arguments)
+-- Reads one argument in the way that the program does: only `arg` can have settings of layers.
+local function try(defaults, list, argument)
+  if list then return pcall(parameters, defaults, { argument }) end
+  local all = arg
+  arg = { argument }
+  local ok, message = pcall(parameters, defaults)
+  arg = all
+  return ok, message
+end
+
+local function report_refusal(defaults, list)
   -- Wrong defaults are not the fault of an argument.
   if not pcall(parameters, defaults, {}) then return end
-  for _, argument in ipairs(arguments) do
-    local ok, message = pcall(parameters, defaults, { argument })
+  for _, argument in ipairs(list or arg) do
+    local ok, message = try(defaults, list, argument)
     if not ok then
       local file = assert(io.open(report, "w"))
       file:write(cjson.encode { argument = argument, message = message })
@@ -18,7 +28,7 @@ local function report_refusal(defaults, arguments)
 end
 
 function cli.parameters(defaults, list)
-  report_refusal(defaults, list or arg)
+  report_refusal(defaults, list)
   return parameters(defaults, list)
 end
 

@@ -8,12 +8,16 @@ use std::process::ExitCode;
 use clap::Args;
 use sha2::{Digest, Sha256};
 use splay_engines::failure::{Failure, print_status};
+use splay_engines::shipped;
+use splay_model::seed::Seeding;
 
 use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
-use crate::store::Store;
+use crate::machines::Choice;
+use crate::selection::Selection;
+use crate::store::{RunRecord, Store};
 use crate::variant::Variant;
 
 /// Folder with the paths of all files whose experiments have runs in the same folder: files of one name share it.
@@ -38,19 +42,27 @@ pub fn note_file(loaded: &Loaded) -> Result<(), Failure> {
 }
 
 pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::open(&args.file, cli)?;
-    let mut wanted: BTreeSet<String> = loaded.all_ids()?.into_iter().collect();
-    for file in files(&loaded.store).iter().filter(|file| file.is_file()) {
+    let loaded = Loaded::open(&args.file, &Selection::default(), Choice::Stored(None), cli)?;
+    let store = &loaded.store;
+    let records: Vec<RunRecord> = store.ids().iter().filter_map(|id| store.record(id)).collect();
+    let mut wanted = wanted_runs(&loaded, &records);
+    for file in files(store).iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.
-        let store = Store::new(&args.file.runs, &loaded.store.name());
-        wanted.extend(Loaded::of(Experiment::load(file, Variant::default())?, store, cli)?.all_ids()?);
+        let other = Loaded::of(
+            Experiment::load(file, Variant::default())?,
+            Store::new(&args.file.runs, &store.name()),
+            cli,
+        )?;
+        wanted.extend(wanted_runs(&other, &records));
     }
-    let runs = loaded.store.run("");
-    let stale = fs::read_dir(&runs).into_iter().flatten().flatten().map(|entry| entry.path());
-    let is_stale =
-        |path: &PathBuf| path.file_name().is_some_and(|name| !wanted.contains(&*name.to_string_lossy()));
+    if shipped::path_in_apps(&loaded.experiment.path).is_some() {
+        // A shipped experiment file changes with SPLAY, and its earlier versions asked for other runs.
+        wanted.extend(
+            records.iter().filter(|record| !store.build.has_made(record)).map(|record| record.id.clone()),
+        );
+    }
     let (mut count, mut bytes) = (0, 0);
-    for run in stale.filter(is_stale) {
+    for run in store.ids().iter().filter(|id| !wanted.contains(*id)).map(|id| store.run(id)) {
         (count, bytes) = (count + 1, bytes + size(&run));
         if !args.dry_run {
             fs::remove_dir_all(&run).map_err(|source| Failure::Write { path: run, source })?;
@@ -59,6 +71,25 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
     let what = if args.dry_run { "could be deleted" } else { "deleted" };
     print_status(&format!("{count} runs that no experiment asks for {what}: {:.1} MB", bytes as f64 / 1e6));
     Ok(ExitCode::SUCCESS)
+}
+
+/// The stored runs that an experiment describes, with any seeding, on any machines, and by any release. Runs of an earlier
+/// version of the user's Lua files are not among them.
+fn wanted_runs(loaded: &Loaded, records: &[RunRecord]) -> BTreeSet<String> {
+    let machines: BTreeSet<&Option<String>> = records.iter().map(|record| &record.machines).collect();
+    let mut wanted = BTreeSet::new();
+    for run in &loaded.planned {
+        for &machines in &machines {
+            for seeding in [Seeding::V1, Seeding::V2] {
+                let mut stored = loaded.store.stored(&run.on(machines.clone(), seeding));
+                stored.retain(|record| {
+                    record.read_files.edited_code(&run.app, &loaded.store.working_folder).is_empty()
+                });
+                wanted.extend(stored.into_iter().map(|record| record.id));
+            }
+        }
+    }
+    wanted
 }
 
 fn files(store: &Store) -> Vec<PathBuf> {

@@ -13,13 +13,15 @@ use splay_engines::shipped;
 use crate::check::CommandLine;
 use crate::interval::Estimate;
 use crate::loaded::Loaded;
-use crate::location::Location;
+use crate::machines::Choice;
 use crate::plan::PlannedRun;
+use crate::provenance::Build;
 use crate::runner::Signals;
 use crate::selection::Selection;
 use crate::store::RunRecord;
+use crate::sweep::Sweep;
 use crate::table::aligned;
-use crate::{FileArgs, RunOptions, execute_missing};
+use crate::{FileArgs, RunOptions, warnings};
 
 #[derive(Debug, Args)]
 pub struct CompareArgs {
@@ -42,16 +44,22 @@ type Runs = BTreeMap<(Vec<String>, u64), RunRecord>;
 
 pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     let signals = Signals::listen()?;
-    let (mut versions, mut location) = (Vec::new(), Location::Here);
+    let (mut versions, mut sweep) = (Vec::new(), Sweep::new(&args.options, &signals));
     for version in [Some(&args.old), args.new.as_ref()] {
-        let mut loaded = Loaded::select(&args.file, &args.selection, cli)?;
+        let mut loaded = Loaded::open(
+            &args.file,
+            &args.selection,
+            Choice::Executing { options: &args.options, is_part: false },
+            cli,
+        )?;
         if let Some(version) = version {
             let app = program_of(version, &loaded)?;
             loaded.replace_program(&app)?;
         }
         loaded.check_levels()?;
+        loaded.choose_modes();
         let planned: Vec<&PlannedRun> = loaded.planned.iter().collect();
-        if execute_missing(&loaded, &planned, &args.options, true, &signals, &mut location)?.was_interrupted {
+        if sweep.execute_missing(&loaded, &planned, true)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
         let report = loaded.report()?;
@@ -77,6 +85,9 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
     let [(figures, varied, combinations, old), (_, _, _, new)] = &versions[..] else {
         unreachable!("two versions")
     };
+    // A difference could be SPLAY's own, if another build has made the runs of one version.
+    let records: Vec<RunRecord> = old.values().chain(new.values()).cloned().collect();
+    warnings::print(Build::new(cli.version()).warnings(&records), warnings::of_runs(&records));
     let name = |version: &Option<String>| version.clone().unwrap_or_else(|| "now".to_owned());
     let (table, compared) = table(figures, varied, combinations, [&args.old, &name(&args.new)], old, new);
     std::io::stdout().write_all(aligned(&table).as_bytes()).map_err(Failure::Output)?;

@@ -1,7 +1,7 @@
 //! The engines that can execute the runs of an experiment.
 
 /// The command that executes the runs.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Engine {
     #[default]
     Sim,
@@ -19,6 +19,10 @@ impl Engine {
             Engine::Run => "run",
             Engine::Testbed => "testbed",
         }
+    }
+
+    pub fn named(name: &str) -> Option<Engine> {
+        Engine::ALL.into_iter().find(|engine| engine.name() == name)
     }
 
     /// Name of the command.

@@ -1,11 +1,11 @@
 //! Turns the stored metrics of runs into those of a report: without the warm-up, with a count of 0 for what only other runs
 //! have, and with the user's metrics.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_engines::input::program_files::ProgramFiles;
+use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 
 use crate::file::Experiment;
 use crate::metrics::{self, ENGINE};
@@ -25,7 +25,7 @@ pub fn evaluate(
     if !experiment.warm_up.is_zero() {
         return evaluate_again(experiment, store, planned, records, experiment.warm_up);
     }
-    complete(experiment, records, Duration::ZERO)?;
+    complete(experiment, store, planned, records, Duration::ZERO)?;
     add_percentiles(experiment, store, records, Duration::ZERO);
     add_user_metrics(experiment, store, planned, records, Duration::ZERO)
 }
@@ -41,7 +41,7 @@ pub fn evaluate_again(
     for record in records.iter_mut() {
         record.figures = metrics::with_measures(&record.figures, &store.run(&record.id), warm_up);
     }
-    complete(experiment, records, warm_up)?;
+    complete(experiment, store, planned, records, warm_up)?;
     add_percentiles(experiment, store, records, warm_up);
     add_user_metrics(experiment, store, planned, records, warm_up)
 }
@@ -84,7 +84,13 @@ fn add_user_metrics(
 }
 
 /// Gives each name the same meaning in all runs that have succeeded, and gives all of them every count.
-fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duration) -> Result<(), Failure> {
+fn complete(
+    experiment: &Experiment,
+    store: &Store,
+    planned: &[PlannedRun],
+    records: &mut [RunRecord],
+    warm_up: Duration,
+) -> Result<(), Failure> {
     let mut names: BTreeSet<&str> =
         records.iter().flat_map(|run| run.figures.keys()).map(String::as_str).collect();
     let archived = &experiment.archived_metrics;
@@ -104,7 +110,7 @@ fn complete(experiment: &Experiment, records: &mut [RunRecord], warm_up: Duratio
     for name in experiment.named_metrics().filter(|name| !names.contains(name)) {
         if let Some((measure, statistic)) = Statistic::split(name)
             && statistic.counts()
-            && (is_in_a_program(experiment, measure)?
+            && (is_in_a_program(store, planned, records, measure)?
                 || is_of_workload(measure, &measures)
                 || is_of_group(measure, &names, &measures))
         {
@@ -145,13 +151,34 @@ fn is_of_workload(name: &str, measures: &BTreeSet<String>) -> bool {
     prefix.is_some_and(|prefix| measures.contains(&format!("{prefix}pending")))
 }
 
-/// Whether the source of a program has this name as a string. A measure without any sample leaves no other trace.
-pub fn is_in_a_program(experiment: &Experiment, name: &str) -> Result<bool, Failure> {
+/// Whether a Lua file of the runs has this name as a string. A measure without any sample leaves no other trace, and only this
+/// tells it from a misspelt name.
+fn is_in_a_program(
+    store: &Store,
+    planned: &[PlannedRun],
+    records: &[RunRecord],
+    name: &str,
+) -> Result<bool, Failure> {
     let literals = [format!("\"{name}\""), format!("'{name}'")];
-    for app in experiment.apps() {
-        let files = ProgramFiles::load(app)?.files;
-        let mut sources = files.values().map(|source| String::from_utf8_lossy(source));
-        if sources.any(|source| literals.iter().any(|literal| source.contains(literal))) {
+    let programs: BTreeMap<_, _> = planned.iter().map(|run| (&run.app, run)).collect();
+    let hashes: BTreeSet<&str> = records.iter().map(|record| record.program.as_str()).collect();
+    for (app, run) in programs {
+        let mut sources = Vec::new();
+        for kept in
+            hashes.iter().map(|hash| store.versions_folder(run).join(hash)).filter(|kept| kept.is_dir())
+        {
+            for file in files_below(&kept)? {
+                sources.push(read_file(&file)?);
+            }
+        }
+        if sources.is_empty() {
+            // Releases up to 0.4.0 kept no copies.
+            sources.extend(ProgramFiles::load(app)?.files.into_values());
+        }
+        if sources
+            .iter()
+            .any(|source| literals.iter().any(|literal| String::from_utf8_lossy(source).contains(literal)))
+        {
             return Ok(true);
         }
     }

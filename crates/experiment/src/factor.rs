@@ -32,6 +32,8 @@ pub enum Role {
     Argument,
     /// The program itself.
     App,
+    /// The engine that executes the runs.
+    Engine,
     /// Several of these at once ([`Setting::sets`]).
     Together,
 }
@@ -44,6 +46,7 @@ impl Role {
             Role::Group => "a group",
             Role::Argument => "an argument of the program",
             Role::App => "the program",
+            Role::Engine => "the engine",
             Role::Together => "a name in `together`",
         }
     }
@@ -77,6 +80,12 @@ impl Factor {
         }
     }
 
+    /// The factor `engine` with a single level.
+    pub fn of_engine(engine: Engine, line: usize) -> Factor {
+        let level = Setting { name: engine.name().into(), value: engine.name().into(), ..Setting::default() };
+        Factor { name: "engine".into(), line, role: Role::Engine, levels: vec![level] }
+    }
+
     /// Whether it is the same key as another.
     pub fn is_key(&self, other: &Factor) -> bool {
         self.name == other.name && self.role == other.role
@@ -95,6 +104,11 @@ impl Factor {
                 let hint = if is_nested { "; a name with a point needs quotes: \"v1.2\" = ..." } else { "" };
                 lines.error(line, format!("`{name}`: a level is a text, a number, true or false{hint}"))
             })?;
+            if role == Role::Engine && Engine::named(&text).is_none() {
+                return Err(
+                    lines.error(line, "`engine` must be \"sim\", \"run\" or \"testbed\", or a list of them")
+                );
+            }
             let is_boolean = matches!(value, DeValue::Boolean(_));
             let level_name = level_name.unwrap_or_else(|| text.clone());
             let value = if role == Role::App { program(lines, line, &text)? } else { text };
@@ -149,6 +163,7 @@ impl Factor {
                         }
                     }
                     ("app", _) => sets.push(Factor::read(lines, set, value, Role::App)?),
+                    ("engine", _) => sets.push(Factor::read(lines, set, value, Role::Engine)?),
                     _ => sets.push(Factor::read(lines, set, value, Role::Option)?),
                 }
             }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use splay_engines::failure::Failure;
 use splay_engines::input::churn::read_toml_file;
-use splay_engines::shipped;
 use splay_engines::sim::args::Seeds;
 use toml::de::{DeTable, DeValue};
 
@@ -33,6 +32,7 @@ pub struct Experiment {
     pub control: Option<String>,
     /// The ways in which the experiment departs from that of its references.
     pub deviations: Vec<String>,
+    /// The engine of all runs, unless a factor gives them others.
     pub engine: Engine,
     /// Every combination of levels runs with each of these.
     pub seeds: Vec<u64>,
@@ -125,10 +125,11 @@ impl Experiment {
                     }
                 }
                 "engine" => {
-                    let wrong = || lines.error(line, "`engine` must be \"sim\", \"run\" or \"testbed\"");
-                    let name = text().map_err(|_| wrong())?;
-                    experiment.engine =
-                        Engine::ALL.into_iter().find(|engine| engine.name() == name).ok_or_else(wrong)?;
+                    let factor = Factor::read(lines, key, value, Role::Engine)?;
+                    match text().ok().and_then(|name| Engine::named(&name)) {
+                        Some(engine) => experiment.engine = engine,
+                        None => experiment.factors.push(factor),
+                    }
                 }
                 "seeds" => experiment.seeds = read_seeds(lines, line, value.get_ref())?,
                 "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
@@ -169,6 +170,7 @@ impl Experiment {
                 _ => experiment.factors.push(Factor::read(lines, key, value, Role::Option)?),
             }
         }
+        experiment.add_default_engine();
         experiment.check_factors(lines)?;
         experiment.design = Design::of(&experiment.factors);
         experiment.check_plots(lines)?;
@@ -177,6 +179,17 @@ impl Experiment {
             experiment.tables = read_tables(lines, tables, &experiment.factors, &experiment.design)?;
         }
         Ok(experiment)
+    }
+
+    /// If only some levels of `together` name an engine, the others have the file's.
+    fn add_default_engine(&mut self) {
+        let mut sets = self.factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
+        let line = sets.find(|set| set.role == Role::Engine).map(|set| set.line);
+        if let Some(line) = line
+            && self.factors.iter().all(|factor| factor.role != Role::Engine)
+        {
+            self.factors.push(Factor::of_engine(self.engine, line));
+        }
     }
 
     /// The name of the control, if that is the form that runs.
@@ -296,11 +309,6 @@ impl Experiment {
         }
         Ok(())
     }
-}
-
-/// Whether a program is one of those that come with the command.
-pub fn is_shipped(app: &Path) -> bool {
-    shipped::argument_of(app) != app.display().to_string()
 }
 
 /// Seeds as a number, a list, or a text such as `1-20`.

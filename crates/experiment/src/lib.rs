@@ -17,13 +17,17 @@ mod interval;
 mod level;
 mod loaded;
 mod location;
+mod machines;
 mod metrics;
+mod modes;
 mod origin;
 mod parts;
 mod plan;
 mod plot;
 mod preflight;
+mod program;
 mod progress;
+mod provenance;
 mod read_files;
 mod record;
 mod reference;
@@ -35,10 +39,10 @@ mod session;
 mod source;
 mod statistic;
 mod store;
+mod sweep;
 mod table;
 mod table_spec;
 mod tables;
-mod testbed;
 mod tolerance;
 mod traffic;
 mod user_metrics;
@@ -46,7 +50,6 @@ mod variant;
 mod verify;
 mod warnings;
 
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -58,13 +61,15 @@ use splay_engines::report::options::shell_line;
 use splay_machines::{MachineArgs, NetworkArgs};
 use splay_model::seed::Seeding;
 
+use engine::Engine;
 use estimate::RunTimes;
 use loaded::Loaded;
-use location::Location;
+use machines::Choice;
 use plan::{PlannedRun, part_of};
 use report::Report;
-use runner::{Executed, Runner, Signals};
+use runner::Signals;
 use selection::Selection;
+use sweep::Sweep;
 use table::Format;
 
 pub use check::{CommandLine, TemporaryTestbed};
@@ -137,7 +142,22 @@ struct ShowArgs {
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
+    machines: StoredMachines,
+    #[command(flatten)]
     output: Output,
+}
+
+#[derive(Debug, Args)]
+struct StoredMachines {
+    /// Use the real runs that were measured on these machines [default: the machines of the latest run].
+    #[arg(long, value_name = "MACHINES")]
+    on: Option<String>,
+}
+
+impl StoredMachines {
+    fn choice(&self) -> Choice<'_> {
+        Choice::Stored(self.on.as_deref())
+    }
 }
 
 #[derive(Debug, Args)]
@@ -183,6 +203,9 @@ struct RunOptions {
     /// Repeat failed runs.
     #[arg(long)]
     again: bool,
+    /// Repeat the runs that another release or build of SPLAY has made.
+    #[arg(long)]
+    refresh: bool,
     /// Simulate every run from its start, without sharing common prefixes. The results are the same.
     #[arg(long)]
     from_start: bool,
@@ -222,9 +245,11 @@ impl FromStr for Part {
 pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     match args.action {
         Action::Run(args) => run_missing(&args, cli),
-        Action::Show(args) => {
-            show(&Loaded::select(&args.file, &args.selection, cli)?, &args.file, &args.output)
-        }
+        Action::Show(args) => show(
+            &Loaded::open(&args.file, &args.selection, args.machines.choice(), cli)?,
+            &args.file,
+            &args.output,
+        ),
         Action::Compare(args) => compare::compare(&args, cli),
         Action::Clean(args) => clean::clean(&args, cli),
         Action::Pack(args) => archive::pack(&args, cli),
@@ -233,9 +258,11 @@ pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<Ex
 }
 
 fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::select(&args.file, &args.selection, cli)?;
+    let machines = Choice::Executing { options: &args.options, is_part: args.part.is_some() };
+    let mut loaded = Loaded::open(&args.file, &args.selection, machines, cli)?;
     loaded.check_levels()?;
     loaded.check_arguments()?;
+    loaded.choose_modes();
     reference::check(&loaded.experiment)?;
     table_spec::chosen(&loaded.experiment.tables, args.output.table.as_deref())?;
     let own = match args.part {
@@ -246,16 +273,17 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         return list(&loaded, &loaded.missing(&own, &args.options), &args.options);
     }
     let signals = Signals::listen()?;
-    let (mut location, awaits_others) = (Location::Here, args.part != Some(Part::Any));
-    let executed = execute_missing(&loaded, &own, &args.options, awaits_others, &signals, &mut location)?;
-    if let Some(protocol) = loaded.protocol(&args.file)?.filter(|_| !executed.was_interrupted) {
+    let mut sweep = Sweep::new(&args.options, &signals);
+    let executed = sweep.execute_missing(&loaded, &own, args.part != Some(Part::Any))?;
+    if let Some(mut protocol) = loaded.protocol(&args.file)?.filter(|_| !executed.was_interrupted) {
         print_status("a control is compared with the protocol itself");
+        protocol.choose_modes();
         let runs: Vec<&PlannedRun> = protocol.planned.iter().collect();
-        if execute_missing(&protocol, &runs, &args.options, true, &signals, &mut location)?.was_interrupted {
+        if sweep.execute_missing(&protocol, &runs, true)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
     }
-    drop(location);
+    drop(sweep);
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
         None => return show(&loaded, &args.file, &args.output),
@@ -276,21 +304,10 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
 }
 
 impl Loaded {
-    /// The runs among `of` that have no result yet.
-    fn missing<'a>(&self, of: &[&'a PlannedRun], options: &RunOptions) -> Vec<&'a PlannedRun> {
-        self.store.refresh();
-        let is_missing = |run: &&PlannedRun| {
-            self.store.read(run).is_none_or(|record| options.again && !record.succeeded())
-        };
-        // Two names of a level can mean the same run.
-        let mut seen = BTreeSet::new();
-        of.iter().copied().filter(is_missing).filter(|run| seen.insert(&run.id)).collect()
-    }
-
-    /// Times of the runs that are there.
-    fn times(&self) -> RunTimes {
+    /// Times of an engine's runs that are there.
+    fn times(&self, engine: Engine) -> RunTimes {
         let mut times = RunTimes::default();
-        for record in self.records() {
+        for record in self.records().iter().filter(|record| record.engine == engine) {
             times.add(record.levels.get("instances"), record.real_seconds);
         }
         times
@@ -298,58 +315,9 @@ impl Loaded {
 }
 
 impl RunOptions {
-    fn jobs(&self, loaded: &Loaded) -> usize {
-        self.jobs.map_or_else(|| runner::default_jobs(loaded.experiment.engine), usize::from)
+    fn jobs(&self, engine: Engine) -> usize {
+        self.jobs.map_or_else(|| runner::default_jobs(engine), usize::from)
     }
-}
-
-fn execute_missing(
-    loaded: &Loaded,
-    own: &[&PlannedRun],
-    options: &RunOptions,
-    awaits_others: bool,
-    signals: &Signals,
-    location: &mut Location,
-) -> Result<Executed, Failure> {
-    let missing = loaded.missing(own, options);
-    print_status(&format!("{} runs, {} of them missing", own.len(), missing.len()));
-    loaded.warn_of_changed_files();
-    loaded.warn_of_earlier_model();
-    if options.again {
-        missing.iter().try_for_each(|run| loaded.store.remove(run))?;
-    }
-    if missing.is_empty() {
-        return Ok(Executed::default());
-    }
-    clean::note_file(loaded)?;
-    location.open(loaded, options, &|| signals.is_interrupted())?;
-    let jobs = location.pool().map_or_else(|| options.jobs(loaded), |pool| pool.slots());
-    let runner = Runner {
-        loaded,
-        jobs,
-        awaits_others,
-        from_start: options.from_start || location.pool().is_some(),
-        show_progress: !options.no_progress,
-        signals,
-        check_first: mistakes,
-    };
-    let executed = runner.execute(&missing, location)?;
-    location.fetch_written_files(loaded)?;
-    if executed.was_interrupted {
-        print_status("interrupted; the same command continues");
-    }
-    Ok(executed)
-}
-
-/// Finds mistakes in plots and in figures.lua after one run, not after all.
-fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
-    let report = loaded.report()?;
-    let mistakes = report.unmeasured("the first run does not measure").into_iter();
-    // Other levels often send other kinds.
-    let mistakes =
-        mistakes.filter(|(_, message)| !message.split('`').nth(1).is_some_and(traffic::is_traffic));
-    let path = loaded.experiment.path.display();
-    Ok(mistakes.map(|(line, message)| format!("{path}:{line}: {message}")).collect())
 }
 
 fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Result<ExitCode, Failure> {
@@ -359,11 +327,16 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
         text.push('\n');
     }
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
-    let estimate = match loaded.times().estimate(missing.iter().copied(), options.jobs(loaded)) {
+    let of_engine = |engine: Engine| {
+        loaded
+            .times(engine)
+            .estimate(missing.iter().copied().filter(|run| run.engine == engine), options.jobs(engine))
+    };
+    let estimate = match loaded.engines().into_iter().map(of_engine).sum() {
         Some(time) => format!("about {}", estimate::short(time)),
         None => "no estimate before the first run has finished".to_owned(),
     };
-    loaded.warn_of_changed_files();
+    loaded.explain_missing(missing, options);
     print_status(&format!("{} runs are missing: {estimate}", missing.len()));
     Ok(ExitCode::SUCCESS)
 }
@@ -385,13 +358,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         let message = format!("{state}: splay experiment run {}{flags}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
-    loaded.warn_of_default_limit(&report.records);
-    loaded.warn_of_lost_kinds(&report.records);
-    loaded.warn_of_other_machines(&report.records);
-    warnings::warn_of_late_warm_ups(&report.records);
-    loaded.warn_of_divided_seconds(&report.records);
-    warnings::warn_of_equal_samples(&report.records);
-    warnings::warn_of_idle_factors(&report.records);
+    report.warnings = warnings::print(loaded.warnings(&report.records), warnings::of_runs(&report.records));
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();
     }

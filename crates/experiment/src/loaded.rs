@@ -7,16 +7,21 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_engines::input::program_files::{files_below, read_file};
+use splay_engines::report::loaded_program::FrozenFiles;
 use splay_engines::shipped;
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
+use crate::engine::Engine;
 use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
-use crate::plan::{PlannedRun, Programs, all_runs};
+use crate::machines::Choice;
+use crate::plan::{Machines, PlannedRun, all_runs, check_size};
 use crate::plot::Plot;
+use crate::program::{self, Programs};
+use crate::provenance::Build;
 use crate::report::Report;
 use crate::selection::Selection;
 use crate::store::{RunRecord, Store};
@@ -32,9 +37,13 @@ const SENT_FILE: &str = "file";
 /// See the module.
 pub struct Loaded {
     pub experiment: Experiment,
+    /// The factors with the levels that a selection has left out.
+    pub all_factors: Vec<Factor>,
     pub store: Store,
+    pub programs: Programs,
     pub planned: Vec<PlannedRun>,
     pub seeding: Seeding,
+    pub machines: Machines,
     pub inputs: Vec<Input>,
     pub cli: &'static dyn CommandLine,
 }
@@ -49,47 +58,46 @@ pub struct Input {
 }
 
 impl Loaded {
-    pub fn open(args: &FileArgs, cli: &'static dyn CommandLine) -> Result<Loaded, Failure> {
-        Loaded::select(args, &Selection::default(), cli)
-    }
-
-    /// Opens a part of the experiment.
-    pub fn select(
+    /// Opens an experiment, or a part of it.
+    pub fn open(
         args: &FileArgs,
         selection: &Selection,
+        machines: Choice<'_>,
         cli: &'static dyn CommandLine,
     ) -> Result<Loaded, Failure> {
         let (path, name) = find(&args.file)?;
-        let mut experiment = Experiment::load(&path, selection.variant)?;
-        selection.apply(&mut experiment)?;
-        let mut loaded =
-            Loaded::of(experiment, Store::new(&args.runs, &selection.variant.folder(&name)), cli)?;
-        match args.seeding {
-            Some(seeding) => loaded.set_seeding(seeding)?,
-            None => loaded.follow_seeding(|store, run| store.read(run).is_some())?,
-        }
+        let experiment = Experiment::load(&path, selection.variant)?;
+        let store = Store::new(&args.runs, &selection.variant.folder(&name));
+        let mut loaded = Loaded::select(experiment, selection, store, cli)?;
+        loaded.select_runs(machines, args.seeding)?;
         Ok(loaded)
     }
 
-    /// Plans the runs with another derivation of random numbers. They have other identifiers, so no table mixes the two.
-    pub fn set_seeding(&mut self, seeding: Seeding) -> Result<(), Failure> {
-        (self.planned, self.seeding) = (plan(&self.experiment, seeding)?, seeding);
-        Ok(())
-    }
-
-    /// Takes the seeding of earlier releases if only such runs exist.
-    pub fn follow_seeding(&mut self, exists: impl Fn(&Store, &PlannedRun) -> bool) -> Result<(), Failure> {
-        let has_runs = |runs: &[PlannedRun]| runs.iter().any(|run| exists(&self.store, run));
-        if !has_runs(&self.planned) && has_runs(&plan(&self.experiment, Seeding::V1)?) {
-            self.set_seeding(Seeding::V1)?;
+    /// Plans the runs with this derivation of random numbers, on these machines. Both are part of their identifiers, so no table
+    /// mixes two of either.
+    pub fn plan(&mut self, seeding: Seeding, machines: &Machines) {
+        for run in &mut self.planned {
+            (run.seeding, run.machines) = (seeding, machines.get(&run.engine).cloned());
         }
-        Ok(())
+        (self.seeding, self.machines) = (seeding, machines.clone());
     }
 
-    /// The identifiers of its runs with either seeding.
-    pub fn all_ids(&self) -> Result<Vec<String>, Failure> {
-        let runs = [plan(&self.experiment, Seeding::V1)?, plan(&self.experiment, Seeding::V2)?];
-        Ok(runs.into_iter().flatten().map(|run| run.id).collect())
+    /// The engines of the planned runs.
+    pub fn engines(&self) -> BTreeSet<Engine> {
+        self.planned.iter().map(|run| run.engine).collect()
+    }
+
+    /// Freezes the Lua files for the runs that follow. `shipped` replaces shipped files, by their path in apps/.
+    pub fn freeze(&self, shipped: &[(String, Vec<u8>)]) -> Result<FrozenFiles, Failure> {
+        let folder = self.store.aside(&format!("frozen-{:08x}", rand::random::<u32>()))?;
+        let folder =
+            std::path::absolute(&folder).map_err(|source| Failure::Write { path: folder, source })?;
+        let frozen = FrozenFiles::new(folder);
+        for (app, program) in &self.programs {
+            program.freeze(app, shipped, &frozen)?;
+        }
+        self.store.working_folder.set_frozen(frozen.clone());
+        Ok(frozen)
     }
 
     /// For a control: the runs of the protocol itself with the same seeds and levels.
@@ -104,7 +112,7 @@ impl Loaded {
         let varied: Vec<String> =
             experiment.plots.iter().flat_map(Plot::factors).map(str::to_owned).collect();
         let mut protocol = Loaded::of(experiment, Store::new(&args.runs, &variant.folder(&name)), self.cli)?;
-        protocol.set_seeding(self.seeding)?;
+        protocol.plan(self.seeding, &self.machines);
         let place =
             |run: &PlannedRun| varied.iter().map(|name| run.levels.get(name).cloned()).collect::<Vec<_>>();
         let places: BTreeSet<_> = self.planned.iter().map(place).collect();
@@ -114,15 +122,34 @@ impl Loaded {
 
     /// An experiment that was read in another way.
     pub fn of(
-        mut experiment: Experiment,
+        experiment: Experiment,
         store: Store,
         cli: &'static dyn CommandLine,
     ) -> Result<Loaded, Failure> {
+        Loaded::select(experiment, &Selection::default(), store, cli)
+    }
+
+    fn select(
+        mut experiment: Experiment,
+        selection: &Selection,
+        mut store: Store,
+        cli: &'static dyn CommandLine,
+    ) -> Result<Loaded, Failure> {
+        let mut whole = experiment.clone();
+        selection.apply(&mut experiment)?;
+        check_size(&experiment)?;
         check::check_keys(&experiment, cli)?;
         let inputs = keep_inputs(&mut experiment, &store)?;
-        let seeding = Seeding::default();
-        let planned = plan(&experiment, seeding)?;
-        Ok(Loaded { experiment, store, planned, seeding, inputs, cli })
+        // A mistake in a level that is left out does not matter now.
+        let all_factors = match keep_inputs(&mut whole, &store) {
+            Ok(_) => whole.factors,
+            Err(_) => experiment.factors.clone(),
+        };
+        store.build = Build::new(cli.version());
+        let (programs, seeding) = (program::read_all(&experiment.apps())?, Seeding::default());
+        let planned = all_runs(&experiment, &programs, seeding);
+        let machines = Machines::new();
+        Ok(Loaded { experiment, all_factors, store, programs, planned, seeding, machines, inputs, cli })
     }
 
     /// Puts another version of the program in its place.
@@ -140,17 +167,19 @@ impl Loaded {
             replace(factor);
             factor.levels.iter_mut().flat_map(|level| &mut level.sets).for_each(replace);
         }
-        self.planned = plan(&self.experiment, self.seeding)?;
+        self.programs = program::read_all(&self.experiment.apps())?;
+        self.planned = all_runs(&self.experiment, &self.programs, self.seeding);
+        self.plan(self.seeding, &self.machines.clone());
         Ok(())
     }
 
     /// The command that makes a run, without where its results go.
     pub fn words(&self, run: &PlannedRun) -> Vec<String> {
-        let engine = self.experiment.engine.command().to_owned();
+        let engine = run.engine.command().to_owned();
         let app = shipped::argument_of(&run.app);
         let mut words = vec!["splay".to_owned(), engine, app];
-        words.extend(run.seed_words(self.experiment.engine));
-        words.extend(run.options.iter().cloned());
+        words.extend(run.seed_words());
+        words.extend(run.options.iter().chain(&run.mode).cloned());
         let mut words = self.with_inputs(words);
         if !run.arguments.is_empty() {
             words.push("--".to_owned());
@@ -201,7 +230,8 @@ impl Loaded {
         let mut records = self.records();
         let undefined = evaluate(&self.experiment, &self.store, &self.planned, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
-        Ok(Report { experiment, store, records, planned, undefined, protocol: Vec::new(), is_silent: false })
+        let (protocol, warnings) = Default::default();
+        Ok(Report { experiment, store, records, planned, undefined, protocol, warnings, is_silent: false })
     }
 }
 
@@ -223,23 +253,6 @@ fn find(file: &Path) -> Result<(PathBuf, String), Failure> {
             Err(Failure::NotFound(format!("no such file: {}{known}", file.display())))
         }
     }
-}
-
-/// All runs of an experiment.
-fn plan(experiment: &Experiment, seeding: Seeding) -> Result<Vec<PlannedRun>, Failure> {
-    let apps = experiment.apps();
-    let hash = |app: &&Path| Ok((app.to_path_buf(), ProgramFiles::load(app)?.hash()));
-    let programs: Programs = apps.iter().map(hash).collect::<Result<_, Failure>>()?;
-    let mut runs = all_runs(experiment, &programs, seeding);
-    for run in &mut runs {
-        // Copies of a program in other folders can find other files there, so they share no runs.
-        let earlier = apps.iter().take_while(|app| **app != run.app);
-        let copies = earlier.filter(|app| programs[**app] == run.program).count();
-        if copies > 0 {
-            run.id = hex::encode(Sha256::digest(format!("{} {copies}", run.id)))[..run.id.len()].to_owned();
-        }
-    }
-    Ok(runs)
 }
 
 /// A line with the hash and the name of each file below a folder.

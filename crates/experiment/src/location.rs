@@ -20,24 +20,23 @@ pub enum Location {
 }
 
 impl Location {
-    /// Reaches the machines of `--on`, unless that has happened.
+    /// Reaches the machines of `--on` for the runs of an engine.
     pub fn open(
-        &mut self,
         loaded: &Loaded,
+        engine: Engine,
         options: &RunOptions,
         is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<(), Failure> {
-        let (Location::Here, Some(target)) = (&self, &options.machines.on) else { return Ok(()) };
-        let engine = loaded.experiment.engine;
-        *self = if engine == Engine::Testbed {
-            Location::Testbed(loaded.cli.start_testbed(target, &options.network, is_interrupted)?)
-        } else if options.network.network.is_some() {
-            return Err(Failure::Usage("--network needs an experiment with engine = \"testbed\"".to_owned()));
-        } else {
-            let jobs = options.jobs.map(usize::from).or((engine == Engine::Run).then_some(1));
-            Location::Machines(Box::new(RemotePool::connect(target, jobs, is_interrupted)?))
-        };
-        Ok(())
+    ) -> Result<Location, Failure> {
+        let Some(target) = &options.machines.on else { return Ok(Location::Here) };
+        if engine == Engine::Testbed {
+            return Ok(Location::Testbed(loaded.cli.start_testbed(
+                target,
+                &options.network,
+                is_interrupted,
+            )?));
+        }
+        let jobs = options.jobs.map(usize::from).or((engine == Engine::Run).then_some(1));
+        Ok(Location::Machines(Box::new(RemotePool::connect(target, jobs, is_interrupted)?)))
     }
 
     pub fn pool(&mut self) -> Option<&mut RemotePool> {

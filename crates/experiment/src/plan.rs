@@ -4,23 +4,28 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use sha2::{Digest, Sha256};
+use splay_engines::failure::Failure;
+use splay_engines::report::loaded_program::sha256;
 use splay_model::seed::{Seed, Seeding};
 
 use crate::design::Combination;
 use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
+use crate::program::{Program, Programs};
 
-/// Hashes of the programs.
-pub type Programs = BTreeMap<PathBuf, String>;
+/// Every command holds all planned runs in memory, and each stored run takes a folder. A file that asks for more has a mistake.
+const MAX_RUNS: u64 = 250_000;
+
+/// For the engines that measure real machines: the name of these machines.
+pub type Machines = BTreeMap<Engine, String>;
 
 /// One run that the experiment asks for.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PlannedRun {
-    /// Name of its folder: a hash of the program and everything that decides the run.
-    pub id: String,
+    pub engine: Engine,
     pub seed: u64,
     pub seeding: Seeding,
     /// Repeats a run of an earlier release, whose seeds were not independent.
@@ -28,16 +33,55 @@ pub struct PlannedRun {
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
     pub levels: Combination,
     pub app: PathBuf,
-    /// Hash of the program.
-    pub program: String,
+    pub program: Arc<Program>,
     /// Words of its command line after the program, without `--seed`.
     pub options: Vec<String>,
     /// Arguments of the program.
     pub arguments: Vec<String>,
+    /// See [`Machines`]. `None`: a simulation, or nobody has recorded them.
+    pub machines: Option<String>,
+    /// The option that [`crate::modes`] has chosen.
+    pub mode: Option<String>,
+}
+
+/// An identifier that a run can be stored under.
+pub struct Candidate {
+    pub id: String,
+    /// Whether its hash of the program is one that a release up to 0.4.0 computed.
+    pub is_earlier: bool,
+}
+
+/// Refuses an experiment with too many runs, before any of them is planned.
+pub fn check_size(experiment: &Experiment) -> Result<(), Failure> {
+    let varied = || experiment.factors.iter().filter(|factor| factor.levels.len() > 1);
+    let runs =
+        varied().map(|factor| factor.levels.len() as f64).product::<f64>() * experiment.seeds.len() as f64;
+    if runs <= MAX_RUNS as f64 {
+        return Ok(());
+    }
+    let sizes: Vec<String> =
+        varied().map(|factor| format!("{} {}", factor.levels.len(), factor.name)).collect();
+    let message = format!(
+        "the file asks for {runs:.0} runs ({} × {} seeds), and the limit is {MAX_RUNS}; every level runs with every other, \
+         so put keys that change together into [together.NAME], or select some with --only",
+        sizes.join(" × "),
+        experiment.seeds.len()
+    );
+    let line = varied().max_by_key(|factor| factor.levels.len()).map_or(1, |factor| factor.line);
+    Err(Failure::Options { path: experiment.path.clone(), line, message })
 }
 
 /// All runs. The first seed of every combination comes first, so that a first answer comes early.
 pub fn all_runs(experiment: &Experiment, programs: &Programs, seeding: Seeding) -> Vec<PlannedRun> {
+    let mut combinations = combinations(experiment, programs);
+    combinations.sort_by_key(PlannedRun::instances);
+    let with_seed =
+        |seed: u64| combinations.iter().map(move |run| PlannedRun { seed, seeding, ..run.clone() });
+    experiment.seeds.iter().flat_map(|&seed| with_seed(seed)).collect()
+}
+
+/// A run without a seed for each combination of levels.
+pub fn combinations(experiment: &Experiment, programs: &Programs) -> Vec<PlannedRun> {
     let mut combinations: Vec<Vec<&Setting>> = vec![Vec::new()];
     for factor in &experiment.factors {
         combinations = combinations
@@ -45,12 +89,7 @@ pub fn all_runs(experiment: &Experiment, programs: &Programs, seeding: Seeding) 
             .flat_map(|before| factor.levels.iter().map(move |level| [before.clone(), vec![level]].concat()))
             .collect();
     }
-    let planned = |levels: &Vec<&Setting>| planned(experiment, programs, levels);
-    let mut combinations: Vec<PlannedRun> = combinations.iter().map(planned).collect();
-    combinations.sort_by_key(PlannedRun::instances);
-    let with_seed =
-        |seed: u64| combinations.iter().map(move |run| run.with_seed(experiment.engine, seeding.seed(seed)));
-    experiment.seeds.iter().flat_map(|&seed| with_seed(seed)).collect()
+    combinations.iter().map(|levels| planned(experiment, programs, levels)).collect()
 }
 
 /// The word for a level on the command line of the engine. A level without a value leaves the option out.
@@ -82,6 +121,8 @@ fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Setting]) ->
             }
         }
     }
+    let engine = settings.iter().find(|(factor, _)| factor.role == Role::Engine);
+    run.engine = engine.and_then(|(_, level)| Engine::named(&level.value)).unwrap_or(experiment.engine);
     for (factor, level) in settings {
         if let Some(level) = experiment.design.levels(&factor.name).and_then(|all| all.find(&level.name)) {
             run.levels.insert(factor.name.clone(), level.to_string());
@@ -89,7 +130,8 @@ fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Setting]) ->
         match factor.role {
             Role::Argument => run.arguments.push(format!("{}={}", factor.name, level.value)),
             Role::App => run.app = PathBuf::from(&level.value),
-            Role::Option | Role::Group => run.options.extend(option_word(experiment.engine, factor, level)),
+            Role::Option | Role::Group => run.options.extend(option_word(run.engine, factor, level)),
+            Role::Engine => {}
             Role::Together => unreachable!("its levels have been replaced by what they set"),
         }
     }
@@ -104,10 +146,10 @@ impl PlannedRun {
     }
 
     /// The options that give the engine its seed.
-    pub fn seed_words(&self, engine: Engine) -> Vec<String> {
+    pub fn seed_words(&self) -> Vec<String> {
         let plain = self.seeding.seed(self.seed);
         let seed = if self.has_plain_seed { plain } else { plain.independent() };
-        let mut words = if engine == Engine::Sim && seed != plain {
+        let mut words = if self.engine == Engine::Sim && seed != plain {
             vec![format!("--seed={plain}"), "--independent".to_owned()]
         } else {
             vec![format!("--seed={seed}")]
@@ -116,17 +158,42 @@ impl PlannedRun {
         words
     }
 
-    fn with_seed(&self, engine: Engine, seed: Seed) -> PlannedRun {
-        let mut decides = [
-            &[engine.command().to_owned(), self.program.clone(), seed.to_string()],
-            &self.options[..],
-            &self.arguments,
-        ]
-        .concat();
-        decides.extend((!seed.seeding.is_unnamed()).then(|| format!("seeding {}", seed.seeding)));
-        let id = hex::encode(Sha256::digest(decides.join("\0")))[..16].to_owned();
+    /// The same run on these machines and with this seeding.
+    pub fn on(&self, machines: Option<String>, seeding: Seeding) -> PlannedRun {
+        PlannedRun { machines, seeding, ..self.clone() }
+    }
 
-        PlannedRun { id, seed: seed.number, seeding: seed.seeding, ..self.clone() }
+    /// Names the run before it is known which files it loads. Two names of a level can give the same key.
+    pub fn key(&self) -> String {
+        self.id_with(&self.program.main, self.program.copies)
+    }
+
+    /// The identifier of the run, if the files that it has loaded have this hash.
+    pub fn id(&self, program: &str) -> String {
+        self.id_with(program, self.program.copies)
+    }
+
+    /// The identifiers that it can have. `versions` are the known hashes of programs with its main file.
+    pub fn candidates(&self, versions: &[String]) -> Vec<Candidate> {
+        let earlier = self.program.earlier.iter().map(|(hash, copies)| self.id_with(hash, *copies));
+        let mut all: Vec<Candidate> = earlier.map(|id| Candidate { id, is_earlier: true }).collect();
+        for id in versions.iter().map(|hash| self.id(hash)) {
+            if all.iter().all(|known| known.id != id) {
+                all.push(Candidate { id, is_earlier: false });
+            }
+        }
+        all
+    }
+
+    /// Stored runs of all releases are found by this formula, so it can only grow.
+    fn id_with(&self, program: &str, copies: usize) -> String {
+        let seed: Seed = self.seeding.seed(self.seed);
+        let start = [self.engine.command().to_owned(), program.to_owned(), seed.to_string()];
+        let mut decides = [&start, &self.options[..], &self.arguments].concat();
+        decides.extend((!seed.seeding.is_unnamed()).then(|| format!("seeding {}", seed.seeding)));
+        decides.extend(self.machines.as_ref().map(|machines| format!("machines {machines}")));
+        let id = sha256(decides.join("\0"))[..16].to_owned();
+        if copies == 0 { id } else { sha256(format!("{id} {copies}"))[..16].to_owned() }
     }
 }
 
@@ -149,7 +216,7 @@ mod tests {
     fn runs(sizes: &[u64], seeds: u64) -> Vec<PlannedRun> {
         let run = |(seed, size): (u64, &u64)| {
             let levels = [("instances".to_owned(), size.to_string())].into();
-            PlannedRun { id: format!("{size}/{seed}"), seed, levels, ..PlannedRun::default() }
+            PlannedRun { options: vec![size.to_string()], seed, levels, ..PlannedRun::default() }
         };
         (1..=seeds).flat_map(|seed| sizes.iter().map(move |size| run((seed, size)))).collect()
     }
@@ -195,7 +262,7 @@ mod tests {
         {
             let all = runs(sizes, seeds);
             let dealt: Vec<_> = (1..=parts).map(|number| part_of(&all, number, parts)).collect();
-            let mut ids: Vec<_> = dealt.iter().flatten().map(|run| &run.id).collect();
+            let mut ids: Vec<_> = dealt.iter().flatten().map(|run| run.key()).collect();
             ids.sort_unstable();
             ids.dedup();
             assert_eq!(ids.len(), all.len(), "each run is in one part");

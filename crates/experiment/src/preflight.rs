@@ -11,12 +11,9 @@ use splay_engines::pool::own_command;
 use splay_engines::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
-use crate::engine::Engine;
-use crate::evaluation::is_in_a_program;
 use crate::factor::{Factor, Role, Setting};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
-use crate::traffic::{is_traffic, split_group};
 
 /// The program that runs the user's, and writes a [`Refusal`].
 const CHECKER: &str = include_str!("check_parameters.lua");
@@ -39,6 +36,10 @@ fn refusal(run: &PlannedRun, folder: &Path) -> Result<Option<Refusal>, Failure> 
     let mut command = own_command()?;
     command.arg("sim").arg(checker).args(["--for=1us", "--quiet", "--no-progress", "--"]);
     command.args([&app, app.parent().unwrap_or(&app), &report]).args(&run.arguments);
+    // The real runs also find modules, and so the settings of layers, in the user's working folder.
+    let working_folder = std::env::current_dir().unwrap_or_default();
+    let search_path = std::env::var("LUA_PATH").unwrap_or_else(|_| ";".to_owned());
+    command.env("LUA_PATH", format!("{}/?.lua;{search_path}", working_folder.display()));
     let output = command.current_dir(folder).stdin(Stdio::null()).output();
     // A program can catch the error. Other failures say nothing: it may need more instances or time.
     let has_failed = !output.map_err(Failure::system("start a process"))?.status.success();
@@ -48,12 +49,11 @@ fn refusal(run: &PlannedRun, folder: &Path) -> Result<Option<Refusal>, Failure> 
 impl Loaded {
     /// Checks each level as the engine's command does, and the files that it names.
     pub fn check_levels(&self) -> Result<(), Failure> {
-        let (experiment, engine) = (&self.experiment, self.experiment.engine);
+        let experiment = &self.experiment;
         let is_group = |factor: &Factor| factor.role == Role::Group || factor.name == "groups";
         let is_queue = |factor: &Factor| ["queue", "queueing"].contains(&factor.name.as_str());
         let may_limit_rates =
             |factor: &Factor| ["bandwidth", "topology", "faults"].contains(&factor.name.as_str());
-        self.check_metrics_of_groups()?;
         let mut examples = examples(experiment);
         // Other keys are checked beside the groups, and queues beside the network. They must not get the blame for these.
         examples.sort_by_key(|example| (!is_group(example.factor()), is_queue(example.factor())));
@@ -65,7 +65,7 @@ impl Loaded {
         let size = |level: &&&Setting| level.value.parse::<u64>().unwrap_or_default();
         let (least, most) = (all.iter().min_by_key(size), all.iter().max_by_key(size));
         for example in &examples {
-            let factor = example.factor();
+            let (factor, engine) = (example.factor(), example.engine);
             if factor.name == "instances" {
                 continue;
             }
@@ -98,24 +98,6 @@ impl Loaded {
                     others.find(|other| is_group(other) && message.contains(&format!("`{}=", other.name)));
                 let factor = named.unwrap_or(factor);
                 return Err(wrong(experiment, factor, format!("`{}`: {message}", factor.name)));
-            }
-        }
-        Ok(())
-    }
-
-    /// Refuses the metrics of groups that a testbed does not count.
-    fn check_metrics_of_groups(&self) -> Result<(), Failure> {
-        let experiment = &self.experiment;
-        for name in
-            experiment.named_metrics().filter(|name| experiment.engine == Engine::Testbed && is_traffic(name))
-        {
-            let (group, metric) = split_group(name);
-            let is_named = |factor: &&Factor| factor.role == Role::Group && group == Some(&factor.name);
-            if let Some(factor) = experiment.factors.iter().find(is_named)
-                && metric != "bytes"
-                && !is_in_a_program(experiment, metric)?
-            {
-                return Err(wrong(experiment, factor, format!("`{name}` is not counted on a testbed")));
             }
         }
         Ok(())

@@ -3,7 +3,8 @@
 //!
 //! The inputs depend on what the program uses:
 //!
-//! * `io`, `dofile`, `loadfile`, `require`: every file that it reads or looks for.
+//! * `io`, `dofile`, `loadfile`, `require`: every file that it reads or looks for. Shipped files are no inputs, because an upgrade
+//!   must not invalidate results.
 //! * a C module, `ffi`: the library, the files of `open`, `openat` and `fopen`, and the folders of `opendir`.
 //! * `os.execute`, `io.popen`: the files, folders and patterns such as `data/*.txt` that the command line
 //!   names. Other files of that program are unknown.
@@ -26,7 +27,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_engines::failure::Failure;
 use splay_engines::input::opened_files::{self, Listing, OpenedFile, Stamp};
+use splay_engines::input::program_files::folder_of;
 use splay_engines::pool::own_command;
+use splay_engines::report::loaded_program::FrozenFiles;
+use splay_engines::shipped;
 pub use splay_machines::OPENED_FILES;
 
 /// See the module.
@@ -42,6 +46,9 @@ struct ReadFile {
     /// As the program wrote it: absolute, or relative to the working folder.
     path: FileName,
     content: Content,
+    /// Whether the run has loaded it as Lua code. Release 0.4.0 does not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_code: bool,
 }
 
 /// JSON has no strings for names that are not UTF-8.
@@ -70,6 +77,8 @@ enum Content {
 pub struct WorkingFolder {
     /// `None`: that of this process.
     pub path: Option<PathBuf>,
+    /// The versions of Lua files that count, once a sweep has begun.
+    frozen: Mutex<Option<FrozenFiles>>,
     hashes: Mutex<BTreeMap<PathBuf, (Stamp, Content)>>,
 }
 
@@ -82,6 +91,16 @@ impl WorkingFolder {
             command.current_dir(path);
         }
         Ok(command)
+    }
+
+    pub fn set_frozen(&self, frozen: FrozenFiles) {
+        *self.frozen.lock().unwrap_or_else(PoisonError::into_inner) = Some(frozen);
+    }
+
+    fn look_up_code(&self, name: &Path) -> (Stamp, Content) {
+        let frozen = self.frozen.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let copy = frozen.and_then(|frozen| frozen.copy_of_file(&self.resolve(name)));
+        self.look_up(copy.as_deref().unwrap_or(name))
     }
 
     fn resolve(&self, name: &Path) -> PathBuf {
@@ -127,11 +146,6 @@ fn hash(path: &Path) -> io::Result<String> {
     Ok(hex::encode(hasher.finalize()))
 }
 
-/// The folder of a program, as `require` writes it.
-fn folder_of(program: &Path) -> &Path {
-    program.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 impl ReadFiles {
     /// Reads the list that the process of `program` has left in its `folder`. Files in that folder are no inputs.
     pub fn collect(folder: &Path, program: &Path, working_folder: &WorkingFolder) -> ReadFiles {
@@ -139,7 +153,7 @@ impl ReadFiles {
         let own = absolute(folder);
         let is_input = |file: &OpenedFile| {
             let path = Path::new(&file.path);
-            path != program && !absolute(path).starts_with(&own)
+            path != program && !absolute(path).starts_with(&own) && shipped::path_in_apps(path).is_none()
         };
         let with_content = |file: OpenedFile| {
             let (stamp, content) = match file.stamp {
@@ -147,11 +161,19 @@ impl ReadFiles {
                 _ => working_folder.look_up(Path::new(&file.path)),
             };
             let content = if stamp == file.stamp { content } else { Content::Unknown };
-            ReadFile { path: file.path.into_string().map_or_else(FileName::Bytes, FileName::Text), content }
+            let path = file.path.into_string().map_or_else(FileName::Bytes, FileName::Text);
+            ReadFile { path, content, is_code: false }
         };
-        let files = opened_files::read(&folder.join(OPENED_FILES)).into_iter().filter(is_input);
+        let files = opened_files::read(&folder.join(OPENED_FILES)).files.into_iter().filter(is_input);
         let program_folder = folder_of(program).to_string_lossy().into_owned().into();
         ReadFiles { program_folder, files: files.map(with_content).collect() }
+    }
+
+    /// Adds a Lua file with the content that the run has loaded, which can be that of a frozen copy.
+    pub fn add_code(&mut self, path: &str, sha256: &str) {
+        let path = FileName::Text(path.to_owned());
+        self.files.retain(|file| file.path != path);
+        self.files.push(ReadFile { path, content: Content::Sha256(sha256.to_owned()), is_code: true });
     }
 
     pub fn is_empty(&self) -> bool {
@@ -159,20 +181,30 @@ impl ReadFiles {
     }
 
     /// The paths under which `program` would open the files now.
-    fn located<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = (PathBuf, &'a Content)> {
-        self.files.iter().map(move |file| {
+    fn located<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = (PathBuf, &'a ReadFile)> {
+        let all = self.files.iter().map(move |file| {
             let path = match &file.path {
                 FileName::Text(text) => Path::new(text),
                 FileName::Bytes(bytes) => Path::new(bytes),
             };
             let moved = path.strip_prefix(&self.program_folder).map(|rest| folder_of(program).join(rest));
-            (moved.unwrap_or_else(|_| path.to_owned()), &file.content)
-        })
+            (moved.unwrap_or_else(|_| path.to_owned()), file)
+        });
+        // Release 0.4.0 has listed shipped files too.
+        all.filter(|(path, _)| shipped::path_in_apps(path).is_none())
+    }
+
+    /// The Lua files whose present version is another one than the run has loaded.
+    pub fn edited_code(&self, program: &Path, working_folder: &WorkingFolder) -> Vec<PathBuf> {
+        let edited = self
+            .located(program)
+            .filter(|(path, file)| file.is_code && working_folder.look_up(path).1 != file.content);
+        edited.map(|(path, _)| path).collect()
     }
 
     /// The files with a content.
     pub fn existing<'a>(&'a self, program: &'a Path) -> impl Iterator<Item = PathBuf> {
-        self.located(program).flat_map(|(path, content)| match content {
+        self.located(program).flat_map(|(path, file)| match file.content {
             Content::Sha256(_) => vec![path],
             Content::Listing(_) => {
                 let Listing { entries, has_contents } = Listing::of(&path);
@@ -184,8 +216,9 @@ impl ReadFiles {
 
     /// Describes the first file that differs now.
     pub fn first_change(&self, program: &Path, working_folder: &WorkingFolder) -> Option<String> {
-        self.located(program).find_map(|(path, then)| {
+        self.located(program).find_map(|(path, ReadFile { content: then, is_code, .. })| {
             let (_, now) = match then {
+                _ if *is_code => working_folder.look_up_code(&path),
                 Content::Listing(_) => working_folder.look_up_listing(&path),
                 _ => working_folder.look_up(&path),
             };
@@ -213,7 +246,8 @@ mod tests {
         let (program, working_folder) = (Path::new("app.lua"), WorkingFolder::default());
         let path = data.path().join(OsString::from_vec(b"caf\xe9".to_vec()));
         std::fs::write(&path, "abc").unwrap();
-        let list = [OpenedFile { path: path.clone().into(), stamp: Stamp::of(&path) }];
+        let files = vec![OpenedFile { path: path.clone().into(), stamp: Stamp::of(&path) }];
+        let list = opened_files::Inputs { files, ..Default::default() };
         std::fs::write(run.path().join(OPENED_FILES), serde_json::to_vec(&list).unwrap()).unwrap();
         let collect = || {
             let stored =

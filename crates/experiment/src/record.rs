@@ -1,13 +1,18 @@
 //! Turns the files of a run whose process has exited into its record, and stores both.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use libc::SIGKILL;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
+use splay_engines::input::opened_files;
+use splay_engines::input::program_files::read_file;
+use splay_engines::report::loaded_program::{self, program_hash, sha256};
+use splay_engines::shipped;
 pub use splay_machines::ERRORS;
 use splay_report::results::read_json;
 use splay_report::summary::first_error;
@@ -15,12 +20,14 @@ use splay_report::summary::first_error;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
+use crate::program::file_name;
+use crate::provenance::RELEASE;
 use crate::read_files::{OPENED_FILES, ReadFiles};
 use crate::store::{DEFINITIONS, RunRecord};
-use crate::{metrics, parts, testbed};
+use crate::{metrics, parts};
 
 /// Thousands of files that nobody reads after a success: the command of the run brings them back.
-pub const ONLY_OF_FAILED_RUNS: [&str; 3] = ["instances", "program", "events.jsonl"];
+pub const ONLY_OF_FAILED_RUNS: [&str; 2] = ["instances", "events.jsonl"];
 
 /// Folder for the results of an engine, in the folder of a run in flight: programs can have any name.
 pub const RESULTS: &str = "results";
@@ -33,93 +40,141 @@ pub fn latest_results(app: &Path) -> PathBuf {
     Path::new(RESULTS).join(app.file_stem().unwrap_or_default()).join("latest")
 }
 
-/// The results of a run of `app` within its folder; that folder itself if the engine has written none.
-pub fn results_in(folder: &Path, app: &Path) -> PathBuf {
-    fs::canonicalize(folder.join(latest_results(app))).unwrap_or_else(|_| folder.to_owned())
+/// The results of a run within its folder; that folder itself if the engine has written none. A job can have any name.
+fn results_in(folder: &Path) -> PathBuf {
+    let mut names = fs::read_dir(folder.join(RESULTS)).into_iter().flatten().flatten();
+    names
+        .find_map(|name| fs::canonicalize(name.path().join("latest")).ok())
+        .unwrap_or_else(|| folder.to_owned())
 }
 
-/// Stores a run that took `time` in `folder`.
+/// A run whose process has exited.
+pub struct Finished<'a> {
+    pub folder: &'a Path,
+    pub exit: ExitStatus,
+    pub time: Duration,
+    /// The machine of its process.
+    pub host: &'a str,
+}
+
+/// Stores a run. `counts` says whether the store already has a result that need not be replaced.
 pub fn store_run(
     loaded: &Loaded,
     run: &PlannedRun,
-    folder: &Path,
-    exit: ExitStatus,
-    time: Duration,
-    testbed_variables: &[(&str, String)],
+    finished: &Finished<'_>,
+    counts: impl Fn() -> bool,
 ) -> Result<RunRecord, Failure> {
-    let message = || first_error(&results_in(folder, &run.app)).unwrap_or_else(|| first_message(folder));
+    let Finished { folder, exit, time, host } = *finished;
+    let results = results_in(folder);
+    let summary = read_json(&results.join("summary.json"));
+    let texts = |key: &str| serde_json::from_value::<Vec<String>>(summary[key].clone()).unwrap_or_default();
+    let flaw = texts("flaws").into_iter().next();
+    let message = || first_error(&results).or(flaw.clone()).unwrap_or_else(|| first_message(folder));
     let signal = exit.signal().unwrap_or_default();
-    let mut status = exit.code().unwrap_or(SIGNAL_STATUS + signal) as u8;
-    let mut why = match exit.code() {
-        Some(0) => None,
-        Some(code) => Some(format!("exit status {code}: {}", message())),
-        None if signal == SIGKILL => Some(format!("killed by signal {signal}: out of memory?")),
-        None => Some(format!("killed by signal {signal}: {}", message())),
-    };
-    if loaded.experiment.engine == Engine::Testbed {
-        if status == STATUS_NOT_LOGGED_IN {
+    let (status, reason) = match exit.code().map(|code| code as u8) {
+        Some(0) if flaw.is_some() => (STATUS_INSTANCE_FAILED, flaw.clone()),
+        Some(0) => (0, None),
+        Some(STATUS_NOT_LOGGED_IN) if run.engine == Engine::Testbed => {
             // That says nothing about the run, so it is not stored as a failure.
             let errors = fs::read_to_string(folder.join(ERRORS)).unwrap_or_default();
             let reason = errors.rsplit("splay: ").next().unwrap_or_default().trim();
             return Err(Failure::NotLoggedIn(format!("{reason}; or name machines with --on")));
         }
-        let collected = testbed::collect(folder, testbed_variables)?;
-        if collected.reached_its_time {
-            (status, why) = (0, None);
-        } else if status != 0 && !collected.why.is_empty() {
-            why = Some(collected.why);
+        Some(code) => (code, Some(format!("exit status {code}: {}", message()))),
+        None => {
+            let why = if signal == SIGKILL { "out of memory?".to_owned() } else { message() };
+            ((SIGNAL_STATUS + signal) as u8, Some(format!("killed by signal {signal}: {why}")))
         }
-        if status == 0 && collected.flaw.is_some() {
-            (status, why) = (STATUS_INSTANCE_FAILED, collected.flaw);
-        }
-    }
-    let results = results_in(folder, &run.app);
-    parts::keep_parts(&results, &run.id)?;
-    let read_files = ReadFiles::collect(folder, &run.app, &loaded.store.working_folder);
-    let record = RunRecord { read_files, ..new_record(loaded, run, status, why, time, &results) };
+    };
+    let mut record = RunRecord {
+        read_files: ReadFiles::collect(folder, &run.app, &loaded.store.working_folder),
+        variables: opened_files::read(&folder.join(OPENED_FILES)).variables,
+        hosts: if run.engine == Engine::Testbed { texts("machines") } else { vec![host.to_owned()] },
+        warnings: texts("warnings").into_iter().map(shipped::without_folder).collect(),
+        real_seconds: time.as_secs_f64(),
+        ..new_record(loaded, run, status, reason)
+    };
+    add_program(loaded, run, &results, &mut record)?;
+    parts::keep_parts(&results, &record.id)?;
+    let simulation = read_json(&results.join("simulation.json"));
+    record.recording = simulation["recording"].as_str().map(str::to_owned);
+    record.results = simulation["results"].as_str().map(str::to_owned);
+    record.figures = metrics::of_run(&results);
     if status == 0 {
-        for name in ONLY_OF_FAILED_RUNS.into_iter().chain([ERRORS, OPENED_FILES, testbed::OUTPUT]) {
+        for name in ONLY_OF_FAILED_RUNS.into_iter().chain([loaded_program::FOLDER, ERRORS, OPENED_FILES]) {
             let _ = fs::remove_file(results.join(name)).or_else(|_| fs::remove_dir_all(results.join(name)));
         }
     }
-    loaded.store.keep(run, &record, &results)?;
+    loaded.store.keep(&record, &results, counts)?;
     Ok(record)
 }
 
 /// Stores a run as failed, after `deaths` processes have died with it.
-pub fn store_lost_run(loaded: &Loaded, run: &PlannedRun, deaths: u32) -> Result<RunRecord, Failure> {
+pub fn store_lost_run(
+    loaded: &Loaded,
+    run: &PlannedRun,
+    deaths: u32,
+    counts: impl Fn() -> bool,
+) -> Result<RunRecord, Failure> {
     let why = format!("{deaths} processes were killed while they executed it: out of memory?");
-    let folder = loaded.store.aside(&run.id)?;
-    let record = new_record(loaded, run, (SIGNAL_STATUS + SIGKILL) as u8, Some(why), Duration::ZERO, &folder);
-    loaded.store.keep(run, &record, &folder)?;
+    let folder = loaded.store.aside(&run.key())?;
+    let mut record = new_record(loaded, run, (SIGNAL_STATUS + SIGKILL) as u8, Some(why));
+    add_program(loaded, run, &folder, &mut record)?;
+    loaded.store.keep(&record, &folder, counts)?;
     Ok(record)
 }
 
-fn new_record(
-    loaded: &Loaded,
-    run: &PlannedRun,
-    status: u8,
-    reason: Option<String>,
-    time: Duration,
-    results: &Path,
-) -> RunRecord {
-    let simulation = read_json(&results.join("simulation.json"));
+fn new_record(loaded: &Loaded, run: &PlannedRun, status: u8, reason: Option<String>) -> RunRecord {
     RunRecord {
-        id: run.id.clone(),
+        engine: run.engine,
         seed: run.seed,
         levels: run.levels.clone(),
         status,
         reason,
-        real_seconds: time.as_secs_f64(),
-        program: run.program.clone(),
-        recording: simulation["recording"].as_str().map(str::to_owned),
-        results: simulation["results"].as_str().map(str::to_owned),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: RELEASE.to_owned(),
+        build: Some(loaded.store.build.id.clone()),
         command: loaded.words(run),
-        figures: metrics::of_run(results),
         definitions: DEFINITIONS,
-        read_files: ReadFiles::default(),
+        machines: run.machines.clone(),
+        mode: run.mode.clone(),
+        finished_at: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64(),
+        ..RunRecord::default()
     }
+}
+
+/// Keeps the Lua files that a run has loaded, and gives its record the identifier that follows from them.
+fn add_program(
+    loaded: &Loaded,
+    run: &PlannedRun,
+    results: &Path,
+    record: &mut RunRecord,
+) -> Result<(), Failure> {
+    let mut list = loaded_program::read_list(results);
+    let mut sources = Vec::new();
+    for file in &list {
+        sources.push((file.name.clone(), read_file(&results.join(loaded_program::FOLDER).join(&file.name))?));
+    }
+    if list.is_empty() {
+        // The run failed before it had results.
+        let (name, path) = (file_name(&run.app), Some(run.app.display().to_string()));
+        sources.push((name.clone(), run.program.source.clone()));
+        list.push(loaded_program::ProgramFile { name, sha256: sha256(&run.program.source), path });
+    }
+    for file in &list {
+        let Some(path) = &file.path else {
+            record.shipped.insert(file.name.clone(), file.sha256.clone());
+            continue;
+        };
+        if let Some(path) = shipped::path_in_apps(Path::new(path)) {
+            record.shipped.insert(path.to_owned(), file.sha256.clone());
+        } else if Path::new(path) != run.app {
+            record.read_files.add_code(path, &file.sha256);
+        }
+    }
+    record.program =
+        program_hash(&BTreeMap::from_iter(list.into_iter().map(|file| (file.name, file.sha256))));
+    record.id = run.id(&record.program);
+    loaded.store.keep_version(run, &record.program, &sources)
 }
 
 /// The first line of a run's standard error.

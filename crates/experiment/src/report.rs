@@ -40,6 +40,8 @@ pub struct Report<'a> {
     pub undefined: BTreeSet<String>,
     /// For a control: the compared values of the protocol itself.
     pub protocol: Vec<Compared>,
+    /// The warnings and notes that the page repeats.
+    pub warnings: Vec<String>,
     /// Whether remarks about plots and references are left out.
     pub is_silent: bool,
 }
@@ -182,7 +184,9 @@ impl Report<'_> {
         let factors = self.experiment.names();
         let figures = self.metric_names();
         let mut writer = csv::Writer::from_writer(Vec::new());
-        writer.write_record(columns(&factors, &figures)).expect("writing into memory does not fail");
+        let mut header = columns(&factors, &figures);
+        header.extend(LAST_COLUMNS.map(str::to_owned));
+        writer.write_record(header).expect("writing into memory does not fail");
         for record in &self.records {
             let text = |value: &Option<String>| value.clone().unwrap_or_default();
             let own = [
@@ -194,13 +198,14 @@ impl Report<'_> {
                 text(&record.recording),
                 record.real_seconds.to_string(),
                 text(&record.results),
-                self.experiment.engine.name().to_owned(),
+                record.engine.name().to_owned(),
             ];
             let levels = factors.iter().map(|name| record.levels[*name].clone());
             let values =
                 figures.iter().map(|name| record.figures.get(*name).map(f64::to_string).unwrap_or_default());
+            let origin = [record.version.clone(), text(&record.machines), record.hosts.join("; ")];
             writer
-                .write_record(own.into_iter().chain(levels).chain(values))
+                .write_record(own.into_iter().chain(levels).chain(values).chain(origin))
                 .expect("writing into memory does not fail");
         }
         writer.into_inner().expect("writing into memory does not fail")
@@ -211,7 +216,10 @@ impl Report<'_> {
 pub const FIXED_COLUMNS: [&str; 9] =
     ["id", "seed", "status", "reason", "program", "recording", "real_seconds", "results", "engine"];
 
-/// Names of all columns of `runs.csv`. No two are the same: pandas would rename one, and other readers lose it. A factor keeps
+/// Columns of `runs.csv` after the metrics. Their prefix leaves the plain names to factors and metrics.
+pub const LAST_COLUMNS: [&str; 3] = ["run.release", "run.machines", "run.hosts"];
+
+/// Names of the other columns of `runs.csv`. No two are the same: pandas would rename one, and other readers lose it. A factor keeps
 /// its name before a metric, whose name gets `.mean`.
 pub fn columns(factors: &[&str], figures: &BTreeSet<&str>) -> Vec<String> {
     let mut columns = FIXED_COLUMNS.map(str::to_owned).to_vec();
@@ -219,7 +227,12 @@ pub fn columns(factors: &[&str], figures: &BTreeSet<&str>) -> Vec<String> {
     for (name, ending) in names {
         let mut name = (*name).to_owned();
         // DuckDB does not distinguish letters by their case.
-        while columns.iter().any(|column| column.eq_ignore_ascii_case(&name)) {
+        while columns
+            .iter()
+            .map(String::as_str)
+            .chain(LAST_COLUMNS)
+            .any(|column| column.eq_ignore_ascii_case(&name))
+        {
             name += ending;
         }
         columns.push(name);

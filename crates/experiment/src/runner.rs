@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,10 +15,12 @@ use rustix::process::Pid;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::pool::{ChildEvent, Pool, cores};
+use splay_engines::report::loaded_program::FrozenFiles;
 use splay_engines::report::options::shell_line;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 use splay_machines::RemoteEvent;
+use splay_system::host;
 use splay_system::memory::available_memory;
 
 use crate::engine::Engine;
@@ -29,11 +31,10 @@ use crate::location::{Location, stored_files};
 use crate::plan::PlannedRun;
 use crate::progress::Progress;
 use crate::read_files::OPENED_FILES;
-use crate::record::{ERRORS, RESULTS, store_lost_run, store_run};
+use crate::record::{ERRORS, Finished, RESULTS, store_lost_run, store_run};
 use crate::scheduler::{Action, Event, Limits, Process, Scheduler};
 use crate::session::Claim;
 use crate::store::RunRecord;
-use crate::testbed;
 
 /// Interval between two claims on a run that another process holds.
 const TICK_INTERVAL: Duration = Duration::from_secs(2);
@@ -44,6 +45,10 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The settings with which runs are executed.
 pub struct Runner<'a> {
     pub loaded: &'a Loaded,
+    /// The versions of the Lua files that all runs execute.
+    pub frozen: &'a FrozenFiles,
+    /// Whether runs that another build has made count as missing.
+    pub refreshes: bool,
     /// Most runs at a time.
     pub jobs: usize,
     /// Wait for the runs that other processes have begun.
@@ -94,6 +99,8 @@ struct InFlight {
     folder: PathBuf,
     begun: Instant,
     exit: Option<ExitStatus>,
+    /// The machine of a pool that executes it.
+    host: Option<String>,
 }
 
 struct Execution<'a> {
@@ -110,9 +117,24 @@ struct Execution<'a> {
 }
 
 impl Runner<'_> {
+    fn has_result(&self, run: &PlannedRun) -> bool {
+        self.loaded.result_of(run, self.refreshes).is_some()
+    }
+
+    /// The command of a run's process on this machine.
+    fn command(&self, folder: &Path) -> Result<Command, Failure> {
+        let mut command = self.loaded.store.working_folder.command(folder)?;
+        command.env(FrozenFiles::VARIABLE, self.frozen.folder());
+        Ok(command)
+    }
+
+    /// Executes runs that have the same engine.
     pub fn execute(&self, runs: &[&PlannedRun], location: &mut Location) -> Result<Executed, Failure> {
         self.signals.has_runs.store(true, Ordering::SeqCst);
-        let can_fork = self.loaded.experiment.engine == Engine::Sim && !self.from_start;
+        let can_fork = runs.iter().all(|run| run.engine == Engine::Sim) && !self.from_start;
+        if let Some(pool) = location.pool() {
+            pool.use_frozen(self.frozen.clone());
+        }
         let mut families = if can_fork { families(self.loaded, runs) } else { Vec::new() };
         if !families.is_empty() && adopt_orphans().is_err() {
             families.clear();
@@ -245,21 +267,23 @@ impl Execution<'_> {
                 _ => self.pool.stop(process),
             },
             Action::Store(run) => {
-                let InFlight { folder, begun, exit } = &self.in_flight[&run];
+                let (InFlight { folder, begun, exit, host }, planned) =
+                    (&self.in_flight[&run], self.runs[run]);
+                // An archive of simulations can stay anonymous.
+                let host = host.clone().unwrap_or_else(|| match planned.engine {
+                    Engine::Sim => host::description(),
+                    _ => format!("{} ({})", host::name(), host::description()),
+                });
                 let exit = exit.expect("its process has exited");
-                let record = store_run(
-                    loaded,
-                    self.runs[run],
-                    folder,
-                    exit,
-                    begun.elapsed(),
-                    &self.location.variables(),
-                )?;
+                let finished = Finished { folder, exit, time: begun.elapsed(), host: &host };
+                let record = store_run(loaded, planned, &finished, || self.runner.has_result(planned))?;
                 self.count(&record);
                 self.release(run)?;
             }
             Action::GiveUp { run, deaths } => {
-                self.count(&store_lost_run(loaded, self.runs[run], deaths)?);
+                self.count(&store_lost_run(loaded, self.runs[run], deaths, || {
+                    self.runner.has_result(self.runs[run])
+                })?);
                 self.release(run)?;
             }
             Action::Discard(run) => self.release(run)?,
@@ -277,12 +301,12 @@ impl Execution<'_> {
 
     fn claim(&mut self, run: usize) -> Result<Event, Failure> {
         let store = &self.runner.loaded.store;
-        let deaths = match store.session()?.claim(&self.runs[run].id)? {
+        let deaths = match store.session()?.claim(&self.runs[run].key())? {
             Claim::Held(holder) => return Ok(Event::Held { run, holder }),
             Claim::Own { deaths } => deaths,
         };
         store.refresh();
-        if store.read(self.runs[run]).is_none() {
+        if !self.runner.has_result(self.runs[run]) {
             return Ok(Event::Claimed { run, deaths });
         }
         self.release(run)?;
@@ -295,15 +319,15 @@ impl Execution<'_> {
             // A folder that stays is removed with the session.
             let _ = fs::remove_dir_all(folder);
         }
-        self.runner.loaded.store.session()?.release(&self.runs[run].id);
+        self.runner.loaded.store.session()?.release(&self.runs[run].key());
         Ok(())
     }
 
     /// Returns the folder of a run. It exists already if a parent process has failed to fork the run.
     fn begin(&mut self, run: usize) -> Result<PathBuf, Failure> {
         if !self.in_flight.contains_key(&run) {
-            let folder = self.runner.loaded.store.aside(&self.runs[run].id)?;
-            self.in_flight.insert(run, InFlight { folder, begun: Instant::now(), exit: None });
+            let folder = self.runner.loaded.store.aside(&self.runs[run].key())?;
+            self.in_flight.insert(run, InFlight { folder, begun: Instant::now(), exit: None, host: None });
         }
         Ok(self.in_flight[&run].folder.clone())
     }
@@ -313,25 +337,25 @@ impl Execution<'_> {
         let (loaded, planned) = (self.runner.loaded, self.runs[run]);
         if let Some(pool) = self.location.pool() {
             let returned = (stored_files(&planned.app), folder);
-            return pool.start(run, |folder| arguments(loaded, planned, folder), Some(returned));
+            pool.start(run, |folder| arguments(loaded, planned, folder), Some(returned))?;
+            self.in_flight.get_mut(&run).expect("it has begun").host =
+                pool.machine_of(run).map(str::to_owned);
+            return Ok(());
         }
         let create = |name| {
             let path = folder.join(name);
             File::create(&path).map_err(|source| Failure::Write { path, source })
         };
-        let mut command = self.runner.loaded.store.working_folder.command(&folder)?;
+        let mut command = self.runner.command(&folder)?;
         command.args(arguments(loaded, planned, &folder)).envs(self.location.variables());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(ERRORS)?);
-        if self.runner.loaded.experiment.engine == Engine::Testbed {
-            command.stdout(create(testbed::OUTPUT)?);
-        }
         self.pool.start(Process::Run(run), command)
     }
 
     fn start_parent(&mut self, family: usize) -> Result<(), Failure> {
         let (loaded, run) = (self.runner.loaded, self.runs[self.families[family].parent]);
         let folder = loaded.store.aside(&parent_folder(family))?;
-        let mut command = self.runner.loaded.store.working_folder.command(&folder)?;
+        let mut command = self.runner.command(&folder)?;
         command.args(loaded.arguments(run, ["--trunk".into(), "--runs".into(), folder.into()]));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         self.pool.start(Process::Parent(family), command)
@@ -364,11 +388,9 @@ impl Execution<'_> {
 }
 
 fn arguments(loaded: &Loaded, run: &PlannedRun, folder: &Path) -> Vec<OsString> {
-    if loaded.experiment.engine == Engine::Testbed {
-        return loaded.arguments(run, ["--wait", "--json", "--kill-on-exit"].map(OsString::from));
-    }
-    let options = ["--quiet", "--no-progress", "--runs"].map(OsString::from);
-    loaded.arguments(run, options.into_iter().chain([folder.join(RESULTS).into()]))
+    let follow: &[&str] = if run.engine == Engine::Testbed { &["--wait", "--kill-on-exit"] } else { &[] };
+    let options = follow.iter().chain(&["--quiet", "--no-progress", "--runs"]).map(OsString::from);
+    loaded.arguments(run, options.chain([folder.join(RESULTS).into()]))
 }
 
 fn parent_folder(family: usize) -> String {

@@ -78,7 +78,7 @@ fn add_levels(experiment: &mut Experiment, key: &str, list: &str) {
 fn value_of_new_level(factor: &Factor, name: &str) -> Option<String> {
     let is_number = |name: &str| Level::parse(name).plain_number().is_some();
     match (factor.role, &factor.levels[..]) {
-        (Role::App | Role::Together, _) | (_, []) => None,
+        (Role::App | Role::Engine | Role::Together, _) | (_, []) => None,
         (Role::Argument, [only]) if only.name == only.value => Some(name.to_owned()),
         (_, [first, ..]) => {
             let around = |(at, _)| (&first.value[..at], &first.value[at + first.name.len()..]);

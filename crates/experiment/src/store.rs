@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use splay_engines::failure::Failure;
+use splay_engines::input::opened_files::Variables;
 
+use crate::engine::Engine;
 use crate::metrics;
-use crate::plan::PlannedRun;
+use crate::plan::{Candidate, PlannedRun};
+use crate::provenance::Build;
 use crate::read_files::{ReadFiles, WorkingFolder};
 use crate::session::Session;
 
 /// The row of a run, kept as `run.json` in its folder.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunRecord {
     pub id: String,
     pub seed: u64,
@@ -25,7 +28,7 @@ pub struct RunRecord {
     /// Reason of a failure.
     pub reason: Option<String>,
     pub real_seconds: f64,
-    /// Hash of the program with the files that it requires.
+    /// Hash of the Lua files that it loaded.
     pub program: String,
     /// Hash of the recording; `None` for a run on real sockets.
     pub recording: Option<String>,
@@ -44,6 +47,29 @@ pub struct RunRecord {
     /// Releases up to 0.3.0 list none.
     #[serde(default, skip_serializing_if = "ReadFiles::is_empty")]
     pub read_files: ReadFiles,
+    /// See [`Build::id`]. Releases up to 0.4.0 have none, nor any of the following fields.
+    pub build: Option<String>,
+    /// The hashes of the shipped files that it loaded, by their path in apps/.
+    #[serde(default)]
+    pub shipped: BTreeMap<String, String>,
+    /// See [`PlannedRun::machines`].
+    pub machines: Option<String>,
+    /// The machines that it really ran on.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// See [`PlannedRun::mode`].
+    pub mode: Option<String>,
+    /// Seconds since 1970.
+    #[serde(default)]
+    pub finished_at: f64,
+    /// The environment variables that it read.
+    #[serde(default)]
+    pub variables: Variables,
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// Its identifier implies it.
+    #[serde(skip)]
+    pub engine: Engine,
 }
 
 /// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
@@ -61,13 +87,17 @@ pub struct Store {
     folder: PathBuf,
     session: OnceLock<Session>,
     pub working_folder: WorkingFolder,
+    pub build: Build,
+    /// By main file: the names in [`Store::versions_folder`].
+    versions: Mutex<BTreeMap<String, Vec<String>>>,
 }
 
 impl Store {
     /// The folder beside others' results: `RUNS/experiments/NAME`.
     pub fn new(runs: &Path, name: &str) -> Store {
         let folder = runs.join("experiments").join(name);
-        Store { folder, session: OnceLock::new(), working_folder: WorkingFolder::default() }
+        let (session, working_folder, build, versions) = Default::default();
+        Store { folder, session, working_folder, build, versions }
     }
 
     /// Name of the experiment.
@@ -104,15 +134,53 @@ impl Store {
         Ok(path)
     }
 
-    /// Puts a whole run in its place, also instead of one that is out of date.
-    pub fn keep(&self, run: &PlannedRun, record: &RunRecord, results: &Path) -> Result<(), Failure> {
+    /// Contains a copy of each version of a program that runs have loaded, under its hash.
+    pub fn versions_folder(&self, run: &PlannedRun) -> PathBuf {
+        self.folder.join("programs").join(&run.program.main)
+    }
+
+    /// Keeps the Lua files of a run, unless another run has loaded the same.
+    pub fn keep_version(
+        &self,
+        run: &PlannedRun,
+        hash: &str,
+        files: &[(String, Vec<u8>)],
+    ) -> Result<(), Failure> {
+        let place = self.versions_folder(run).join(hash);
+        if !place.exists() {
+            let aside = self.aside(&format!("program-{hash}"))?;
+            for (name, source) in files {
+                self.write(&aside.join(name), source)?;
+            }
+            let moved =
+                fs::create_dir_all(self.versions_folder(run)).and_then(|()| fs::rename(&aside, &place));
+            // Another process may have been faster.
+            let _ = fs::remove_dir_all(&aside);
+            moved.or_else(|source| {
+                if place.exists() { Ok(()) } else { Err(Failure::Write { path: place, source }) }
+            })?;
+        }
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        Ok(())
+    }
+
+    /// The identifiers that a run can have here.
+    pub fn candidates(&self, run: &PlannedRun) -> Vec<Candidate> {
+        let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
+        run.candidates(
+            versions.entry(run.program.main.clone()).or_insert_with(|| names_in(&self.versions_folder(run))),
+        )
+    }
+
+    /// Puts a whole run in its place. It replaces a run that is there, unless that one `counts`.
+    pub fn keep(&self, record: &RunRecord, results: &Path, counts: impl Fn() -> bool) -> Result<(), Failure> {
         let text = serde_json::to_vec_pretty(record).expect("plain data always has a JSON form");
         self.write(&results.join("run.json"), &text)?;
         let place = self.run(&record.id);
         let failed = |source| Failure::Write { path: place.clone(), source };
         fs::create_dir_all(self.folder.join("runs")).map_err(failed)?;
         let Err(error) = fs::rename(results, &place) else { return Ok(()) };
-        if self.read(run).is_some() {
+        if counts() {
             // Another process was faster: its run is whole too.
             return Ok(());
         }
@@ -120,10 +188,10 @@ impl Store {
     }
 
     /// Removes a run that is to be repeated.
-    pub fn remove(&self, run: &PlannedRun) -> Result<(), Failure> {
-        let aside = self.aside(&format!("removed-{}", run.id))?;
+    pub fn remove(&self, id: &str) -> Result<(), Failure> {
+        let aside = self.aside(&format!("removed-{id}"))?;
         // Another process may have removed it.
-        let _ = fs::rename(self.run(&run.id), &aside);
+        let _ = fs::rename(self.run(id), &aside);
         let _ = fs::remove_dir_all(&aside);
         Ok(())
     }
@@ -137,25 +205,47 @@ impl Store {
             // A folder that does not exist yet has no runs.
             let _ = File::open(folder);
         }
+        let _ = File::open(self.folder.join("programs"));
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    fn stored(&self, run: &PlannedRun) -> Option<RunRecord> {
-        serde_json::from_slice(&fs::read(self.run(&run.id).join("run.json")).ok()?).ok()
+    pub fn record(&self, id: &str) -> Option<RunRecord> {
+        serde_json::from_slice(&fs::read(self.run(id).join("run.json")).ok()?).ok()
+    }
+
+    /// The names of all runs, whatever they belong to.
+    pub fn ids(&self) -> Vec<String> {
+        names_in(&self.folder.join("runs"))
+    }
+
+    /// The records of a run with any version of its modules and files.
+    pub fn stored(&self, run: &PlannedRun) -> Vec<RunRecord> {
+        // A record of an earlier release does not list its modules. Only its own kind of hash shows that they are the present ones.
+        let read =
+            |one: Candidate| self.record(&one.id).filter(|record| one.is_earlier || record.build.is_some());
+        self.candidates(run).into_iter().filter_map(read).collect()
     }
 
     /// Names the file that has made a stored run out of date.
     pub fn changed_file(&self, run: &PlannedRun) -> Option<String> {
-        self.stored(run)?.read_files.first_change(&run.app, &self.working_folder)
+        let mut records = self.stored(run);
+        records.sort_by(|one, other| one.finished_at.total_cmp(&other.finished_at));
+        let changes =
+            records.iter().map(|record| record.read_files.first_change(&run.app, &self.working_folder));
+        changes.collect::<Option<Vec<String>>>()?.pop()
     }
 
-    /// The record of a run that is whole, and whose files have not changed. See [`Store::refresh`].
+    /// The record of a run that is whole, and whose files have not changed. If several builds have made one, it is this build's,
+    /// or else the latest. See [`Store::refresh`].
     pub fn read(&self, run: &PlannedRun) -> Option<RunRecord> {
-        let folder = self.run(&run.id);
+        let mut records = self.stored(run);
+        records.retain(|record| record.read_files.first_change(&run.app, &self.working_folder).is_none());
+        let rank = |record: &RunRecord| {
+            (self.build.has_made(record), record.finished_at as u64, record.version.clone())
+        };
+        let mut record = records.into_iter().max_by_key(rank)?;
+        let folder = self.run(&record.id);
         let path = folder.join("run.json");
-        let mut record = self.stored(run)?;
-        if record.read_files.first_change(&run.app, &self.working_folder).is_some() {
-            return None;
-        }
         if record.definitions < DEFINITIONS {
             record.definitions = DEFINITIONS;
             record.figures = metrics::of_run(&folder);
@@ -164,6 +254,7 @@ impl Store {
         }
         // The same run may have got other names since.
         record.levels.clone_from(&run.levels);
+        record.engine = run.engine;
         Some(record)
     }
 
@@ -179,6 +270,11 @@ impl Store {
     }
 }
 
+fn names_in(folder: &Path) -> Vec<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,18 +283,20 @@ mod tests {
     fn the_first_whole_run_counts() {
         let folder = tempfile::tempdir().unwrap();
         let stores = [(); 2].map(|()| Store::new(folder.path(), "e"));
-        let run = PlannedRun { id: "r".into(), ..PlannedRun::default() };
-        for (store, seconds) in stores.iter().zip([1.0, 2.0]) {
-            let record = serde_json::json!({ "id": "r", "seed": 1, "levels": {}, "status": 0, "reason": null,
-                "real_seconds": seconds, "program": "", "recording": null, "version": "", "command": [],
-                "figures": {}, "definitions": DEFINITIONS });
+        let run = PlannedRun::default();
+        let id = run.id("hash");
+        for (store, real_seconds) in stores.iter().zip([1.0, 2.0]) {
+            let (build, definitions) = (Some(String::new()), DEFINITIONS);
+            let record =
+                RunRecord { id: id.clone(), real_seconds, build, definitions, ..RunRecord::default() };
             let aside = store.aside("r").unwrap();
-            fs::write(aside.join("samples"), seconds.to_string()).unwrap();
-            store.keep(&run, &serde_json::from_value(record).unwrap(), &aside).unwrap();
+            fs::write(aside.join("samples"), real_seconds.to_string()).unwrap();
+            store.keep_version(&run, "hash", &[("a.lua".into(), Vec::new())]).unwrap();
+            store.keep(&record, &aside, || store.read(&run).is_some()).unwrap();
         }
         assert_eq!(stores[1].read(&run).unwrap().real_seconds, 1.0);
-        assert_eq!(fs::read_to_string(stores[0].run("r").join("samples")).unwrap(), "1");
-        stores[1].remove(&run).unwrap();
+        assert_eq!(fs::read_to_string(stores[0].run(&id).join("samples")).unwrap(), "1");
+        stores[1].remove(&id).unwrap();
         assert_eq!(stores[0].read(&run), None);
     }
 }

@@ -1,14 +1,15 @@
 //! Warns of stored runs whose numbers can mislead.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
 use splay_engines::failure::print_status;
+use splay_engines::input::opened_files::fingerprint;
 use splay_engines::report::options::shell_line;
 use splay_engines::shipped;
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
-use splay_engines::sim::release;
 use splay_model::message_kind;
 use splay_model::seed::Seeding;
 use splay_report::results::read_json;
@@ -22,7 +23,76 @@ use crate::store::RunRecord;
 /// Most changed files that a warning names.
 const MAX_NAMED_FILES: usize = 5;
 
+/// Most warnings of runs that the terminal shows. The report has all of them.
+const MAX_PRINTED_WARNINGS: usize = 10;
+
+/// Prints warnings, and returns them for the report.
+pub fn print(warnings: Vec<String>, of_runs: Vec<String>) -> Vec<String> {
+    for warning in warnings.iter().chain(of_runs.iter().take(MAX_PRINTED_WARNINGS)) {
+        print_status(warning);
+    }
+    if of_runs.len() > MAX_PRINTED_WARNINGS {
+        print_status(&format!(
+            "the report lists {} more warnings of runs",
+            of_runs.len() - MAX_PRINTED_WARNINGS
+        ));
+    }
+    [warnings, of_runs].concat()
+}
+
+/// The warnings that the runs themselves have printed, the most frequent first. Nobody sees a run's terminal.
+pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
+    let mut runs: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
+    for record in records {
+        for warning in &record.warnings {
+            runs.entry(warning).or_default().push(record);
+        }
+    }
+    let mut all = Vec::from_iter(runs);
+    all.sort_by_key(|(_, runs)| Reverse(runs.len()));
+    let text = |(warning, runs): (&str, Vec<&RunRecord>)| match runs[..] {
+        [only] => format!("warning in run {}: {warning}", only.id),
+        _ => format!("warning in {} runs: {warning}", runs.len()),
+    };
+    all.into_iter().map(text).collect()
+}
+
 impl Loaded {
+    /// Everything that a reader of these runs' results should know, apart from [`of_runs`].
+    pub fn warnings(&self, records: &[RunRecord]) -> Vec<String> {
+        let mut all = self.store.build.warnings(records);
+        self.note_machines(records, &mut all);
+        self.warn_of_modes(records, &mut all);
+        warn_of_variables(records, &mut all);
+        warn_of_default_limit(records, &mut all);
+        self.warn_of_lost_kinds(records, &mut all);
+        self.warn_of_other_machines(records, &mut all);
+        warn_of_late_warm_ups(records, &mut all);
+        self.warn_of_divided_seconds(records, &mut all);
+        warn_of_equal_samples(records, &mut all);
+        warn_of_idle_factors(records, &mut all);
+        all
+    }
+
+    /// Names the Lua files that were edited after the sweep had frozen them.
+    pub fn warn_of_edits(&self) {
+        let mut edited = BTreeSet::new();
+        for (app, program) in &self.programs {
+            if std::fs::read(app).ok().as_ref() != Some(&program.source) {
+                edited.insert(app.clone());
+            }
+        }
+        for (run, record) in self.finished() {
+            edited.extend(record.read_files.edited_code(&run.app, &self.store.working_folder));
+        }
+        for path in edited {
+            print_status(&format!(
+                "warning: {} has changed during the sweep; all runs used the earlier version, and the next `run` measures the new one",
+                path.display()
+            ));
+        }
+    }
+
     /// Names the files that have made stored runs out of date.
     pub fn warn_of_changed_files(&self) {
         let mut runs: BTreeMap<String, u32> = BTreeMap::new();
@@ -49,21 +119,6 @@ impl Loaded {
         }
     }
 
-    /// Warns of stored runs that an earlier release has made: they count beside new runs.
-    pub fn warn_of_earlier_model(&self) {
-        let mut runs: BTreeMap<String, u32> = BTreeMap::new();
-        for record in self.records().into_iter().filter(|record| release::has_earlier_model(&record.version))
-        {
-            *runs.entry(record.version).or_default() += 1;
-        }
-        for (version, runs) in runs {
-            print_status(&format!(
-                "warning: release {version} made {runs} of these runs, with another model of the network and other seeds; to run them \
-                 again, choose another folder with --runs"
-            ));
-        }
-    }
-
     pub fn warn_of_earlier_seeding(&self) {
         if self.seeding == Seeding::V1 {
             print_status(
@@ -73,31 +128,15 @@ impl Loaded {
         }
     }
 
-    /// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
-    pub fn warn_of_default_limit(&self, records: &[RunRecord]) {
-        let is_cut = |record: &&RunRecord| {
-            record.levels.get("for").is_none_or(String::is_empty)
-                && metrics::seconds_after(&record.figures, Duration::ZERO) == DEFAULT_TIME_LIMIT.as_secs_f64()
-        };
-        let runs = records.iter().filter(is_cut).count();
-        if runs > 0 && self.experiment.engine == Engine::Sim {
-            print_status(&format!(
-                "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
-            ));
-        }
-    }
-
     /// Warns of jobs of one size that ran on different numbers of machines, as after a sweep has resumed elsewhere.
-    pub fn warn_of_other_machines(&self, records: &[RunRecord]) {
+    fn warn_of_other_machines(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
         let mut by_size = BTreeMap::new();
-        for record in
-            records.iter().filter(|record| self.experiment.engine == Engine::Testbed && record.succeeded())
-        {
+        for record in records.iter().filter(|record| record.engine == Engine::Testbed && record.succeeded()) {
             let summary = read_json(&self.store.run(&record.id).join("summary.json"));
             let Some(machines) = summary["machines"].as_array().map(Vec::len) else { continue };
             let other = *by_size.entry(summary["instances"].as_u64()).or_insert(machines);
             if other != machines {
-                return print_status(&format!(
+                return warnings.push(format!(
                     "warning: runs of one size have used {other} and {machines} machines; the summary.json of each names them"
                 ));
             }
@@ -105,7 +144,7 @@ impl Loaded {
     }
 
     /// Warns of plots over time whose intervals would divide the seconds by which their values are counted.
-    pub fn warn_of_divided_seconds(&self, records: &[RunRecord]) {
+    fn warn_of_divided_seconds(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
         let names = records.iter().flat_map(|record| record.figures.keys()).map(String::as_str).collect();
         let measures = metrics::measures_in(&names);
         for plot in self.experiment.plots.iter().flat_map(Plot::parts) {
@@ -118,7 +157,7 @@ impl Loaded {
             });
             if is_by_second && every.subsec_nanos() > 0 {
                 let (path, line) = (self.experiment.path.display(), plot.line);
-                print_status(&format!(
+                warnings.push(format!(
                     "warning: {path}:{line}: `{y}` is counted by whole seconds, so a point has the seconds that begin in its interval; \
                      the `.rate` of a measure is exact for any `every`"
                 ));
@@ -127,7 +166,7 @@ impl Loaded {
     }
 
     /// Warns of kinds that never reach a handler, in the runs of the first seed. The user sees no output of a run.
-    pub fn warn_of_lost_kinds(&self, records: &[RunRecord]) {
+    fn warn_of_lost_kinds(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
         let mut known = BTreeSet::new();
         for record in records.iter().filter(|record| record.seed == records[0].seed) {
             let summary = read_json(&self.store.run(&record.id).join("summary.json"));
@@ -135,7 +174,7 @@ impl Loaded {
                 let is_lost = counts["received"] == 0 && counts["dropped"] != 0;
                 if is_lost && message_kind::is_valid(kind.as_bytes()) && known.insert(kind.clone()) {
                     let command = shell_line(&record.command);
-                    print_status(&format!(
+                    warnings.push(format!(
                         "warning: all messages `{kind}` were dropped; this run says why: {command}"
                     ));
                 }
@@ -145,7 +184,7 @@ impl Loaded {
 }
 
 /// Warns of combinations of levels whose samples do not depend on the seed. Their confidence intervals say nothing.
-pub fn warn_of_equal_samples(records: &[RunRecord]) {
+fn warn_of_equal_samples(records: &[RunRecord], warnings: &mut Vec<String>) {
     let mut by_levels: BTreeMap<_, Vec<Vec<_>>> = BTreeMap::new();
     for record in records.iter().filter(|record| record.succeeded()) {
         let is_measure =
@@ -166,14 +205,13 @@ pub fn warn_of_equal_samples(records: &[RunRecord]) {
     if equal > 0 {
         let part =
             if equal < all { format!(" in {equal} of {all} combinations of levels") } else { String::new() };
-        print_status(&format!(
-            "note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"
-        ));
+        warnings
+            .push(format!("note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"));
     }
 }
 
 /// Warns of factors that change no metric of any run, such as an argument whose name the program does not know.
-pub fn warn_of_idle_factors(records: &[RunRecord]) {
+fn warn_of_idle_factors(records: &[RunRecord], warnings: &mut Vec<String>) {
     for factor in records.iter().take(1).flat_map(|record| record.levels.keys()) {
         let mut by_other_levels: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for record in records.iter().filter(|record| record.succeeded()) {
@@ -182,22 +220,52 @@ pub fn warn_of_idle_factors(records: &[RunRecord]) {
         }
         let mut pairs = by_other_levels.values().flat_map(|runs| runs.windows(2)).peekable();
         if pairs.peek().is_some() && pairs.all(|pair| pair[0] == pair[1]) {
-            print_status(&format!("note: `{factor}` changes no metric of any run; does the program use it?"));
+            warnings.push(format!("note: `{factor}` changes no metric of any run; does the program use it?"));
         }
     }
 }
 
 /// Warns of instances that warm up while others measure.
-pub fn warn_of_late_warm_ups(records: &[RunRecord]) {
+fn warn_of_late_warm_ups(records: &[RunRecord], warnings: &mut Vec<String>) {
     let count = format!("{}.count", splay_report::measures::WARMING_UP);
     if records
         .iter()
         .flat_map(|record| &record.figures)
         .any(|(name, value)| name.ends_with(&count) && *value > 0.0)
     {
-        print_status(
-            "warning: an instance that starts late or again has its own `warm_up` of splay.load, whose requests count in `throughput` \
-             but not in `latency` and `failed`; to count all, set `warm_up` in the experiment's file instead",
-        );
+        warnings.push(            "warning: an instance that starts late or again has its own `warm_up` of splay.load, whose requests count in `throughput` \
+             but not in `latency` and `failed`; to count all, set `warm_up` in the experiment's file instead".to_owned());
+    }
+}
+
+/// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
+fn warn_of_default_limit(records: &[RunRecord], warnings: &mut Vec<String>) {
+    let is_cut = |record: &&RunRecord| {
+        record.engine == Engine::Sim
+            && record.levels.get("for").is_none_or(String::is_empty)
+            && metrics::seconds_after(&record.figures, Duration::ZERO) == DEFAULT_TIME_LIMIT.as_secs_f64()
+    };
+    let runs = records.iter().filter(is_cut).count();
+    if runs > 0 {
+        warnings.push(format!(
+                "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
+            ));
+    }
+}
+
+/// Warns of environment variables that the runs have read, unless all of them saw the value that this command has.
+fn warn_of_variables(records: &[RunRecord], warnings: &mut Vec<String>) {
+    let mut differing: BTreeMap<&str, usize> = BTreeMap::new();
+    for (name, then) in records.iter().flat_map(|record| &record.variables) {
+        let now = std::env::var_os(name).map(|value| fingerprint(value.as_encoded_bytes()));
+        if now != *then {
+            *differing.entry(name).or_default() += 1;
+        }
+    }
+    for (name, runs) in differing {
+        warnings.push(format!(
+            "warning: {runs} runs read the environment variable {name}, and saw another value than it has here and now. Other \
+             machines don't get your environment, and stored runs don't follow it; pass the value in [arguments]"
+        ));
     }
 }

@@ -38,6 +38,25 @@ pub struct Target {
     pub(crate) provider: Provider,
 }
 
+impl Target {
+    /// Names these machines in a way that does not depend on how they were written: a file of hosts can change, and their order
+    /// does not matter.
+    pub fn identity(&self, network: &NetworkArgs) -> String {
+        let machines = match &self.provider {
+            Provider::Ssh(hosts) => {
+                let mut hosts = hosts.clone();
+                hosts.sort();
+                format!("ssh:{}", hosts.join(","))
+            }
+            _ => self.text.split_whitespace().collect::<Vec<_>>().join(" "),
+        };
+        match network.network {
+            Some(network) => format!("{machines} in {network}"),
+            None => machines,
+        }
+    }
+}
+
 impl FromStr for Target {
     type Err = String;
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use serde::Serialize;
+use splay_drivers::lua_files::FrozenFiles;
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::input::opened_files;
 use splay_engines::pool::ChildEvent;
@@ -60,6 +61,11 @@ impl RemotePool {
         Ok(pool)
     }
 
+    /// Sends Lua files in these versions. A machine keeps the version that it has got already.
+    pub fn use_frozen(&mut self, frozen: FrozenFiles) {
+        self.files.frozen = Some(frozen);
+    }
+
     fn require_a_machine(&self) -> Result<(), Failure> {
         if self.slots() == 0 {
             Err(Failure::Testbed(self.machines.failures().unwrap_or_default()))
@@ -98,6 +104,11 @@ impl RemotePool {
         agent.orders.send(Order::Start { task, working_folder, arguments, returned });
         self.tasks.insert(task, Task { key, machine, destination });
         Ok(())
+    }
+
+    /// The name of the machine that a process runs on.
+    pub fn machine_of(&self, key: usize) -> Option<&str> {
+        self.tasks.values().find(|task| task.key == key).map(|task| self.machines.name(task.machine))
     }
 
     fn order(&self, key: usize, order: impl FnOnce(TaskId) -> Order) {
@@ -176,14 +187,14 @@ impl RemotePool {
 
     /// Makes a list of the mirror's files describe the user's files.
     fn use_own_stamps(&self, machine: usize, list: &Path) -> Result<(), Failure> {
-        let mut files = opened_files::read(list);
-        if files.is_empty() {
+        let mut inputs = opened_files::read(list);
+        if inputs.files.is_empty() {
             return Ok(());
         }
-        for file in &mut files {
+        for file in &mut inputs.files {
             file.stamp = self.files.stamp(machine, file.path.as_ref()).unwrap_or(file.stamp);
         }
-        let text = serde_json::to_vec(&files).expect("plain data always has a JSON form");
+        let text = serde_json::to_vec(&inputs).expect("plain data always has a JSON form");
         std::fs::write(list, text).map_err(|source| Failure::Write { path: list.to_owned(), source })
     }
 

@@ -5,6 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+use splay_drivers::lua_files::FrozenFiles;
 use splay_engines::failure::Failure;
 use splay_engines::input::opened_files::Stamp;
 
@@ -19,12 +20,14 @@ pub struct SharedFiles {
     roots: BTreeSet<PathBuf>,
     /// The state in which a machine has got a path.
     sent: BTreeMap<(usize, PathBuf), Stamp>,
+    /// The versions of Lua files that all machines get.
+    pub frozen: Option<FrozenFiles>,
 }
 
 impl SharedFiles {
     pub fn new(working_folder: PathBuf) -> SharedFiles {
         let roots = [working_folder.clone(), SYSTEM_FOLDER.into()].into();
-        SharedFiles { working_folder, roots, sent: BTreeMap::new() }
+        SharedFiles { working_folder, roots, sent: BTreeMap::new(), frozen: None }
     }
 
     /// The absolute path without `..`.
@@ -90,8 +93,9 @@ impl SharedFiles {
             }
         }
         if !self.sent.contains_key(&(machine, path.clone())) {
-            if path.is_file() {
-                let sent = FilePart::send_all(&path, path.strip_prefix("/").unwrap_or(&path), |part| {
+            let source = self.frozen_copy(&opened).unwrap_or_else(|| path.clone());
+            if source.is_file() {
+                let sent = FilePart::send_all(&source, path.strip_prefix("/").unwrap_or(&path), |part| {
                     send(Order::File(part))
                 });
                 sent.map_err(|source| Failure::Read { path: name.to_owned(), source })?;
@@ -99,6 +103,14 @@ impl SharedFiles {
             self.sent.insert((machine, path), stamp);
         }
         Ok(true)
+    }
+
+    fn frozen_copy(&self, path: &Path) -> Option<PathBuf> {
+        let frozen = self.frozen.as_ref()?;
+        if path.extension().is_some_and(|ending| ending == "lua") {
+            frozen.read(path).ok()?;
+        }
+        frozen.copy_of_file(path)
     }
 
     /// The state of the user's file that a machine has used.

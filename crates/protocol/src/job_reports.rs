@@ -74,6 +74,10 @@ pub enum ReportKind {
     Sent {
         rows: Vec<SentRow>,
     },
+    /// Some instance has loaded this module of the job, or this shipped one. Each worker of a splayd reports it once.
+    Loaded {
+        module: String,
+    },
     /// Reports that the job's measurements need are missing.
     Lost {
         why: String,

@@ -65,6 +65,11 @@ impl RunSink {
         self.reporters.push(Box::new(reporter));
     }
 
+    /// Adds a reporter whose warnings at the end of the run belong in the summary.
+    pub fn add_first(&mut self, reporter: impl Reporter + 'static) {
+        self.reporters.insert(0, Box::new(reporter));
+    }
+
     pub fn state(&self) -> &RunState {
         &self.state
     }

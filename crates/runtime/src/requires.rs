@@ -1,10 +1,19 @@
-//! Finds the modules that a program requires, from its text. Runs nothing.
+//! Reads the calls of `require` in a source, for what must be decided before the program runs: the files that a job takes along,
+//! and the libraries to load early. What a run has loaded is recorded by [`splay_drivers::lua_files`].
 
-/// Names of the modules that a program requires by a literal name: `require "a.b"`, `require("a.b")`.
-/// Comments and other strings are skipped.
-pub fn required(source: &[u8]) -> Vec<String> {
+/// The uses of `require` in a source.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Requires {
+    /// Modules with a literal name: `require "a.b"`, `require("a.b")`.
+    pub names: Vec<String>,
+    /// Whether there is any other use, as in `require(p.protocol)`.
+    pub has_computed: bool,
+}
+
+/// Finds the uses of `require`. Comments and strings are skipped.
+pub fn required(source: &[u8]) -> Requires {
     let text = String::from_utf8_lossy(source);
-    let mut names = Vec::new();
+    let (mut names, mut uses) = (Vec::new(), 0);
     let mut rest: &str = &text;
     // Whether the last word was `require`.
     let mut asked = false;
@@ -29,6 +38,7 @@ pub fn required(source: &[u8]) -> Vec<String> {
         } else if c.is_alphanumeric() || c == '_' {
             let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(rest.len());
             asked = &rest[..end] == "require";
+            uses += usize::from(asked);
             rest = &rest[end..];
         } else {
             asked &= c.is_whitespace() || c == '(';
@@ -40,17 +50,7 @@ pub fn required(source: &[u8]) -> Vec<String> {
         !name.is_empty() && name.chars().all(letter) && name.split('.').all(|part| !part.is_empty())
     };
     names.retain(plain);
-    names
-}
-
-/// Whether a source may start a layer whose name is in a variable, as in `require(p.over).start {}` or `self:below()`.
-pub fn chooses_layer(source: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(source);
-    let is_computed = |after: &str| {
-        let argument = after.trim_start().strip_prefix(['(', ',']);
-        argument.is_some_and(|argument| !argument.trim_start().starts_with(['"', '\'', '[']))
-    };
-    text.contains(":below") || text.contains(".start") && text.split("require").skip(1).any(is_computed)
+    Requires { has_computed: uses > names.len(), names }
 }
 
 /// Whether a module has a call such as `layer.new("NAME", ...)`.
@@ -96,6 +96,8 @@ mod tests {
         let source = b"require 'a' local x = require(\"b.c\")\n-- require 'd'\n--[[ require 'e' ]]\n\
                        print('require \"f\"') require [[g]] require('h' .. i) require(j) \"k\" s.required 'l'\n\
                        require \"../m\"\n";
-        assert_eq!(required(source), ["a", "b.c", "g", "h"]);
+        assert_eq!(required(source).names, ["a", "b.c", "g", "h"]);
+        assert!(required(source).has_computed);
+        assert!(!required(b"require 'a' -- require(b)").has_computed);
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
+use splay_drivers::lua_files::{self, LoadedFile, Origin};
 use splay_model::Limits;
 use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
@@ -80,6 +81,10 @@ pub struct ReportWriter {
     unchecked: BTreeSet<&'static str>,
     /// States of `check.reachable` that were reported as reached.
     reached: BTreeSet<String>,
+    /// The Lua files that were reported as loaded.
+    loaded: BTreeSet<Origin>,
+    /// The time for those reports.
+    latest_start_us: u64,
     views: ViewBuffer,
     /// The messages of the instance whose end is reported next.
     ending_messages: CountsByKind,
@@ -98,6 +103,8 @@ impl ReportWriter {
             violations: BTreeMap::new(),
             unchecked: BTreeSet::new(),
             reached: BTreeSet::new(),
+            loaded: BTreeSet::new(),
+            latest_start_us: 0,
             views: ViewBuffer::default(),
             ending_messages: CountsByKind::new(),
             instances: HashMap::new(),
@@ -154,11 +161,26 @@ impl ReportWriter {
     /// Sends all waiting reports and lines.
     pub fn flush(&mut self) {
         self.send_starts();
+        self.add_loaded_modules();
         if let Some(lines) = self.output.take() {
             self.send(FromJobd::Lines(lines));
         }
         if let Some(views) = self.views.take_due() {
             self.send(FromJobd::Views(views));
+        }
+    }
+
+    /// The results of a job keep the modules that it has loaded, out of all that were sent.
+    fn add_loaded_modules(&mut self) {
+        if lua_files::count() == self.loaded.len() {
+            return;
+        }
+        for LoadedFile { origin, module, .. } in lua_files::loaded() {
+            if self.loaded.insert(origin)
+                && let Some(module) = module
+            {
+                self.output.add_report(self.latest_start_us, 0, ReportKind::Loaded { module });
+            }
         }
     }
 
@@ -391,6 +413,7 @@ impl ReportWriter {
     }
 
     fn instance_started(&mut self, position: u32, at_us: u64) {
+        self.latest_start_us = at_us;
         let Some(instance) = self.instances.get_mut(&position) else { return };
         instance.started = true;
         let (planned_us, step, instance) = (instance.planned_us, instance.step, instance.number);

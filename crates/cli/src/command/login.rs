@@ -105,8 +105,14 @@ pub fn execute(args: LoginArgs) -> Result<ExitCode, Failure> {
     let name =
         args.name.or(known.map(|(name, _)| name)).unwrap_or_else(|| unused_name(&sessions, &host, &url));
     let user = logged_in.user.name;
-    let session =
-        Session { url, fingerprint, token: logged_in.token, user, expires_at: logged_in.expires_at };
+    let session = Session {
+        url,
+        fingerprint,
+        token: logged_in.token,
+        user,
+        expires_at: logged_in.expires_at,
+        machines: None,
+    };
     let until = times::local_time(session.expires_at);
     let message = format!("logged in to {name} ({}) as {} until {until}", session.url, session.user);
     sessions.add(&name, session);

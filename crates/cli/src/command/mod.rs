@@ -48,6 +48,7 @@ use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
 use splay_hunt::{explore, hunt};
 use splay_machines::{NetworkArgs, Target, agent};
 
+use crate::testbed::ControllerArgs;
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
 
 const STYLES: Styles = Styles::styled()
@@ -147,6 +148,14 @@ const SEATS_FOR_EXPERIMENTS: u32 = 2000;
 struct Commands;
 
 impl CommandLine for Commands {
+    fn version(&self) -> &'static str {
+        env!("SPLAY_VERSION")
+    }
+
+    fn testbed_name(&self) -> Option<String> {
+        ControllerArgs { controller: None, json: false }.testbed_name()
+    }
+
     fn options_of(&self, command: &str) -> Vec<String> {
         let definition = definition();
         let command = definition.find_subcommand(command).expect("one of the commands");

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
 use splay_engines::failure::{Failure, print_status};
+use splay_engines::input::program_files::read_program;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::shipped::program;
@@ -114,8 +115,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     job_files::check_sizes(&args.app, &args.files, &args.target)?;
     // Report errors of the program before sending anything.
     Program::load(&args.app)?;
-    let source =
-        std::fs::read(&args.app).map_err(|source| Failure::Read { path: args.app.clone(), source })?;
+    let source = read_program(&args.app)?;
     let request = submission::collect_options(
         &args.app,
         &source,

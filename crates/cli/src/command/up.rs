@@ -36,8 +36,8 @@ Examples:
 
 The controller and each splayd are separate processes, which log to files in the testbed's folder
 and restart if they end. While the testbed runs, `splay` is logged in to it as the administrator.
-The command of --exec finds the session in SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, and
-the folder in SPLAY_UP.
+The command of --exec finds the session in SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, the
+name of the machines in SPLAY_MACHINES, and the folder in SPLAY_UP.
 
 Exit status:
   0    ended by Ctrl-C, or by SIGTERM or SIGHUP
@@ -85,6 +85,16 @@ pub struct UpArgs {
     exec: Vec<String>,
 }
 
+impl UpArgs {
+    /// Names the testbed's machines for experiments. Its address would not do, because that changes with every start.
+    fn machines_name(&self) -> String {
+        match &self.machines.on {
+            Some(target) => target.identity(&self.network),
+            None => format!("splay up -n {} on {}", self.splayds, splay_system::host::name()),
+        }
+    }
+}
+
 /// The session in the user's file while the testbed runs.
 struct SavedSession {
     name: String,
@@ -92,7 +102,7 @@ struct SavedSession {
 }
 
 impl SavedSession {
-    fn save(testbed: &Testbed) -> Result<SavedSession, Failure> {
+    fn save(testbed: &Testbed, machines: String) -> Result<SavedSession, Failure> {
         let path = sessions::path()?;
         let mut sessions = Sessions::load(&path)?;
         let before = sessions.current.clone();
@@ -107,6 +117,7 @@ impl SavedSession {
             token: testbed.controller.session.token.clone(),
             user: testbed.controller.session.user.name.clone(),
             expires_at: testbed.controller.session.expires_at,
+            machines: Some(machines),
         };
         sessions.add(&name, session);
         sessions.save(&path)?;
@@ -158,7 +169,7 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     let code = if args.exec.is_empty() {
         wait_for_end(&mut testbed, &args, stopped)
     } else {
-        run(&mut testbed, &args.exec, &stop)
+        run(&mut testbed, &args.exec, &args.machines_name(), &stop)
     };
     testbed.end();
     code
@@ -216,7 +227,7 @@ fn wait_for_end(
     args: &UpArgs,
     stopped: impl Fn() -> bool,
 ) -> Result<ExitCode, Failure> {
-    let session = SavedSession::save(testbed)?;
+    let session = SavedSession::save(testbed, args.machines_name())?;
     let (splayds, seats) = (testbed.splayd_count(), testbed.splayd_count() * args.seats as usize);
     print_status(&format!(
         "a testbed of {splayds} splayds with {seats} seats; its files are in {}",
@@ -253,7 +264,12 @@ fn wait_for_end(
 }
 
 /// Runs the command of the user, which gets the terminal and Ctrl-C.
-fn run(testbed: &mut Testbed, words: &[String], stop: &AtomicBool) -> Result<ExitCode, Failure> {
+fn run(
+    testbed: &mut Testbed,
+    words: &[String],
+    machines: &str,
+    stop: &AtomicBool,
+) -> Result<ExitCode, Failure> {
     let own = std::env::current_exe().ok().and_then(|path| path.parent().map(PathBuf::from));
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(own.into_iter().chain(std::env::split_paths(&path))).unwrap_or(path);
@@ -263,6 +279,7 @@ fn run(testbed: &mut Testbed, words: &[String], stop: &AtomicBool) -> Result<Exi
         .args(&words[1..])
         .env("PATH", path)
         .envs(testbed.variables())
+        .env("SPLAY_MACHINES", machines)
         .env("SPLAY_UP", &testbed.folder.path)
         .spawn()
         .map_err(|error| Failure::NotFound(format!("run `{}`: {error}", words[0])))?;

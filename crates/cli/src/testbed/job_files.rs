@@ -6,8 +6,9 @@ use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use splay_drivers::lua_files;
 use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_engines::input::program_files::{ProgramFiles, files_below};
 use splay_model::quantity::size_text;
 use splay_protocol::api::SubmitFile;
 
@@ -60,10 +61,14 @@ pub fn collect(app: &Path, source: Vec<u8>, extra: &[PathBuf]) -> Result<JobFile
 }
 
 fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Result<(), Failure> {
-    let bytes = read_file(path)?;
     let name = path_in_job(path, folder).ok_or_else(|| {
         Failure::Usage(format!("--file {}: the path is not UTF-8 or leads upwards", path.display()))
     })?;
+    let bytes = match name.strip_suffix(".lua") {
+        Some(module) => lua_files::load(path, Some(&module.replace('/', "."))),
+        None => std::fs::read(path),
+    };
+    let bytes = bytes.map_err(|source| Failure::Read { path: path.to_owned(), source })?;
     match found.get(&name) {
         Some(other) if *other != bytes => Err(Failure::Usage(format!(
             "--file {}: another file is already sent as `{name}`",

@@ -61,9 +61,7 @@ impl ControllerArgs {
     pub fn client(&self) -> Result<Client, Failure> {
         let sessions = Sessions::load(&sessions::path()?)?;
         let token = variable("SPLAY_TOKEN");
-        let wanted = self.controller.clone().or_else(|| variable("SPLAY_CONTROLLER"));
-        let wanted = wanted.or_else(|| sessions.current.clone());
-        let Some(wanted) = wanted else {
+        let Some(wanted) = self.wanted(&sessions) else {
             return Err(Failure::NotLoggedIn(
                 "no controller: log in to one with `splay login https://HOST:PORT`, or start a testbed on this \
                  machine with `splay up`"
@@ -94,6 +92,23 @@ impl ControllerArgs {
         };
         let fingerprint = variable("SPLAY_FINGERPRINT").unwrap_or_default();
         Client::new(&url, &fingerprint, Some(token))
+    }
+
+    fn wanted(&self, sessions: &Sessions) -> Option<String> {
+        self.controller.clone().or_else(|| variable("SPLAY_CONTROLLER")).or_else(|| sessions.current.clone())
+    }
+
+    /// Names the machines of the selected controller: those of `splay up`, whose address changes, or else its address.
+    pub fn testbed_name(&self) -> Option<String> {
+        if let Some(machines) = variable("SPLAY_MACHINES") {
+            return Some(machines);
+        }
+        let sessions = Sessions::load(&sessions::path().ok()?).ok()?;
+        let wanted = self.wanted(&sessions)?;
+        match sessions.find(&wanted) {
+            Some((_, session)) => Some(session.machines.as_ref().unwrap_or(&session.url).clone()),
+            None => address(&wanted),
+        }
     }
 
     /// Prints an answer as JSON, or as `in_words` formats it.

@@ -19,6 +19,9 @@ pub struct Session {
     pub user: String,
     /// Seconds since 1970.
     pub expires_at: f64,
+    /// For a testbed of `splay up`: the name of its machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machines: Option<String>,
 }
 
 impl std::fmt::Debug for Session {
@@ -124,6 +127,7 @@ mod tests {
             token: "hush".into(),
             user: "ann".into(),
             expires_at: 7.0,
+            machines: None,
         };
         assert!(!format!("{session:?}").contains("hush"));
         sessions.add("a", session.clone());

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use splay_drivers::opened_files;
-pub use splay_drivers::opened_files::{Listing, OpenedFile, Stamp};
+pub use splay_drivers::opened_files::{Inputs, Listing, OpenedFile, Stamp, Variables, fingerprint};
 
 use crate::failure::Failure;
 
@@ -20,7 +20,7 @@ pub fn request(command: &mut Command, file: &Path) {
 }
 
 /// Reads the list of a child process. A process that was killed has left none.
-pub fn read(file: &Path) -> Vec<OpenedFile> {
+pub fn read(file: &Path) -> Inputs {
     serde_json::from_slice(&std::fs::read(file).unwrap_or_default()).unwrap_or_default()
 }
 

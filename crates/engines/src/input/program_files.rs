@@ -1,13 +1,19 @@
-//! The files that make a program: its own, and the modules that it requires from its folder or from the shipped ones.
+//! The Lua files that go with a program to other machines.
+//!
+//! A job is sent before it runs, so it takes along whatever it could load: the modules that it requires by name, and, if it can
+//! choose a module while it runs, every layer in its folder and every shipped one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest, Sha256};
-use splay_runtime::requires::{chooses_layer, defines_layer, required};
+use splay_drivers::{lua_files, opened_files};
+use splay_runtime::requires::required;
 
 use crate::failure::Failure;
 use crate::shipped;
+
+/// The library of all layers. It loads the layer below by a name that is a setting.
+const LAYER_LIBRARY: &str = "splay.layer";
 
 /// The files of a program by their path within its folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,72 +25,83 @@ pub struct ProgramFiles {
 
 impl ProgramFiles {
     pub fn load(app: &Path) -> Result<ProgramFiles, Failure> {
-        ProgramFiles::collect(app, read_file(app)?)
+        ProgramFiles::collect(app, read_program(app)?)
     }
 
     /// Adds the modules to a main file whose content is known.
     pub fn collect(app: &Path, source: Vec<u8>) -> Result<ProgramFiles, Failure> {
-        let folder = app.parent().unwrap_or(Path::new(""));
+        let folder = folder_of(app);
         let name = app.file_name().map(|name| name.to_string_lossy().into_owned());
         let name = name.ok_or_else(|| Failure::Usage(format!("`{}` names no file", app.display())))?;
-        let mut files: BTreeMap<String, Vec<u8>> = BTreeMap::new();
-        let mut to_read = vec![source.clone()];
-        files.insert(name.clone(), source);
-        let mut has_layers = false;
-        while let Some(text) = to_read.pop() {
-            let mut modules = required(&text);
-            // A protocol runs its demonstration only as the program.
-            let is_unused =
-                |module: &str| module.strip_suffix(".demo").is_some_and(|of| defines_layer(&text, of));
-            modules.retain(|module| text == files[&name] || !is_unused(module));
-            if !has_layers && chooses_layer(&text) {
+        let mut to_read = vec![required(&source)];
+        let mut files = BTreeMap::from([(name.clone(), source)]);
+        let (mut has_layers, mut searched) = (false, BTreeSet::new());
+        while let Some(requires) = to_read.pop() {
+            let mut modules = requires.names;
+            if !has_layers && (requires.has_computed || modules.iter().any(|module| module == LAYER_LIBRARY))
+            {
                 has_layers = true;
-                modules.extend(layers(folder));
+                modules.extend(own_layers(folder));
+                modules.extend(
+                    shipped::all()
+                        .iter()
+                        .map(|application| application.name)
+                        .filter(|name| shipped::module(name).is_some())
+                        .map(str::to_owned),
+                );
             }
             for module in modules {
-                let path = module.replace('.', "/");
-                let candidates = [format!("{path}.lua"), format!("{path}/init.lua")];
-                if candidates.iter().any(|candidate| files.contains_key(candidate)) {
+                let candidates = module_files(&module);
+                if candidates.iter().any(|candidate| files.contains_key(candidate))
+                    || !searched.insert(module.clone())
+                {
                     continue;
                 }
-                let (file, bytes) = match candidates.iter().find(|file| folder.join(file).is_file()) {
-                    Some(file) => (file, Some(read_file(&folder.join(file))?)),
-                    None => (&candidates[0], shipped::module(&module).map(<[u8]>::to_vec)),
+                let own = candidates.iter().find(|file| lua_files::exists(&folder.join(file)));
+                for missing in candidates.iter().take_while(|file| Some(*file) != own) {
+                    opened_files::note_for_job(&folder.join(missing));
+                }
+                let path = folder.join(own.unwrap_or(&candidates[0]));
+                let bytes = match own {
+                    Some(_) => lua_files::load(&path, Some(&module)).map(Some),
+                    None => lua_files::load_shipped(&module, shipped::module(&module))
+                        .map(|text| text.map(Into::into)),
                 };
-                to_read.extend(bytes.clone());
-                files.extend(bytes.map(|bytes| (file.clone(), bytes)));
+                if let Some(bytes) = bytes.map_err(|source| Failure::Read { path, source })? {
+                    to_read.push(required(&bytes));
+                    files.insert(own.unwrap_or(&candidates[0]).clone(), bytes);
+                }
             }
         }
         Ok(ProgramFiles { app: name, files })
     }
-
-    /// The lines that `sha256sum` prints for the files in a folder.
-    pub(crate) fn checksums(&self, folder: &str) -> String {
-        let line = |(path, bytes): (&String, &Vec<u8>)| {
-            format!("{}  {folder}{path}\n", hex::encode(Sha256::digest(bytes)))
-        };
-        self.files.iter().map(line).collect()
-    }
-
-    /// One hash for the whole program.
-    pub fn hash(&self) -> String {
-        hex::encode(Sha256::digest(self.checksums("")))
-    }
 }
 
-/// The modules that a program can choose as a layer while it runs: those in its folder, and the shipped ones.
-fn layers(folder: &Path) -> Vec<String> {
+/// The folder of a program, as `require` writes it.
+pub fn folder_of(program: &Path) -> &Path {
+    program.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// The files in which `require` looks for a module, relative to the program's folder.
+pub fn module_files(module: &str) -> [String; 2] {
+    let path = module.replace('.', "/");
+    [format!("{path}.lua"), format!("{path}/init.lua")]
+}
+
+/// The modules in a folder that are layers. Other files stay on the user's machine, because a job can be public.
+pub fn own_layers(folder: &Path) -> Vec<String> {
     let name_of_layer = |file: PathBuf| {
         let name = file.file_name()?.to_str()?.strip_suffix(".lua").filter(|_| file.is_file())?;
-        let is_layer = required(&std::fs::read(&file).ok()?).iter().any(|module| module == "splay.layer");
-        is_layer.then(|| name.to_owned())
+        let modules = required(&std::fs::read(&file).ok()?).names;
+        modules.iter().any(|module| module == LAYER_LIBRARY).then(|| name.to_owned())
     };
-    let entries = std::fs::read_dir(folder.join(".")).into_iter().flatten().flatten();
-    let protocols = shipped::all()
-        .iter()
-        .map(|application| application.name)
-        .filter(|name| shipped::module(name).is_some());
-    entries.filter_map(|entry| name_of_layer(entry.path())).chain(protocols.map(str::to_owned)).collect()
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| name_of_layer(entry.path())).collect()
+}
+
+/// Reads the main file of a program, in the version that this process runs.
+pub fn read_program(path: &Path) -> Result<Vec<u8>, Failure> {
+    lua_files::load(path, None).map_err(|source| Failure::Read { path: path.to_owned(), source })
 }
 
 pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -127,7 +144,13 @@ mod tests {
             program.files.keys().collect::<Vec<_>>(),
             ["app.lua", "lib/deep/init.lua", "lib/ring.lua"]
         );
-        write("lib/deep/init.lua", "require 'lib.ring' -- changed");
-        assert_ne!(ProgramFiles::load(&app).unwrap().hash(), program.hash());
+
+        write("flood.lua", "require 'splay.layer'");
+        write("notes.lua", "return 'private'");
+        assert_eq!(ProgramFiles::load(&app).unwrap(), program);
+        write("app.lua", "require(arg[1])");
+        let files = ProgramFiles::load(&app).unwrap().files;
+        assert!(files.contains_key("flood.lua") && files.contains_key("cyclon.lua"));
+        assert!(!files.contains_key("notes.lua"));
     }
 }

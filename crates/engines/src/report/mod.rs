@@ -3,6 +3,7 @@
 pub mod draw;
 mod hints;
 pub mod job_counters;
+pub mod loaded_program;
 pub mod options;
 pub mod places;
 pub(crate) mod profile;

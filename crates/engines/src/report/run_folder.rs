@@ -10,8 +10,8 @@ use splay_simulator::simulation::nodes;
 
 use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
-use crate::input::program_files::ProgramFiles;
 use crate::input::run_args::{OutputArgs, ResultsArgs};
+use crate::report::loaded_program::ProgramRecorder;
 use crate::report::options::Options;
 
 /// The results folder of a run that begins.
@@ -23,7 +23,7 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// Creates the folder, and stores options, program and churn.
+    /// Creates the folder, and stores options and churn.
     pub fn create(
         args: &ResultsArgs,
         options: &Options,
@@ -33,7 +33,6 @@ impl RunFolder {
         let id = format!("{:04x}", rand::random::<u16>());
         let results = Results::create(&args.runs, &options.name, started, &id)?;
         results.write_json("options.json", options)?;
-        keep_program(&ProgramFiles::load(&options.app)?, &results)?;
         if let Some(churn) = churn {
             results.write("churn.trace", churn.trace.to_string().as_bytes())?;
         }
@@ -54,6 +53,7 @@ impl RunFolder {
         };
         let run = options.description();
         let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
+        sink.add_first(ProgramRecorder::new(&options.app, &self.results)?);
         let nodes = match run.engine {
             Engine::Simulator if options.stores_views() => nodes(run.instances, run.first_port),
             Engine::Local if options.stores_views() => loopback_nodes(run.instances, run.first_port)?,
@@ -63,12 +63,4 @@ impl RunFolder {
         sink.add(ViewFile::new(run.name, nodes, self.results.clone()));
         Ok(sink)
     }
-}
-
-/// Copies the program into the results of its run.
-fn keep_program(program: &ProgramFiles, results: &Results) -> Result<(), Failure> {
-    for (path, bytes) in &program.files {
-        results.write_below("program", path, bytes)?;
-    }
-    Ok(results.write("program.sha256", program.checksums("program/").as_bytes())?)
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_engines::input::program_files::{files_below, read_file};
 use splay_engines::report::options::shell_line;
+use splay_engines::shipped::path_in_apps;
 
-use crate::file::is_shipped;
 use crate::loaded::Loaded;
+use crate::program::files_of_earlier_run;
 use crate::{reference, user_metrics};
 
 /// The user's files. All paths are those in the archive.
@@ -78,12 +79,22 @@ fn named_files(loaded: &Loaded, file: &Path) -> Result<(Vec<PathBuf>, Vec<PathBu
     for app in experiment.apps() {
         own.extend(experiment.metrics_file(app));
         // The name of an application is enough, unless the experiment comes with it.
-        if is_shipped(app) && !is_within(app, file) {
+        if path_in_apps(app).is_some() && !is_within(app, file) {
             shipped.push(app.to_owned());
-        } else {
-            // Shipped modules come with the command too.
-            let files = ProgramFiles::load(app)?.files.into_keys().map(|name| app.with_file_name(name));
-            own.extend(files.filter(|file| file.exists()));
+            continue;
+        }
+        own.push(app.to_owned());
+        let mut seen = BTreeSet::new();
+        for (run, record) in
+            loaded.finished().filter(|(run, record)| run.app == app && seen.insert(record.program.clone()))
+        {
+            if record.build.is_none() {
+                own.extend(files_of_earlier_run(app, &run.program.source, &record.program));
+            } else if path_in_apps(app).is_some() {
+                own.extend(
+                    record.shipped.keys().map(|path| app.with_file_name(path)).filter(|file| file.is_file()),
+                );
+            }
         }
     }
     let inputs = loaded.inputs.iter().filter_map(|input| input.file.as_deref());

@@ -11,6 +11,7 @@ use splay_overlay_svg::svg::escape;
 
 use super::{Report, verdicts};
 use crate::comparison::Comparison;
+use crate::engine::Engine;
 use crate::store::RunRecord;
 use crate::table::Format;
 
@@ -20,6 +21,7 @@ figure { margin: 1.5rem 0 } svg { max-width: 100%; height: auto }
 table { border-collapse: collapse; margin: 1.5rem 0; display: block; overflow-x: auto }
 th[colspan] { text-align: center } td { white-space: pre }
 th, td { padding: .25rem .75rem; text-align: right; border-bottom: 1px solid #ddd }
+.warnings { background: #fff8e5; padding: .5rem 1rem .5rem 2rem; overflow-wrap: anywhere }
 dt { color: #666 } dd { margin: 0 0 .5rem; overflow-wrap: anywhere } pre { overflow-x: auto }
 </style>";
 
@@ -46,6 +48,11 @@ impl Report<'_> {
             self.planned.len(),
             failed.len()
         );
+        if !self.warnings.is_empty() {
+            let items: String =
+                self.warnings.iter().map(|text| format!("<li>{}</li>\n", escape(text))).collect();
+            let _ = writeln!(page, "<ul class=\"warnings\">\n{items}</ul>");
+        }
         page += &verdicts::paragraphs(self.conclusions(comparisons));
         for (at, picture) in pictures.iter().enumerate() {
             let _ = writeln!(page, "<figure>{picture}</figure>");
@@ -57,19 +64,36 @@ impl Report<'_> {
         let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();
         let programs: BTreeSet<&str> = self.records.iter().map(|record| record.program.as_str()).collect();
         let seconds: f64 = self.records.iter().map(|record| record.real_seconds).sum();
-        for (term, text) in [
+        let mut facts = vec![
             (
                 "program",
-                self.experiment.apps().into_iter().map(shipped::describe).collect::<Vec<_>>().join(", "),
+                self.experiment.apps().into_iter().map(shipped::argument_of).collect::<Vec<_>>().join(", "),
             ),
             (
-                "SHA-256 of the program and the files that it requires",
+                "SHA-256 of the Lua files that the runs loaded",
                 programs.into_iter().collect::<Vec<_>>().join(", "),
             ),
             ("splay", versions.into_iter().collect::<Vec<_>>().join(", ")),
-            ("machine", machine()),
             ("time of all runs", format!("{} s", number(seconds))),
-        ] {
+        ];
+        for (engine, term) in Engine::ALL.into_iter().zip(["simulated on", "run on", "testbed"]) {
+            let own = || self.records.iter().filter(|record| record.engine == engine);
+            let hosts: BTreeSet<&str> = own().flat_map(|record| &record.hosts).map(String::as_str).collect();
+            let hosts = Vec::from_iter(hosts).join("; ");
+            let Some(first) = own().next() else { continue };
+            facts.push(match &first.machines {
+                Some(machines) if engine == Engine::Testbed => {
+                    (term, format!("{machines}, with instances on {hosts}"))
+                }
+                _ if hosts.is_empty() => (term, "not recorded".to_owned()),
+                _ => (term, hosts),
+            });
+        }
+        let modes: BTreeSet<&str> = self.records.iter().filter_map(|record| record.mode.as_deref()).collect();
+        if !modes.is_empty() {
+            facts.push(("mode", Vec::from_iter(modes).join(", ")));
+        }
+        for (term, text) in facts {
             let _ = writeln!(page, "<dt>{term}</dt><dd>{}</dd>", escape(&text));
         }
         page += "</dl>\n";
@@ -87,15 +111,4 @@ impl Report<'_> {
         }
         Ok(page)
     }
-}
-
-/// Processor and system of this machine.
-fn machine() -> String {
-    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors
-        .lines()
-        .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
-    let cores = splay_engines::pool::cores();
-    let system = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown CPU"), system.trim())
 }

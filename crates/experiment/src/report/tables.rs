@@ -208,12 +208,27 @@ impl Report<'_> {
 impl Means {
     fn table(&self, notation: Notation) -> Table {
         let factors = self.factors.iter().map(|factor| factor.text.clone());
-        let mut header: Vec<String> =
-            factors.chain(self.counts.iter().map(|count| (*count).to_owned())).collect();
+        let mut header: Vec<String> = factors.collect();
+        for count in self.counts {
+            let mut name = (*count).to_owned();
+            while header.iter().any(|earlier| earlier.eq_ignore_ascii_case(&name)) {
+                name += "_";
+            }
+            header.push(name);
+        }
         let metrics = || self.metrics.iter().map(|metric| metric.text.clone());
         let mut groups = vec![(String::new(), header.len())];
         match (&self.groups[..], &self.metrics[..]) {
-            ([], _) => header.extend(metrics()),
+            // CSV with all digits gets its unique names below.
+            ([], _) if notation == Notation::Apart => header.extend(metrics()),
+            ([], _) => {
+                for mut name in metrics() {
+                    while header.iter().any(|earlier| earlier.eq_ignore_ascii_case(&name)) {
+                        name += ".mean";
+                    }
+                    header.push(name);
+                }
+            }
             // The heading of a single metric stands above all levels.
             (levels, [metric]) => {
                 groups.push((metric.text.clone(), levels.len()));

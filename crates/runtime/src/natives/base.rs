@@ -260,7 +260,7 @@ native! {
     /// `loadfile(name)`: function, or nil and a message.
     fn loadfile(cx, stack) {
         let name = stack.text(1).ok_or_else(|| stack.wrong_type(1, "string"))?;
-        Ok(match load_file(stack, Path::new(&name)) {
+        Ok(match load_file(stack, Path::new(&name), None) {
             Ok(()) => Return::Values(1),
             Err(message) => nil_and_message(stack, &message),
         })

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
-use splay_drivers::mirror;
-use splay_drivers::opened_files::{self, Use};
+use splay_drivers::lua_files;
 
 use crate::host::{InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;
@@ -137,13 +136,12 @@ fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
     let base = PathBuf::from(name.replace('.', "/"));
     [base.with_extension("lua"), base.join("init.lua")]
         .into_iter()
-        .inspect(|file| opened_files::note(&directory.join(file), Use::Read))
-        .find(|file| mirror::locate(&directory.join(file)).is_file())
+        .find(|file| lua_files::exists(&directory.join(file)))
 }
 
 /// Loads one of the program's own modules; messages name the file without the host's folders.
-fn load_own(stack: Stack, directory: &Path, file: &Path) -> Result<(), String> {
-    let source = std::fs::read(directory.join(file))
+fn load_own(stack: Stack, directory: &Path, file: &Path, module: &str) -> Result<(), String> {
+    let source = lua_files::load(&directory.join(file), Some(module))
         .map_err(|error| format!("cannot open {}: {error}", file.display()))?;
     load_source(stack, &format!("@{}", file.display()), &source)
 }
@@ -207,7 +205,7 @@ native! {
         let Some(directory) = files.directory.get() else { return Ok(Return::Values(0)) };
         let file = std::str::from_utf8(name).ok().and_then(|name| own_file(directory, name));
         let Some(file) = file else { return Ok(Return::Values(0)) };
-        if let Err(message) = load_own(stack, directory, &file) {
+        if let Err(message) = load_own(stack, directory, &file, &String::from_utf8_lossy(name)) {
             stack.push_nil();
             stack.push_str(&message);
             return Ok(Return::Values(2));

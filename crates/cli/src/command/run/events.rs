@@ -146,7 +146,7 @@ impl Translator {
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
             }
-            ReportKind::End | ReportKind::Unknown => return None,
+            ReportKind::Loaded { .. } | ReportKind::End | ReportKind::Unknown => return None,
         };
         Some(Event { at, what })
     }

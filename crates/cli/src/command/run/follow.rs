@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splay_drivers::lua_files;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::input::churn::ExpandedChurn;
+use splay_engines::input::program_files::module_files;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::report::draw::draw;
@@ -57,6 +59,7 @@ impl JobRun<'_> {
         if schedule.as_ref().is_some_and(has_restarts) {
             note("an instance that churn starts again has lost its files, unlike in a local run");
         }
+        lua_files::await_other_machines();
         let folder = RunFolder::create(self.results, options, self.churn)?;
         if let Some(name) = &options.topology {
             place_instances(name, options, &folder.results)?;
@@ -168,6 +171,13 @@ impl FollowedJob<'_> {
     }
 
     fn publish_report(&mut self, translator: &mut Translator, report: JobReport) {
+        if let ReportKind::Loaded { module } = &report.what {
+            // `require "a"` and `require "a.init"` can load the same file.
+            let files = module_files(module);
+            lua_files::confirm(|file| {
+                file.module.iter().flat_map(|name| module_files(name)).any(|name| files.contains(&name))
+            });
+        }
         if let Some(event) = translator.report(report) {
             self.publish(&event);
         }
@@ -238,6 +248,8 @@ impl FollowedJob<'_> {
             remark("other machines have only the files that --file sends, named from the program's folder");
         }
         if outcome.is_untyped {
+            // Nobody has said which modules were loaded, so the results keep all that were sent.
+            lua_files::confirm(|_| true);
             remark(
                 "the testbed has a splayd or a controller of an earlier release, so there is no traffic.csv",
             );

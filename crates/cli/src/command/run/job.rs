@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_engines::input::program_files::read_file;
+use splay_engines::input::program_files::read_program;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::report::options::Options;
 use splay_engines::run::{self, args::Jit, args::RunArgs};
@@ -36,7 +36,7 @@ pub fn prepare(target: &Target, command: &RunCommand) -> Result<(Scenario, Optio
     let network = command.network.network.map(|network| ("--network", network.to_string()));
     let sent = command.files.iter().map(|path| ("--file", path.display().to_string()));
     options.move_to_machines(target.to_string(), network.into_iter().chain(sent).collect());
-    let files = job_files::collect(&options.app, read_file(&options.app)?, &command.files)?;
+    let files = job_files::collect(&options.app, read_program(&options.app)?, &command.files)?;
     if files.bytes > MAX_UPLOAD_BYTES {
         let (size, limit) = (size_text(files.bytes), size_text(MAX_UPLOAD_BYTES));
         return Err(Failure::Usage(format!("--file: the files have {size}, and at most {limit} are sent")));

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use splay_drivers::lua_files;
+
 use crate::program::{Program, ProgramError};
 
 impl Program {
@@ -12,8 +14,8 @@ impl Program {
 
     /// Reads and compiles a file. `name` appears in messages.
     pub fn load_as(path: &Path, name: &str) -> Result<Program, ProgramError> {
-        let source =
-            std::fs::read(path).map_err(|source| ProgramError::Read { path: path.to_owned(), source })?;
+        let source = lua_files::load(path, None)
+            .map_err(|source| ProgramError::Read { path: path.to_owned(), source })?;
         let mut directory = path.parent().map(Path::to_owned);
         if directory.as_deref() == Some(Path::new("")) {
             directory = Some(PathBuf::from("."));
@@ -41,7 +43,7 @@ impl Program {
                 ProgramError::Syntax { message }
             })?;
         let precompiled = prepared.first() == Some(&crate::vm::BYTECODE);
-        let requires = crate::requires::required(source);
+        let requires = crate::requires::required(source).names;
         let text = if precompiled { Vec::new() } else { prepared.into_owned() };
         Ok(Program { name: name.to_owned(), directory, bytecode, text, precompiled, requires })
     }

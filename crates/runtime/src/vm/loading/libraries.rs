@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use mlua::ffi;
+use splay_drivers::lua_files;
 use splay_model::similarity::most_similar;
 
 use crate::BUILTINS;
@@ -222,13 +223,13 @@ fn end_loans(stack: Stack) {
     }
 }
 
-/// Reads, prepares and loads a Lua source file; the function is on top.
-pub(crate) fn load_file(stack: Stack, path: &Path) -> Result<(), String> {
-    load_module(stack, &format!("@{}", path.display()), &read_source(path)?)
+/// Reads, prepares and loads a Lua source file; the function is on top. `module` is the name that was given to `require`.
+pub(crate) fn load_file(stack: Stack, path: &Path, module: Option<&str>) -> Result<(), String> {
+    load_module(stack, &format!("@{}", path.display()), &read_source(path, module)?)
 }
 
-fn read_source(path: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(path).map_err(|error| {
+fn read_source(path: &Path, module: Option<&str>) -> Result<Vec<u8>, String> {
+    lua_files::load(path, module).map_err(|error| {
         let reason = error.to_string();
         let reason = reason.split(" (os error").next().unwrap_or_default();
         format!("cannot open {}: {reason}", path.display())

@@ -6,8 +6,7 @@ use std::rc::Rc;
 
 use mlua::ffi;
 use rustc_hash::FxHashMap;
-use splay_drivers::mirror;
-use splay_drivers::opened_files::{self, Use};
+use splay_drivers::lua_files;
 
 use super::libraries::{load_file, load_module, search_embedded, store_require};
 use crate::vm::ctx::Ctx;
@@ -20,7 +19,7 @@ use crate::{native, registry};
 #[derive(Clone)]
 enum Found {
     File(Rc<str>),
-    Shipped(&'static [u8]),
+    Shipped(Rc<[u8]>),
 }
 
 /// The modules that an instance has found with an unchanged table `package`, by name. The other instances of its shared state
@@ -31,7 +30,7 @@ pub(in crate::vm) struct KnownModules(RefCell<FxHashMap<String, Found>>);
 impl Found {
     fn load(&self, stack: Stack, name: &str) -> Result<(), String> {
         match self {
-            Found::File(file) => load_file(stack, Path::new(&**file)),
+            Found::File(file) => load_file(stack, Path::new(&**file), Some(name)),
             Found::Shipped(source) => load_module(stack, &format!("@{}.lua", name.replace('.', "/")), source),
         }
     }
@@ -56,8 +55,10 @@ native! {
     /// The last searcher of `require`, for the modules that come with the command.
     pub(crate) fn search_shipped(cx, stack) {
         let name = stack.text(1).unwrap_or_default();
-        let Some(source) = registry::shipped_module(&name) else { return Ok(Return::Values(0)) };
-        Found::Shipped(source).load_and_note(cx, stack, &name)?;
+        let source = lua_files::load_shipped(&name, registry::shipped_module(&name))
+            .map_err(|error| format!("error loading module '{name}': {error}"))?;
+        let Some(source) = source else { return Ok(Return::Values(0)) };
+        Found::Shipped(source.into()).load_and_note(cx, stack, &name)?;
         Ok(Return::Values(1))
     }
 
@@ -71,8 +72,7 @@ native! {
         let mut tried = String::new();
         for template in path.split(';').filter(|template| !template.is_empty()) {
             let file = template.replace('?', &name.replace('.', "/"));
-            opened_files::note(Path::new(&file), Use::Read);
-            if mirror::locate(Path::new(&file)).is_file() {
+            if lua_files::exists(Path::new(&file)) {
                 Found::File(file.as_str().into())
                     .load_and_note(cx, stack, &name)
                     .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;

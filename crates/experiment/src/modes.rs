@@ -1,0 +1,163 @@
+//! Chooses one mode of execution for all runs of an experiment.
+//!
+//! By itself, `splay sim` shares one Lua state above a certain size, and `splay run` turns the compiler off. Both change what a
+//! program can measure, so a plot over sizes would get a step that the protocol doesn't have. An experiment gives every run the
+//! mode of its largest one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Parser;
+use splay_engines::report::options::Options;
+use splay_engines::run::args::{Jit, RunArgs};
+use splay_engines::sim::args::{LuaStates, SimArgs};
+use splay_engines::sim::release;
+use splay_report::results::read_json;
+
+use crate::engine::Engine;
+use crate::factor::Role;
+use crate::file::Experiment;
+use crate::loaded::Loaded;
+use crate::plan::{PlannedRun, check_size, combinations};
+use crate::store::RunRecord;
+
+/// The options that can change the number of instances.
+const SIZE_KEYS: [&str; 5] = ["instances", "groups", "churn", "faults", "twins"];
+
+/// The options with which a file varies the mode on purpose.
+const MODE_KEYS: [&str; 4] = ["lua_states", "jit", "sandbox", "memory"];
+
+#[derive(Parser)]
+#[command(no_binary_name = true)]
+struct RunLine {
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+impl Loaded {
+    /// Gives each planned run its mode. All levels of the file count, so that `--only` doesn't change it.
+    pub fn choose_modes(&mut self) {
+        let mut sizes =
+            Experiment { seeds: vec![1], factors: self.all_factors.clone(), ..self.experiment.clone() };
+        for factor in &mut sizes.factors {
+            let is_size = match factor.role {
+                Role::Group | Role::Engine | Role::Together => true,
+                Role::Option => SIZE_KEYS.contains(&factor.name.as_str()),
+                Role::Argument | Role::App => false,
+            };
+            if !is_size {
+                factor.levels.truncate(1);
+            }
+        }
+        let of_file =
+            if check_size(&sizes).is_ok() { combinations(&sizes, &self.programs) } else { Vec::new() };
+        let (mut largest, mut seen) = (BTreeMap::<Engine, u32>::new(), BTreeSet::new());
+        for run in of_file.iter().chain(&self.planned) {
+            let size_options =
+                run.options.iter().filter(|word| SIZE_KEYS.iter().any(|key| word[2..].starts_with(key)));
+            if seen.insert((run.engine, size_options.collect::<Vec<_>>())) {
+                let run = PlannedRun { seed: 1, ..run.clone() };
+                let most = largest.entry(run.engine).or_default();
+                *most = self.instances_of(&run).unwrap_or_default().max(*most);
+            }
+        }
+        let mut known = BTreeMap::new();
+        let mut modes = Vec::new();
+        for run in &self.planned {
+            let mode = known
+                .entry((run.engine, &run.options))
+                .or_insert_with(|| self.mode_of(run, largest[&run.engine]));
+            modes.push(mode.clone());
+        }
+        for (run, mode) in self.planned.iter_mut().zip(modes) {
+            run.mode = mode;
+        }
+    }
+
+    /// `None`: the run has no modes, or an error that it reports itself.
+    fn instances_of(&self, run: &PlannedRun) -> Option<u32> {
+        let words = &self.words(run)[2..];
+        let options = match run.engine {
+            Engine::Sim => {
+                let mut args = SimArgs::from_words(words).ok()?;
+                // It would be refused at a size that gets a shared state only from this module.
+                args.world.garbage = None;
+                Options::simulated(&args).ok()?
+            }
+            Engine::Run => splay_engines::run::prepare(&RunLine::try_parse_from(words).ok()?.run).ok()?.1,
+            Engine::Testbed => return None,
+        };
+        Some(options.instances)
+    }
+
+    /// `None`: the file has chosen the mode, or the engine has only one.
+    fn mode_of(&self, run: &PlannedRun, largest: u32) -> Option<String> {
+        // A file's `auto` asks for each run's own choice.
+        if run.options.iter().any(|word| word.starts_with("--lua-states=") || word.starts_with("--jit=")) {
+            return None;
+        }
+        let words = &self.words(run)[2..];
+        match run.engine {
+            Engine::Sim => {
+                let instance = SimArgs::from_words(words).ok()?.world.instance;
+                Some(lua_states_word(LuaStates::automatic(
+                    largest,
+                    instance.sandbox,
+                    instance.memory.is_some(),
+                )))
+            }
+            Engine::Run => {
+                let instance = RunLine::try_parse_from(words).ok()?.run.instance;
+                Some(jit_word(Jit::automatic(largest, instance.sandbox)))
+            }
+            Engine::Testbed => None,
+        }
+    }
+
+    /// Warns of stored runs of one engine that ran in different modes.
+    pub fn warn_of_modes(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
+        let is_varied = |key: &&str| {
+            self.experiment.design.levels(key).is_some() && {
+                records.iter().any(|record| record.levels.get(*key) != records[0].levels.get(*key))
+            }
+        };
+        if MODE_KEYS.iter().any(is_varied) {
+            return;
+        }
+        for engine in [Engine::Sim, Engine::Run] {
+            let own = records.iter().filter(|record| record.engine == engine && record.succeeded());
+            let modes: BTreeSet<String> = own.filter_map(|record| self.stored_mode(record)).collect();
+            if modes.len() > 1 {
+                warnings.push(format!(
+                    "warning: some runs used {}, which can put a step into CPU time and memory; \
+                     `splay experiment run --refresh` gives all of them one mode",
+                    Vec::from_iter(modes).join(" and others ")
+                ));
+            }
+        }
+    }
+
+    /// Runs that chose their own mode have it in their options, or the size that it follows from.
+    fn stored_mode(&self, record: &RunRecord) -> Option<String> {
+        if record.mode.is_some() || release::has_earlier_model(&record.version) {
+            return record.mode.clone();
+        }
+        let options = read_json(&self.store.run(&record.id).join("options.json"));
+        if record.engine == Engine::Run {
+            return Some(jit_word(if options["jit"].as_bool()? { Jit::On } else { Jit::Off }));
+        }
+        if let Some(mode) = options["lua_states"].as_str() {
+            return Some(format!("--lua-states={mode}"));
+        }
+        let instances = u32::try_from(options["instances"].as_u64()?).ok()?;
+        let (sandbox, has_limit) = (options["sandbox"] == true, !options["max_memory_bytes"].is_null());
+        Some(lua_states_word(LuaStates::automatic(instances, sandbox, has_limit)))
+    }
+}
+
+fn lua_states_word(mode: LuaStates) -> String {
+    format!("--lua-states={}", mode.name())
+}
+
+fn jit_word(mode: Jit) -> String {
+    format!("--jit={}", mode.name())
+}

@@ -1,0 +1,91 @@
+//! The program of a run, and the versions of it that a stored run can have.
+//!
+//! A stored run is named after everything that decides it, including the hash of the Lua files that it loaded. Those files are
+//! known only afterwards, so the store lists the hashes that it has seen for each main file, and a planned run tries them all.
+
+mod earlier;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use splay_engines::failure::Failure;
+use splay_engines::input::program_files::{ProgramFiles, folder_of, read_file};
+use splay_engines::report::loaded_program::{FrozenFiles, Origin, sha256};
+use splay_engines::shipped;
+
+pub use earlier::own_files as files_of_earlier_run;
+
+pub type Programs = BTreeMap<PathBuf, Arc<Program>>;
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Program {
+    /// The main file, as it was when the experiment was read.
+    pub source: Vec<u8>,
+    /// Identifies the main file: a user's by its name and content, a shipped one by its name alone.
+    pub main: String,
+    /// How many programs before it in the experiment have the same main file. Copies in other folders can find other files
+    /// there, so they share no runs.
+    pub copies: usize,
+    /// The hashes that releases up to 0.4.0 gave it, each with its number of copies.
+    pub earlier: Vec<(String, usize)>,
+}
+
+/// Reads the programs of an experiment, which are in the order of its file.
+pub fn read_all(apps: &[&Path]) -> Result<Programs, Failure> {
+    let mut programs = Programs::new();
+    for app in apps {
+        let source = read_file(app)?;
+        let main = match shipped::path_in_apps(app) {
+            Some(path) => sha256(format!("shipped {path}")),
+            None => sha256(format!("{}  {}", sha256(&source), file_name(app))),
+        };
+        let main = main[..16].to_owned();
+        let copies = programs.values().filter(|other| other.main == main).count();
+        let mut earlier = Vec::new();
+        for hash in earlier::hashes(app, &source) {
+            let has_it = |other: &&Arc<Program>| other.earlier.iter().any(|(known, _)| *known == hash);
+            let copies = programs.values().filter(has_it).count();
+            earlier.push((hash, copies));
+        }
+        programs.insert(app.to_path_buf(), Arc::new(Program { source, main, copies, earlier }));
+    }
+    Ok(programs)
+}
+
+pub fn file_name(app: &Path) -> String {
+    app.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+impl Program {
+    /// Freezes the main file, and the modules that are known before a run. The runs freeze any other at its first use. `shipped`
+    /// has other versions of shipped files, by their path in apps/.
+    pub fn freeze(
+        &self,
+        app: &Path,
+        shipped: &[(String, Vec<u8>)],
+        frozen: &FrozenFiles,
+    ) -> Result<(), Failure> {
+        // A shipped application finds its modules as files beside it.
+        let is_application = shipped.iter().any(|(path, _)| *path == file_name(app));
+        for (path, source) in shipped {
+            let origin = if is_application {
+                Origin::File(folder_of(app).join(path))
+            } else {
+                Origin::Shipped(path.clone())
+            };
+            keep(frozen, &origin, source)?;
+        }
+        for (name, source) in ProgramFiles::collect(app, self.source.clone())?.files {
+            let path = folder_of(app).join(&name);
+            let origin = if path.is_file() { Origin::File(path) } else { Origin::Shipped(name) };
+            keep(frozen, &origin, &source)?;
+        }
+        Ok(())
+    }
+}
+
+fn keep(frozen: &FrozenFiles, origin: &Origin, source: &[u8]) -> Result<(), Failure> {
+    let kept = frozen.keep(origin, source);
+    kept.map(drop).map_err(|source| Failure::Write { path: frozen.folder().to_owned(), source })
+}

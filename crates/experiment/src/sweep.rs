@@ -1,0 +1,159 @@
+//! Executes the runs of an experiment that have no result yet: one engine after the other, all with the same Lua files.
+
+use std::collections::BTreeSet;
+
+use splay_engines::failure::{Failure, print_status};
+
+use crate::engine::Engine;
+use crate::loaded::Loaded;
+use crate::location::Location;
+use crate::plan::PlannedRun;
+use crate::runner::{Executed, Runner, Signals};
+use crate::store::RunRecord;
+use crate::{RunOptions, clean, traffic};
+
+/// The runs of one command, which can belong to several experiments.
+pub struct Sweep<'a> {
+    options: &'a RunOptions,
+    signals: &'a Signals,
+    /// The machines of the last engine. They are reached when its first run is missing.
+    location: Option<(Engine, Location)>,
+}
+
+impl Loaded {
+    /// The stored result of a run, unless the run has to be executed again. `refreshes`: only this build's results count.
+    pub fn result_of(&self, run: &PlannedRun, refreshes: bool) -> Option<RunRecord> {
+        let record = self.store.read(run)?;
+        let is_out_of_date = has_other_mode(run, &record) || refreshes && !self.store.build.has_made(&record);
+        (!is_out_of_date).then_some(record)
+    }
+
+    /// The runs among `of` that have no result yet.
+    pub fn missing<'a>(&self, of: &[&'a PlannedRun], options: &RunOptions) -> Vec<&'a PlannedRun> {
+        self.store.refresh();
+        let is_missing = |run: &&PlannedRun| {
+            self.result_of(run, options.refresh).is_none_or(|record| options.again && !record.succeeded())
+        };
+        // Two names of a level can mean the same run.
+        let mut seen = BTreeSet::new();
+        of.iter().copied().filter(is_missing).filter(|run| seen.insert(run.key())).collect()
+    }
+
+    /// Says why runs that the store has are executed again, and warns before new runs join those of another build.
+    pub fn explain_missing(&self, missing: &[&PlannedRun], options: &RunOptions) {
+        self.warn_of_changed_files();
+        let mut in_other_mode = missing
+            .iter()
+            .filter(|run| self.store.read(run).is_some_and(|record| has_other_mode(run, &record)));
+        if let Some(mode) = in_other_mode.next().and_then(|run| run.mode.as_ref()) {
+            let runs = 1 + in_other_mode.count();
+            print_status(&format!(
+                "{runs} stored runs count as missing: the largest size needs {mode}, and all runs use one mode"
+            ));
+        }
+        for engine in missing.iter().map(|run| run.engine).collect::<BTreeSet<_>>() {
+            let Some(machines) = self.machines.get(&engine) else { continue };
+            let mut others = self.stored_machines(engine);
+            others.retain(|other| other.as_ref() != Some(machines));
+            if !others.is_empty() {
+                let names: Vec<&str> =
+                    others.iter().map(|name| name.as_deref().unwrap_or("unnamed machines")).collect();
+                print_status(&format!("the stored runs on {} don't count for {machines}", names.join("; ")));
+            }
+        }
+        if !missing.is_empty() && !options.refresh {
+            for warning in self.store.build.warnings(&self.records()) {
+                print_status(&warning);
+            }
+        }
+    }
+}
+
+/// Runs of releases up to 0.4.0 have no mode of the experiment. They stay, with a warning if their own modes differ.
+fn has_other_mode(run: &PlannedRun, record: &RunRecord) -> bool {
+    matches!((&run.mode, &record.mode), (Some(wanted), Some(stored)) if wanted != stored)
+}
+
+impl<'a> Sweep<'a> {
+    pub fn new(options: &'a RunOptions, signals: &'a Signals) -> Sweep<'a> {
+        Sweep { options, signals, location: None }
+    }
+
+    pub fn execute_missing(
+        &mut self,
+        loaded: &Loaded,
+        own: &[&PlannedRun],
+        awaits_others: bool,
+    ) -> Result<Executed, Failure> {
+        let Sweep { options, signals, .. } = *self;
+        if options.network.network.is_some() && !loaded.engines().contains(&Engine::Testbed) {
+            return Err(Failure::Usage("--network needs an experiment with engine = \"testbed\"".to_owned()));
+        }
+        let missing = loaded.missing(own, options);
+        print_status(&format!("{} runs, {} of them missing", own.len(), missing.len()));
+        loaded.explain_missing(&missing, options);
+        if missing.is_empty() {
+            return Ok(Executed::default());
+        }
+        if options.again {
+            for record in
+                missing.iter().filter_map(|run| loaded.store.read(run)).filter(|record| !record.succeeded())
+            {
+                loaded.store.remove(&record.id)?;
+            }
+        }
+        clean::note_file(loaded)?;
+        let frozen = loaded.freeze(&[])?;
+        let mut executed = Executed::default();
+        // Simulations would disturb the measurements of real runs on the same machines.
+        for engine in loaded.engines() {
+            let runs: Vec<&PlannedRun> = missing.iter().copied().filter(|run| run.engine == engine).collect();
+            if runs.is_empty() {
+                continue;
+            }
+            let location = self.location_for(loaded, engine)?;
+            let runner = Runner {
+                loaded,
+                frozen: &frozen,
+                refreshes: options.refresh,
+                jobs: location.pool().map_or_else(|| options.jobs(engine), |pool| pool.slots()),
+                awaits_others,
+                from_start: options.from_start || location.pool().is_some(),
+                show_progress: !options.no_progress,
+                signals,
+                check_first: if executed.runs == 0 { mistakes } else { |_| Ok(Vec::new()) },
+            };
+            let Executed { runs, failed, was_interrupted } = runner.execute(&runs, location)?;
+            location.fetch_written_files(loaded)?;
+            executed =
+                Executed { runs: executed.runs + runs, failed: executed.failed + failed, was_interrupted };
+            if was_interrupted {
+                print_status("interrupted; the same command continues");
+                break;
+            }
+        }
+        loaded.warn_of_edits();
+        Ok(executed)
+    }
+
+    fn location_for(&mut self, loaded: &Loaded, engine: Engine) -> Result<&mut Location, Failure> {
+        // An allocation is released before the next one is requested.
+        self.location.take_if(|(last, _)| *last != engine);
+        if self.location.is_none() {
+            let location = Location::open(loaded, engine, self.options, &|| self.signals.is_interrupted())?;
+            self.location = Some((engine, location));
+        }
+        Ok(&mut self.location.as_mut().expect("it was just opened").1)
+    }
+}
+
+/// Finds mistakes in plots and in figures.lua after one run, not after all.
+fn mistakes(loaded: &Loaded) -> Result<Vec<String>, Failure> {
+    let report = loaded.report()?;
+    let mistakes = report.unmeasured("the first run does not measure").into_iter();
+    // Other levels often send other kinds.
+    let mistakes =
+        mistakes.filter(|(_, message)| !message.split('`').nth(1).is_some_and(traffic::is_traffic));
+    let path = loaded.experiment.path.display();
+    Ok(mistakes.map(|(line, message)| format!("{path}:{line}: {message}")).collect())
+}

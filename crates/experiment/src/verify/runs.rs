@@ -1,0 +1,96 @@
+//! Compares a repeated run with its row and its samples in the archive.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use splay_report::results::read_json;
+use splay_report::traffic;
+
+use super::archived::Archived;
+use super::{Cause, are_same};
+use crate::loaded::Loaded;
+use crate::metrics::{self, OF_ENGINE};
+use crate::parts;
+use crate::store::{RunRecord, Store};
+
+impl Archived {
+    /// The first thing in which a repeated run differs from the run `id`, and why. `parts` has the archive's samples.
+    pub fn difference(
+        &self,
+        id: &str,
+        now: Option<&RunRecord>,
+        loaded: &Loaded,
+        parts: &Store,
+    ) -> Option<(String, Cause)> {
+        let Some(now) = now else { return Some(("the run has no result now".to_owned(), Cause::Altered)) };
+        let build = self.details(id).map(|run| &run.build);
+        let of_release = Cause::OtherRelease(self.release(id).to_owned());
+        if let Some(what) = self.other_execution(id, now) {
+            return Some((
+                what,
+                if build == Some(&loaded.store.build.id) { Cause::Altered } else { of_release },
+            ));
+        }
+        if build.is_some() && self.cell(id, "program") != Some(&now.program) {
+            return Some(("it loads other Lua files".to_owned(), Cause::Altered));
+        }
+        // The run is the same, so its numbers are too, unless their definitions have been corrected.
+        let what = self.other_numbers(id, now, loaded, parts)?;
+        Some((what, if self.has_earlier_model(id) { of_release } else { Cause::Altered }))
+    }
+
+    fn other_execution(&self, id: &str, now: &RunRecord) -> Option<String> {
+        for (column, value) in [("recording", &now.recording), ("results", &now.results)] {
+            // Runs of release 0.1.0 have no hash of their results, whichever release has packed them.
+            let is_unknown =
+                |cell: &str| column == "results" && cell.is_empty() && self.has_earlier_model(id);
+            let then = self.cell(id, column).filter(|cell| !is_unknown(cell));
+            if then.is_some() && then != Some(value.as_deref().unwrap_or_default()) {
+                let what =
+                    if column == "results" { "other samples or random numbers" } else { "another recording" };
+                return Some(what.to_owned());
+            }
+        }
+        let has_other_status = self.cell(id, "status").is_some_and(|status| status != now.status.to_string());
+        has_other_status.then(|| format!("it ends with status {}", now.status))
+    }
+
+    fn other_numbers(&self, id: &str, now: &RunRecord, loaded: &Loaded, parts: &Store) -> Option<String> {
+        let then = self.figures(loaded, id);
+        let names: BTreeSet<&str> =
+            then.keys().copied().chain(now.figures.keys().map(String::as_str)).collect();
+        let is_of_kind = |name: &str| name.contains("messages:") || name.contains("bytes:");
+        let instances = read_json(&loaded.store.run(&now.id).join("summary.json"))["instances"].as_f64();
+        let had_nodes_down = now.figures.get("engine.live").copied() != instances;
+        let is_comparable = |name: &&str| {
+            // Releases with the earlier model did not count messages by kind.
+            let is_uncounted = self.has_earlier_model(id) && is_of_kind(name);
+            // Earlier definitions have fewer metrics, and give a shared name to that of the engine.
+            let is_shared = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.count"));
+            // Release 0.1.0 computed other medians.
+            let is_other_median = self.index.is_none() && name.ends_with(".median");
+            // Up to 0.3.0, metrics divided by all nodes that ever joined, and a throughput was that of one instance.
+            let is_corrected =
+                had_nodes_down && metrics::is_for_each_node(name) || name.contains("throughput");
+            let is_redefined = is_shared || is_other_median || is_corrected;
+            !is_uncounted && (self.has_present_definitions() || (then.contains_key(name) && !is_redefined))
+        };
+        for name in names.into_iter().filter(is_comparable) {
+            let (then, now) = (then.get(name).copied(), now.figures.get(name).copied());
+            if !are_same(then, now) {
+                let text = |value: Option<f64>| value.map_or("none".to_owned(), |value| value.to_string());
+                return Some(format!("`{name}` is {} and not {}", text(now), text(then)));
+            }
+        }
+        // Runs of releases up to 0.3.0 have no traffic and no groups, also in a later archive.
+        let is_present = !parts::repeated_rows(&parts.run(id), traffic::NAME, &[]).is_empty();
+        let ignored: &[&str] =
+            if is_present { &["run", "cpu_seconds"] } else { &["run", "cpu_seconds", "group"] };
+        let differs = |name: &&&str| {
+            let rows = |folder: PathBuf| parts::repeated_rows(&folder, name, ignored);
+            let is_archived = self.index.is_some() && (is_present || **name != traffic::NAME);
+            is_archived && rows(parts.run(id)) != rows(loaded.store.run(&now.id))
+        };
+        parts::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))
+    }
+}

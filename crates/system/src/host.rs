@@ -1,0 +1,18 @@
+//! The name and the hardware of this machine, for reports.
+
+use std::fs::read_to_string;
+
+pub fn name() -> String {
+    read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+}
+
+/// Its processor, its number of cores and its kernel.
+pub fn description() -> String {
+    let processors = read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = processors
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": ").map(|(_, name)| name));
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let system = read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    format!("{}, {cores} cores, Linux {}", model.unwrap_or("unknown CPU"), system.trim())
+}
