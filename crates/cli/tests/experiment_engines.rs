@@ -72,6 +72,16 @@ fn a_job_of_a_testbed_is_out_of_date_when_its_module_appears_or_changes() {
 }
 
 #[test]
+fn a_job_of_a_testbed_records_the_content_of_the_files_that_were_sent() {
+    let workspace = measuring("io.open('data'):read '*n'", "engine = 'testbed'\nfile = 'data'");
+    workspace.write("data", "7");
+    inside(&workspace, 1, "splay experiment run e.toml").ended(0);
+    let record = workspace.read(&format!("runs/experiments/e/runs/{}/run.json", column(&workspace, "id")[0]));
+    // printf 7 | sha256sum
+    assert!(record.contains("7902699be42c8a8e46fbbb4501726517e86b22c56a189f7625a6da49081b2451"), "{record}");
+}
+
+#[test]
 fn each_engine_can_have_keys_of_its_own() {
     let workspace = measuring("1", "engine = ['sim', 'run']\nloss = '1%'");
     says(&experiment(&workspace, &["run", "e.toml"]).ended(4), "write it in a level of [together.NAME]");
@@ -98,6 +108,11 @@ fn real_runs_belong_to_their_machines_like_jobs_of_a_testbed() {
     workspace.write("hosts", "c\n");
     says(&with_ssh(&workspace, &["run", "e.toml", "--on", "ssh:@hosts"]).ended(0), " 1 of them missing");
 
+    experiment(&workspace, &["pack", "e.toml"]).ended(0);
+    says(
+        &experiment(&workspace, &["verify", "e.tar.gz"]).ended(2),
+        "their tables and plots follow from runs.csv",
+    );
     says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: 0 runs that");
     says(&experiment(&workspace, &["show", "e.toml"]).ended(0), "were measured on ssh:c");
     says(

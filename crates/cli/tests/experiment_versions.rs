@@ -146,6 +146,11 @@ fn runs_of_earlier_releases_are_shown_kept_and_packed() {
     says(&experiment(&study, &["show", "own.toml"]), "--lua-states=separate and others --lua-states=shared");
     says(&experiment(&study, &["show", "real.toml"]), "don't record their machines");
 
+    study.write("real.toml", &(study.read("real.toml") + "seeds = '1-2'\n"));
+    let mut elsewhere = study.splay(&["experiment", "run", "real.toml", "--dry-run"]);
+    elsewhere.env("SPLAY_MACHINES", "lab");
+    says(&Outcome::of(elsewhere).ended(0), "the stored runs on unnamed machines don't count for lab");
+
     study.write("weight.lua", "return 4");
     for file in ["own.toml", "real.toml"] {
         says(&experiment(&study, &["show", file]).ended(1), "no stored run fits");
@@ -169,6 +174,8 @@ fn an_honest_archive_of_another_release_is_not_called_altered() {
             "{err}"
         );
     }
+    shell(&study, "tar xzf shipped.tar.gz; echo '<svg/>' > shipped/results/plot-1.svg");
+    says(&experiment(&study, &["verify", "shipped"]).ended(1), "plot-1.svg is not the picture");
     shell(&study, "tar xzf own.tar.gz; echo 'return 4' > own/weight.lua");
     says(&experiment(&study, &["verify", "own"]).ended(1), "they were changed after the runs");
 }
@@ -205,4 +212,59 @@ fn another_build_excuses_a_difference_but_not_an_altered_file() {
     assert!(!honest.err.contains("altered"), "{honest:#?}");
     shell(&workspace, "tar xzf e.tar.gz; echo '-- a comment' >> e/weight.lua");
     says(&experiment(&workspace, &["verify", "e"]).ended(1), "after the runs, or removed: weight.lua");
+}
+
+fn measuring(statements: &str, keys: &str) -> Workspace {
+    let workspace = Workspace::with(&format!("local measure = require 'splay.measure' {statements}"));
+    workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 1\n{keys}"));
+    workspace
+}
+
+#[test]
+fn a_file_that_changes_after_it_was_read_is_named() {
+    let read = "measure('v', io.open('data'):read '*n')";
+    for (change, keys) in [
+        ("local file = io.open('data', 'a') file:write '2' file:close()", "engine = 'run'"),
+        ("os.execute './edit'", ""),
+    ] {
+        let workspace = measuring(&format!("{read} {change}"), keys);
+        workspace.write("data", "1");
+        shell(&workspace, "echo 'echo 22 > data' > edit; chmod +x edit");
+        says(&experiment(&workspace, &["run", "e.toml"]).ended(0), "data changed after the run had read it");
+    }
+}
+
+#[test]
+fn another_search_path_is_named() {
+    let workspace = measuring("measure('v', require 'm')", "");
+    shell(&workspace, "mkdir a b; echo 'return 1' > a/m.lua; echo 'return 2' > b/m.lua");
+    let warns = |folder: &str| {
+        let mut command = workspace.splay(&["experiment", "run", "e.toml"]);
+        command.env("LUA_PATH", format!("{}/{folder}/?.lua;;", workspace.path().display()));
+        Outcome::of(command).ended(0).err.contains("the environment variable LUA_PATH")
+    };
+    assert_eq!([warns("a"), warns("b")], [false, true]);
+}
+
+#[test]
+fn compare_names_a_file_that_does_not_follow_the_revision() {
+    let workspace = measuring("measure('v', dofile 'c.lua')", "");
+    shell(
+        &workspace,
+        "echo 'return 1' > c.lua; git init -q; git add .; git -c user.name=a -c user.email=a@example.org commit -qm 1",
+    );
+    assert!(!experiment(&workspace, &["compare", "e.toml", "HEAD"]).ended(0).err.contains("warning"));
+    workspace.write("c.lua", "return 2");
+    says(&experiment(&workspace, &["compare", "e.toml", "HEAD"]).ended(0), "the runs read the present c.lua");
+}
+
+#[test]
+fn clean_leaves_a_running_sweep_alone() {
+    let splay = assert_cmd::cargo::cargo_bin("splay");
+    let clean =
+        format!("os.execute '{} experiment clean e.toml 2>> refusal' measure('v', 1)", splay.display());
+    let workspace = measuring(&clean, "");
+    experiment(&workspace, &["run", "e.toml", "--seeds", "5-6", "-j", "1"]).ended(0);
+    assert_eq!(column(&workspace, "v"), ["1", "1"]);
+    assert!(workspace.read("refusal").contains("is still running this experiment"));
 }

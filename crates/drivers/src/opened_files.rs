@@ -5,7 +5,7 @@
 mod listing;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -38,6 +38,8 @@ pub enum Use {
     Update,
     /// It writes or removes the file without reading it.
     Write,
+    /// It names the file in a shell command, which may do any of these.
+    Command,
 }
 
 /// The state of a path, which every change of its file changes.
@@ -92,6 +94,8 @@ pub fn fingerprint(value: &[u8]) -> String {
 pub struct Inputs {
     pub files: Vec<OpenedFile>,
     pub variables: Variables,
+    /// Files whose earlier content the program has read, and that changed during the run. It is not known what it saw.
+    pub changed: Vec<OsString>,
 }
 
 struct FileList {
@@ -108,6 +112,8 @@ struct FileList {
 struct Entry {
     /// `None`: the run has made the file.
     first: Option<Stamp>,
+    /// Whether the first use has read the content.
+    was_read: bool,
     may_write: bool,
 }
 
@@ -125,7 +131,10 @@ impl FileList {
                 self.has_children && matches!(stamp, Stamp::File { changed, .. } if *changed >= self.started)
             };
             let first = (file_use != Use::Write).then(|| Stamp::of(path)).filter(|stamp| !is_of_child(stamp));
-            self.files.insert(path.to_owned(), Entry { first, may_write: false });
+            self.files.insert(
+                path.to_owned(),
+                Entry { first, was_read: matches!(file_use, Use::Read | Use::Update), may_write: false },
+            );
         }
         self.files.get_mut(path).expect("it was added").may_write |= file_use != Use::Read;
     }
@@ -189,7 +198,7 @@ pub fn note(path: &Path, file_use: Use) {
     }
 }
 
-/// Adds a file that the instances of a job would use if it existed.
+/// Adds a file that is sent with a job, or that would be if it existed.
 pub fn note_for_job(path: &Path) {
     if let Some(mut list) = list() {
         list.add(path, Use::Read);
@@ -274,7 +283,7 @@ pub fn note_command(command: &[u8]) {
         if word.is_dir() {
             note_listing(word);
         } else if !word.as_os_str().is_empty() && Stamp::of(word) != Stamp::Special {
-            note(word, Use::Update);
+            note(word, Use::Command);
         }
     }
     patterns(command).iter().for_each(|pattern| note_listing(pattern));
@@ -285,7 +294,18 @@ pub fn note_command(command: &[u8]) {
 
 /// The inputs of the instances so far.
 pub fn inputs() -> Inputs {
-    list().map(|list| Inputs { files: list.inputs(), variables: list.variables.clone() }).unwrap_or_default()
+    let Some(list) = list() else { return Inputs::default() };
+    let (files, mut changed) = (list.inputs(), Vec::new());
+    let kept: BTreeSet<&OsStr> = files.iter().map(|file| file.path.as_os_str()).collect();
+    for (path, entry) in &list.files {
+        if entry.was_read
+            && matches!(entry.first, Some(Stamp::File { .. }))
+            && !kept.contains(path.as_os_str())
+        {
+            changed.push(path.into());
+        }
+    }
+    Inputs { files, variables: list.variables.clone(), changed }
 }
 
 #[cfg(test)]

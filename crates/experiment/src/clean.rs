@@ -16,8 +16,9 @@ use crate::check::CommandLine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
 use crate::machines::Choice;
+use crate::row::RunRecord;
 use crate::selection::Selection;
-use crate::store::{RunRecord, Store};
+use crate::store::Store;
 use crate::variant::Variant;
 
 /// Folder with the paths of all files whose experiments have runs in the same folder: files of one name share it.
@@ -42,8 +43,17 @@ pub fn note_file(loaded: &Loaded) -> Result<(), Failure> {
 }
 
 pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::open(&args.file, &Selection::default(), Choice::Stored(None), cli)?;
+    let loaded = Loaded::open(&args.file, &Selection::default(), Choice::Stored(&[]), cli)?;
     let store = &loaded.store;
+    if !args.dry_run
+        && store.has_runs()
+        && let Some(process) = store.session()?.other_process()
+    {
+        // It may have other seeds, or an earlier version of the program.
+        return Err(Failure::Usage(format!(
+            "{process} is still running this experiment; clean up when it has finished"
+        )));
+    }
     let records: Vec<RunRecord> = store.ids().iter().filter_map(|id| store.record(id)).collect();
     let mut wanted = wanted_runs(&loaded, &records);
     for file in files(store).iter().filter(|file| file.is_file()) {
@@ -74,7 +84,7 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
 }
 
 /// The stored runs that an experiment describes, with any seeding, on any machines, and by any release. Runs of an earlier
-/// version of the user's Lua files are not among them.
+/// version of the user's Lua files are not among them, but a file that is missing may come back.
 fn wanted_runs(loaded: &Loaded, records: &[RunRecord]) -> BTreeSet<String> {
     let machines: BTreeSet<&Option<String>> = records.iter().map(|record| &record.machines).collect();
     let mut wanted = BTreeSet::new();
@@ -83,7 +93,11 @@ fn wanted_runs(loaded: &Loaded, records: &[RunRecord]) -> BTreeSet<String> {
             for seeding in [Seeding::V1, Seeding::V2] {
                 let mut stored = loaded.store.stored(&run.on(machines.clone(), seeding));
                 stored.retain(|record| {
-                    record.read_files.edited_code(&run.app, &loaded.store.working_folder).is_empty()
+                    !record
+                        .read_files
+                        .edited_code(&run.app, &loaded.store.working_folder)
+                        .iter()
+                        .any(|path| path.exists())
                 });
                 wanted.extend(stored.into_iter().map(|record| record.id));
             }

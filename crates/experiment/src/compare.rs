@@ -1,6 +1,6 @@
 //! `splay experiment compare`: two versions of the program under the same runs, paired by seed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -8,6 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::Args;
 use splay_chart::with_margin;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_engines::input::program_files::folder_of;
 use splay_engines::shipped;
 
 use crate::check::CommandLine;
@@ -16,9 +17,9 @@ use crate::loaded::Loaded;
 use crate::machines::Choice;
 use crate::plan::PlannedRun;
 use crate::provenance::Build;
+use crate::row::RunRecord;
 use crate::runner::Signals;
 use crate::selection::Selection;
-use crate::store::RunRecord;
 use crate::sweep::Sweep;
 use crate::table::aligned;
 use crate::{FileArgs, RunOptions, warnings};
@@ -52,6 +53,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
             Choice::Executing { options: &args.options, is_part: false },
             cli,
         )?;
+        let present = loaded.experiment.apps()[0].to_owned();
         if let Some(version) = version {
             let app = program_of(version, &loaded)?;
             loaded.replace_program(&app)?;
@@ -62,6 +64,7 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         if sweep.execute_missing(&loaded, &planned, true)?.was_interrupted {
             return Ok(ExitCode::from(STATUS_INTERRUPTED));
         }
+        warn_of_present_files(&loaded, &present);
         let report = loaded.report()?;
         if let Some((line, message)) = report.unmeasured("no run measures").first().cloned() {
             return Err(Failure::Options { path: loaded.experiment.path.clone(), line, message });
@@ -105,6 +108,28 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         print_status(&format!("{failed} pairs have a failed run and are excluded from the means"));
     }
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
+}
+
+/// A revision's program finds its modules in that revision, but other relative paths start in the working folder. Warns if a
+/// run has read such a file, and the revision has another version of it.
+fn warn_of_present_files(loaded: &Loaded, present_app: &Path) {
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
+    let mut files = BTreeSet::new();
+    for (run, record) in loaded.finished().filter(|(run, _)| run.app.starts_with(loaded.store.folder())) {
+        for path in record.read_files.existing(&run.app) {
+            let within = absolute(&path).strip_prefix(absolute(folder_of(present_app))).map(Path::to_owned);
+            files.extend(within.ok().map(|within| (folder_of(&run.app).join(within), path)));
+        }
+    }
+    for (of_revision, path) in files {
+        if std::fs::read(&of_revision).is_ok_and(|then| std::fs::read(&path).ok() != Some(then)) {
+            print_status(&format!(
+                "warning: the runs read the present {}, not the revision's {}; only `require` follows the revision",
+                path.display(),
+                of_revision.display()
+            ));
+        }
+    }
 }
 
 /// A row for each combination and metric: both means, and the mean difference of the pairs with its interval. Returns the

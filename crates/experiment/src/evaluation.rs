@@ -10,8 +10,9 @@ use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
 use crate::file::Experiment;
 use crate::metrics::{self, ENGINE};
 use crate::plan::PlannedRun;
+use crate::row::RunRecord;
 use crate::statistic::Statistic;
-use crate::store::{RunRecord, Store};
+use crate::store::Store;
 use crate::traffic::split_group;
 use crate::user_metrics;
 

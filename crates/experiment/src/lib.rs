@@ -32,6 +32,7 @@ mod read_files;
 mod record;
 mod reference;
 mod report;
+mod row;
 mod runner;
 mod scheduler;
 mod selection;
@@ -149,14 +150,14 @@ struct ShowArgs {
 
 #[derive(Debug, Args)]
 struct StoredMachines {
-    /// Use the real runs that were measured on these machines [default: the machines of the latest run].
+    /// Use the real runs that were measured on these machines; repeatable, for several engines [default: the machines of the latest run].
     #[arg(long, value_name = "MACHINES")]
-    on: Option<String>,
+    on: Vec<String>,
 }
 
 impl StoredMachines {
     fn choice(&self) -> Choice<'_> {
-        Choice::Stored(self.on.as_deref())
+        Choice::Stored(&self.on)
     }
 }
 
@@ -286,7 +287,12 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     drop(sweep);
     let failed = match args.part {
         _ if executed.was_interrupted => return Ok(ExitCode::from(STATUS_INTERRUPTED)),
-        None => return show(&loaded, &args.file, &args.output),
+        None => {
+            let status = show(&loaded, &args.file, &args.output)?;
+            // An input can change during the sweep, which puts finished runs out of date.
+            let is_complete = loaded.finished().count() == loaded.planned.len();
+            return Ok(if is_complete { status } else { ExitCode::from(STATUS_INSTANCE_FAILED) });
+        }
         Some(Part::Fixed(..)) => {
             let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
             failed.count()

@@ -17,14 +17,14 @@ use crate::engine::Engine;
 use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
-use crate::machines::Choice;
 use crate::plan::{Machines, PlannedRun, all_runs, check_size};
 use crate::plot::Plot;
 use crate::program::{self, Programs};
 use crate::provenance::Build;
 use crate::report::Report;
+use crate::row::RunRecord;
 use crate::selection::Selection;
-use crate::store::{RunRecord, Store};
+use crate::store::Store;
 use crate::variant::Variant;
 use crate::{FileArgs, check};
 
@@ -58,19 +58,15 @@ pub struct Input {
 }
 
 impl Loaded {
-    /// Opens an experiment, or a part of it.
-    pub fn open(
+    /// Reads an experiment, or a part of it. Its real runs have no machines yet.
+    pub fn read(
         args: &FileArgs,
         selection: &Selection,
-        machines: Choice<'_>,
         cli: &'static dyn CommandLine,
     ) -> Result<Loaded, Failure> {
         let (path, name) = find(&args.file)?;
         let experiment = Experiment::load(&path, selection.variant)?;
-        let store = Store::new(&args.runs, &selection.variant.folder(&name));
-        let mut loaded = Loaded::select(experiment, selection, store, cli)?;
-        loaded.select_runs(machines, args.seeding)?;
-        Ok(loaded)
+        Loaded::select(experiment, selection, Store::new(&args.runs, &selection.variant.folder(&name)), cli)
     }
 
     /// Plans the runs with this derivation of random numbers, on these machines. Both are part of their identifiers, so no table

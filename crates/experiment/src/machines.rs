@@ -7,46 +7,65 @@ use splay_engines::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 use splay_model::seed::Seeding;
 
-use crate::RunOptions;
+use crate::check::CommandLine;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::Machines;
-use crate::store::RunRecord;
+use crate::row::RunRecord;
+use crate::selection::Selection;
+use crate::{FileArgs, RunOptions};
 
 /// How a command selects machines.
 #[derive(Clone, Copy)]
 pub enum Choice<'a> {
     /// Those on which it would execute the missing runs. With `--part`, several machines share the work.
     Executing { options: &'a RunOptions, is_part: bool },
-    /// Among those of the stored runs: the ones with this name, or else the latest.
-    Stored(Option<&'a str>),
+    /// Among those of each engine's stored runs: the ones with one of these names, or else the latest.
+    Stored(&'a [String]),
 }
 
+/// Stands for the machines of runs that don't record them.
+pub const UNNAMED: &str = "unnamed machines";
+
 impl Loaded {
+    /// Opens an experiment, or a part of it.
+    pub fn open(
+        args: &FileArgs,
+        selection: &Selection,
+        choice: Choice<'_>,
+        cli: &'static dyn CommandLine,
+    ) -> Result<Loaded, Failure> {
+        let mut loaded = Loaded::read(args, selection, cli)?;
+        loaded.select_runs(choice, args.seeding)?;
+        Ok(loaded)
+    }
+
     /// Selects the machines and the seeding of the planned runs. Without `seeding`, stored runs keep theirs.
-    pub fn select_runs(&mut self, choice: Choice<'_>, seeding: Option<Seeding>) -> Result<(), Failure> {
+    fn select_runs(&mut self, choice: Choice<'_>, seeding: Option<Seeding>) -> Result<(), Failure> {
         let seedings = seeding.map_or(vec![Seeding::default(), Seeding::V1], |seeding| vec![seeding]);
-        let mut wanted = Machines::new();
-        for engine in self.engines().into_iter().filter(|engine| *engine != Engine::Sim) {
-            let name = match choice {
-                Choice::Executing { options, is_part } => self.executing_machines(engine, options, is_part),
-                Choice::Stored(None) => self.stored_machines(engine).into_iter().next().flatten(),
-                Choice::Stored(Some(name)) => Some(self.named_machines(engine, name)?),
-            };
-            wanted.extend(name.map(|name| (engine, name)));
-        }
-        let is_named = match choice {
-            Choice::Executing { options, .. } => options.machines.on.is_some(),
-            Choice::Stored(name) => name.is_some(),
+        let engines: Vec<Engine> =
+            self.engines().into_iter().filter(|engine| *engine != Engine::Sim).collect();
+        let (wanted, takes_unnamed) = match choice {
+            Choice::Executing { options, is_part } => {
+                let named =
+                    |engine: &Engine| Some((*engine, self.executing_machines(*engine, options, is_part)?));
+                (
+                    engines.iter().filter_map(named).collect(),
+                    options.machines.on.is_none() && !options.refresh && !options.again,
+                )
+            }
+            Choice::Stored(names) => (self.named_machines(&engines, names)?, false),
         };
-        // Runs of earlier releases, and those of parts, don't name their machines. They count unless the command names others.
-        let unnamed = (!is_named && !wanted.is_empty()).then(Machines::new);
         for &seeding in &seedings {
-            for machines in [&wanted].into_iter().chain(&unnamed) {
-                self.plan(seeding, machines);
-                if self.planned.iter().any(|run| self.store.read(run).is_some()) {
-                    return Ok(());
-                }
+            self.plan(seeding, &wanted);
+            if self.planned.iter().any(|run| self.store.read(run).is_some()) {
+                return Ok(());
+            }
+            // Runs of earlier releases, and those of parts, don't name their machines. A finished sweep of such runs stays
+            // finished, but new runs never join them, because they could come from other machines.
+            self.plan(seeding, &Machines::new());
+            if takes_unnamed && self.planned.iter().all(|run| self.store.read(run).is_some()) {
+                return Ok(());
             }
         }
         self.plan(seedings[0], &wanted);
@@ -87,20 +106,31 @@ impl Loaded {
         all.into_iter().map(|(machines, _)| machines).collect()
     }
 
-    /// Takes a name as the notes print it, or as `run --on` takes it.
-    fn named_machines(&self, engine: Engine, name: &str) -> Result<String, Failure> {
-        let identity = name.parse::<Target>().map(|target| target.identity(&NetworkArgs::default()));
-        let stored: Vec<String> = self.stored_machines(engine).into_iter().flatten().collect();
-        let is_meant = |known: &&String| {
-            *known == name
-                || identity.as_deref().is_ok_and(|identity| known.split(" in ").next() == Some(identity))
+    /// Takes names as the notes print them, or as `run --on` takes them.
+    fn named_machines(&self, engines: &[Engine], names: &[String]) -> Result<Machines, Failure> {
+        let is_called = |machines: &Option<String>, name: &str| {
+            let known = machines.as_deref().unwrap_or(UNNAMED);
+            let identity = name.parse::<Target>().map(|target| target.identity(&NetworkArgs::default()));
+            known == name || identity.is_ok_and(|identity| known.split(" in ").next() == Some(&identity))
         };
-        stored.iter().find(is_meant).cloned().ok_or_else(|| {
-            let known = if stored.is_empty() { "none".to_owned() } else { stored.join("; ") };
-            Failure::NotFound(format!(
-                "--on: no stored run was measured on {name} (machines with runs: {known})"
-            ))
-        })
+        let (mut chosen, mut all) = (Machines::new(), BTreeSet::new());
+        for &engine in engines {
+            let stored = self.stored_machines(engine);
+            let named = stored.iter().find(|machines| names.iter().any(|name| is_called(machines, name)));
+            chosen.extend(named.or(stored.first()).cloned().flatten().map(|machines| (engine, machines)));
+            all.extend(stored);
+        }
+        match names.iter().find(|name| !all.iter().any(|machines| is_called(machines, name))) {
+            None => Ok(chosen),
+            Some(name) => {
+                let known: Vec<&str> =
+                    all.iter().map(|machines| machines.as_deref().unwrap_or(UNNAMED)).collect();
+                let known = if known.is_empty() { "none".to_owned() } else { known.join("; ") };
+                Err(Failure::NotFound(format!(
+                    "--on: no stored run was measured on {name} (machines with runs: {known})"
+                )))
+            }
+        }
     }
 
     /// Names the machines of the real runs, and those of stored runs that are left out.
@@ -118,11 +148,12 @@ impl Loaded {
                 }
                 None => format!(
                     "warning: the stored runs with engine = \"{name}\" don't record their machines, so they may come from other \
-                     ones; to measure again, choose another folder with --runs"
+                     ones; `splay experiment run --refresh` measures them again"
                 ),
             });
-            let mut others: Vec<String> = self.stored_machines(engine).into_iter().flatten().collect();
-            others.retain(|other| Some(other) != first.machines.as_ref());
+            let stored = self.stored_machines(engine);
+            let others = stored.iter().filter(|other| **other != first.machines);
+            let others: Vec<&str> = others.map(|other| other.as_deref().unwrap_or(UNNAMED)).collect();
             if !others.is_empty() {
                 notes.push(format!(
                     "note: runs on other machines are left out; `splay experiment show --on NAME` reports on them: {}",

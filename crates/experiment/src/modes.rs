@@ -18,7 +18,7 @@ use crate::factor::Role;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, check_size, combinations};
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 
 /// The options that can change the number of instances.
 const SIZE_KEYS: [&str; 5] = ["instances", "groups", "churn", "faults", "twins"];

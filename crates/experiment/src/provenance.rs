@@ -8,7 +8,7 @@ use splay_engines::shipped;
 use splay_engines::sim::release;
 use splay_runtime::registry;
 
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 

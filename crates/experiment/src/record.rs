@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use libc::SIGKILL;
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
-use splay_engines::input::opened_files;
-use splay_engines::input::program_files::read_file;
+use splay_engines::input::opened_files::{self, fingerprint};
+use splay_engines::input::program_files::{folder_of, read_file};
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
 use splay_engines::shipped;
 pub use splay_machines::ERRORS;
@@ -23,7 +23,7 @@ use crate::plan::PlannedRun;
 use crate::program::file_name;
 use crate::provenance::RELEASE;
 use crate::read_files::{OPENED_FILES, ReadFiles};
-use crate::store::{DEFINITIONS, RunRecord};
+use crate::row::{DEFINITIONS, RunRecord};
 use crate::{metrics, parts};
 
 /// Thousands of files that nobody reads after a success: the command of the run brings them back.
@@ -31,6 +31,9 @@ pub const ONLY_OF_FAILED_RUNS: [&str; 2] = ["instances", "events.jsonl"];
 
 /// Folder for the results of an engine, in the folder of a run in flight: programs can have any name.
 pub const RESULTS: &str = "results";
+
+/// The environment variable with the folders that `require` searches.
+const SEARCH_PATH: &str = "LUA_PATH";
 
 /// Shells give a process that a signal has killed this status plus the number of the signal.
 const SIGNAL_STATUS: i32 = 128;
@@ -86,14 +89,21 @@ pub fn store_run(
             ((SIGNAL_STATUS + signal) as u8, Some(format!("killed by signal {signal}: {why}")))
         }
     };
+    let inputs = opened_files::read(&folder.join(OPENED_FILES));
     let mut record = RunRecord {
         read_files: ReadFiles::collect(folder, &run.app, &loaded.store.working_folder),
-        variables: opened_files::read(&folder.join(OPENED_FILES)).variables,
+        variables: inputs.variables,
         hosts: if run.engine == Engine::Testbed { texts("machines") } else { vec![host.to_owned()] },
         warnings: texts("warnings").into_iter().map(shipped::without_folder).collect(),
         real_seconds: time.as_secs_f64(),
         ..new_record(loaded, run, status, reason)
     };
+    for path in inputs.changed {
+        record.warnings.push(format!(
+            "{} changed after the run had read it, so runs can depend on each other, and later edits of it go unnoticed",
+            path.display()
+        ));
+    }
     add_program(loaded, run, &results, &mut record)?;
     parts::keep_parts(&results, &record.id)?;
     let simulation = read_json(&results.join("simulation.json"));
@@ -169,6 +179,11 @@ fn add_program(
             record.shipped.insert(path.to_owned(), file.sha256.clone());
         } else if Path::new(path) != run.app {
             record.read_files.add_code(path, &file.sha256);
+            if !Path::new(path).starts_with(folder_of(&run.app)) {
+                // The search path may have led to it.
+                let value = std::env::var_os(SEARCH_PATH).map(|value| fingerprint(value.as_encoded_bytes()));
+                record.variables.entry(SEARCH_PATH.to_owned()).or_insert(value);
+            }
         }
     }
     record.program =

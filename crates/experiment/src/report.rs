@@ -21,7 +21,8 @@ use crate::file::Experiment;
 use crate::metrics;
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
-use crate::store::{RunRecord, Store};
+use crate::row::RunRecord;
+use crate::store::Store;
 use crate::table::{Format, Table};
 use crate::table_spec;
 

@@ -32,9 +32,9 @@ use crate::plan::PlannedRun;
 use crate::progress::Progress;
 use crate::read_files::OPENED_FILES;
 use crate::record::{ERRORS, Finished, RESULTS, store_lost_run, store_run};
+use crate::row::RunRecord;
 use crate::scheduler::{Action, Event, Limits, Process, Scheduler};
 use crate::session::Claim;
-use crate::store::RunRecord;
 
 /// Interval between two claims on a run that another process holds.
 const TICK_INTERVAL: Duration = Duration::from_secs(2);

@@ -144,6 +144,15 @@ impl Session {
         self.under_way.join(&self.token)
     }
 
+    /// Describes another process that is at work in the experiment's folder.
+    pub fn other_process(&self) -> Option<String> {
+        let tokens = fs::read_dir(&self.under_way)
+            .ok()?
+            .flatten()
+            .map(|entry| entry.file_name().to_string_lossy().into_owned());
+        tokens.filter(|token| *token != self.token).find_map(|token| self.living(&token))
+    }
+
     /// Claims a run.
     pub fn claim(&self, run: &str) -> Result<Claim, Failure> {
         let path = self.claims.join(run);

@@ -7,9 +7,10 @@ use splay_engines::failure::{Failure, print_status};
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::location::Location;
+use crate::machines::UNNAMED;
 use crate::plan::PlannedRun;
+use crate::row::RunRecord;
 use crate::runner::{Executed, Runner, Signals};
-use crate::store::RunRecord;
 use crate::{RunOptions, clean, traffic};
 
 /// The runs of one command, which can belong to several experiments.
@@ -56,14 +57,21 @@ impl Loaded {
             let mut others = self.stored_machines(engine);
             others.retain(|other| other.as_ref() != Some(machines));
             if !others.is_empty() {
-                let names: Vec<&str> =
-                    others.iter().map(|name| name.as_deref().unwrap_or("unnamed machines")).collect();
+                let names: Vec<&str> = others.iter().map(|name| name.as_deref().unwrap_or(UNNAMED)).collect();
                 print_status(&format!("the stored runs on {} don't count for {machines}", names.join("; ")));
             }
         }
         if !missing.is_empty() && !options.refresh {
-            for warning in self.store.build.warnings(&self.records()) {
-                print_status(&warning);
+            let (build, records) = (&self.store.build, self.records());
+            let makers: BTreeSet<String> = records
+                .iter()
+                .filter(|record| !build.has_made(record))
+                .map(|record| build.describe(record))
+                .collect();
+            for maker in makers {
+                print_status(&format!(
+                    "warning: the new runs will join stored runs of {maker}; --refresh repeats those too"
+                ));
             }
         }
     }

@@ -9,7 +9,8 @@ use flate2::read::MultiGzDecoder;
 use splay_engines::failure::Failure;
 
 use crate::parts::{TABLES, compressed, read_part, whole_rows, without_group};
-use crate::store::{RunRecord, Store};
+use crate::row::RunRecord;
+use crate::store::Store;
 
 /// Puts the rows of each run of a table into the run's folder.
 pub fn divide(table: impl Read, name: &str, store: &Store) -> std::io::Result<()> {

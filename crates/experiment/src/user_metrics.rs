@@ -13,7 +13,8 @@ use splay_engines::input::program_files::read_file;
 
 use crate::metrics::{self, Sample};
 use crate::read_files::ReadFiles;
-use crate::store::{DEFINITIONS, RunRecord, Store};
+use crate::row::{DEFINITIONS, RunRecord};
+use crate::store::Store;
 
 /// The program that calls the user's function.
 const RUNNER: &str = include_str!("figures.lua");

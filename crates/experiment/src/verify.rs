@@ -73,15 +73,11 @@ pub fn verify(args: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCo
         ));
     }
     let mut loaded = load(&archived, Store::new(&temporary.path().join("runs"), "repeated"), cli)?;
-    if !loaded.engines().contains(&Engine::Sim) {
-        let message = "only simulations repeat exactly: these runs used real sockets";
-        return Err(Failure::Usage(message.to_owned()));
-    }
     let ids = find_runs(&mut loaded, &archived);
     let known = loaded.planned.iter().zip(&ids).filter_map(|(run, id)| Some((run, id.as_deref()?)));
     let chosen =
         known.filter(|(run, _)| run.engine == Engine::Sim).sample(&mut rand::rng(), args.runs as usize);
-    if chosen.is_empty() {
+    if ids.iter().all(Option::is_none) {
         let message = "results/runs.csv has none of the runs that the program and the experiment file describe: \
                        they were changed after the runs";
         return Err(Failure::NotFound(message.to_owned()));
@@ -106,12 +102,16 @@ pub fn verify(args: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCo
         files.push(cause);
     }
     explain_releases(&runs, &files);
-    if loaded.engines().len() > 1 {
+    let is_right = runs.is_empty() && files.is_empty() && altered.is_empty();
+    if chosen.is_empty() && is_right {
+        let message = "only simulations repeat exactly: these runs used real sockets; their tables and plots follow from runs.csv";
+        return Err(Failure::Usage(message.to_owned()));
+    }
+    if loaded.engines() != [Engine::Sim].into() {
         print_status("runs on real sockets can't be repeated; only their tables and plots are checked");
     }
     let conclusion = conclude(&runs, &files, altered.len());
     print_status(&format!("{} of {} runs repeated: {conclusion}", chosen.len(), loaded.planned.len()));
-    let is_right = runs.is_empty() && files.is_empty() && altered.is_empty();
     Ok(ExitCode::from(if is_right { 0 } else { STATUS_INSTANCE_FAILED }))
 }
 

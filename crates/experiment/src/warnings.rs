@@ -18,7 +18,7 @@ use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::metrics::{self, Series};
 use crate::plot::{Plot, PlotKind};
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 
 /// Most changed files that a warning names.
 const MAX_NAMED_FILES: usize = 5;
@@ -61,6 +61,13 @@ impl Loaded {
     /// Everything that a reader of these runs' results should know, apart from [`of_runs`].
     pub fn warnings(&self, records: &[RunRecord]) -> Vec<String> {
         let mut all = self.store.build.warnings(records);
+        if records.len() < self.planned.len() {
+            all.push(format!(
+                "note: the table covers only {} of the {} planned runs",
+                records.len(),
+                self.planned.len()
+            ));
+        }
         self.note_machines(records, &mut all);
         self.warn_of_modes(records, &mut all);
         warn_of_variables(records, &mut all);
@@ -74,7 +81,7 @@ impl Loaded {
         all
     }
 
-    /// Names the Lua files that were edited after the sweep had frozen them.
+    /// Names the files that were edited after the sweep had frozen them.
     pub fn warn_of_edits(&self) {
         let mut edited = BTreeSet::new();
         for (app, program) in &self.programs {
@@ -85,9 +92,19 @@ impl Loaded {
         for (run, record) in self.finished() {
             edited.extend(record.read_files.edited_code(&run.app, &self.store.working_folder));
         }
+        for input in &self.inputs {
+            let Some(path) = input.file.as_ref().map(|file| self.experiment.path.with_file_name(file)) else {
+                continue;
+            };
+            if !path.is_dir()
+                && std::fs::read(&path).ok() != std::fs::read(self.store.folder().join(&input.name)).ok()
+            {
+                edited.insert(path);
+            }
+        }
         for path in edited {
             print_status(&format!(
-                "warning: {} has changed during the sweep; all runs used the earlier version, and the next `run` measures the new one",
+                "warning: {} has changed during the sweep; the table is that of the earlier version, and the next `run` measures the new one",
                 path.display()
             ));
         }

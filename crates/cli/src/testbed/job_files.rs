@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use splay_drivers::lua_files;
+use splay_drivers::{lua_files, opened_files};
 use splay_engines::failure::Failure;
 use splay_engines::input::program_files::{ProgramFiles, files_below};
 use splay_model::quantity::size_text;
@@ -66,7 +66,10 @@ fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Res
     })?;
     let bytes = match name.strip_suffix(".lua") {
         Some(module) => lua_files::load(path, Some(&module.replace('/', "."))),
-        None => std::fs::read(path),
+        None => {
+            opened_files::note_for_job(path);
+            std::fs::read(path)
+        }
     };
     let bytes = bytes.map_err(|source| Failure::Read { path: path.to_owned(), source })?;
     match found.get(&name) {

@@ -12,7 +12,7 @@ use splay_overlay_svg::svg::escape;
 use super::{Report, verdicts};
 use crate::comparison::Comparison;
 use crate::engine::Engine;
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 use crate::table::Format;
 
 const STYLE: &str = "<style>

@@ -13,7 +13,7 @@ use crate::design::Combination;
 use crate::evaluation::evaluate_again;
 use crate::interval::Estimate;
 use crate::plot::PlotKind;
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 use crate::table::{Format, MISSING, Table};
 use crate::table_spec::TableSpec;
 

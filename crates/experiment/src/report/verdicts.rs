@@ -13,7 +13,7 @@ use super::Report;
 use crate::comparison::{Compared, Comparison};
 use crate::origin::Origin;
 use crate::plot::{Plot, PlotKind, Reference};
-use crate::store::RunRecord;
+use crate::row::RunRecord;
 use crate::table::{Rows, Table};
 
 /// The comparisons as JSON, in the folder of the results.

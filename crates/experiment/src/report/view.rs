@@ -15,8 +15,8 @@ use crate::interval::Estimate;
 use crate::level::{Level, Levels};
 use crate::metrics::{self, LIVE, Sample, Series};
 use crate::plot::{Plot, PlotKind};
+use crate::row::RunRecord;
 use crate::statistic::Statistic;
-use crate::store::RunRecord;
 use crate::traffic;
 
 /// Most intervals of a run for which a plot counts samples. Each takes memory, also an empty one.

@@ -14,7 +14,8 @@ use crate::archive::{ArchivedRun, INDEX, Index, RESULTS, shipped_file};
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::report::LAST_COLUMNS;
-use crate::store::{DEFINITIONS, Store};
+use crate::row::DEFINITIONS;
+use crate::store::Store;
 use crate::{parts, tables};
 
 /// Columns before the factors in the runs.csv of release 0.1.0.

@@ -11,7 +11,8 @@ use crate::metrics::{self, Series};
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
 use crate::report::Report;
-use crate::store::{DEFINITIONS, RunRecord, Store};
+use crate::row::{DEFINITIONS, RunRecord};
+use crate::store::Store;
 use crate::table::Format;
 
 impl Archived {
@@ -70,35 +71,43 @@ impl Archived {
         for (at, plot) in loaded.experiment.plots.iter().enumerate() {
             let (chart, comparison) = report.picture(plot)?;
             comparisons.push(comparison);
-            // Another build can draw the same data in another way.
-            if is_of_this_build {
-                let picture = chart.draw();
-                for (ending, bytes) in [("svg", picture.svg().into_bytes()), ("pdf", picture.pdf())] {
-                    let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
-                    if read_file(&self.folder.join(&name))? != bytes {
-                        wrong.push((
-                            format!("{name} is not the picture of the results of the runs"),
-                            Cause::Altered,
-                        ));
-                    }
+            let picture = chart.draw();
+            for (ending, bytes) in [("svg", picture.svg().into_bytes()), ("pdf", picture.pdf())] {
+                let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
+                if read_file(&self.folder.join(&name))? == bytes {
+                    continue;
+                }
+                match cause(&name, draws_a_counter(plot, &report)) {
+                    Cause::Altered => wrong.push((
+                        format!("{name} is not the picture of the results of the runs"),
+                        Cause::Altered,
+                    )),
+                    // The same data can be drawn in another way.
+                    Cause::OtherRelease(_) => print_status(&format!(
+                        "note: another version of SPLAY drew {name}, so only its data is checked"
+                    )),
                 }
             }
             for (ending, data) in [("csv", chart.csv()), ("tidy.csv", chart.tidy_csv())] {
                 let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
                 if !are_same_tables(&read_file(&self.folder.join(&name))?, &data) {
                     let cause = cause(&name, draws_a_counter(plot, &report));
-                    wrong.push((format!("{name} does not follow from the results of the runs"), cause));
+                    wrong.push(mismatch(&name, "the results of the runs", cause));
                 }
             }
         }
         for verdict in report.verdicts(&comparisons) {
             print_status(&verdict);
         }
-        if is_of_this_build && !report.has_verdicts_in(&self.folder.join(RESULTS), &comparisons)? {
-            wrong.push((
-                "the verdicts in results/ do not follow from the results of the runs".to_owned(),
-                Cause::Altered,
-            ));
+        if !report.has_verdicts_in(&self.folder.join(RESULTS), &comparisons)? {
+            let has_counters = loaded.experiment.plots.iter().any(|plot| draws_a_counter(plot, &report));
+            wrong.push(match cause("comparison.json", has_counters) {
+                Cause::Altered => (
+                    "the verdicts in results/ do not follow from the results of the runs".to_owned(),
+                    Cause::Altered,
+                ),
+                other => ("the verdicts in results/ come out differently now".to_owned(), other),
+            });
         }
         let mut texts = Vec::new();
         for (name, text) in report.table_files() {
@@ -123,7 +132,7 @@ impl Archived {
             };
             is_laid_out_differently |= cause != Cause::Altered;
             let what = if is_whole { name } else { format!("the table in {name}") };
-            wrong.push((format!("{what} does not follow from results/runs.csv"), cause));
+            wrong.push(mismatch(&what, "results/runs.csv", cause));
         }
         Ok(wrong)
     }
@@ -146,6 +155,13 @@ impl Archived {
             definitions: DEFINITIONS,
             ..RunRecord::default()
         }
+    }
+}
+
+fn mismatch(what: &str, source: &str, cause: Cause) -> (String, Cause) {
+    match cause {
+        Cause::Altered => (format!("{what} does not follow from {source}"), cause),
+        Cause::OtherRelease(_) => (format!("{what} comes out differently now"), cause),
     }
 }
 

@@ -11,7 +11,8 @@ use super::{Cause, are_same};
 use crate::loaded::Loaded;
 use crate::metrics::{self, OF_ENGINE};
 use crate::parts;
-use crate::store::{RunRecord, Store};
+use crate::row::RunRecord;
+use crate::store::Store;
 
 impl Archived {
     /// The first thing in which a repeated run differs from the run `id`, and why. `parts` has the archive's samples.

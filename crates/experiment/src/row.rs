@@ -1,0 +1,74 @@
+//! The record of one run, as the store keeps it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splay_engines::input::opened_files::Variables;
+
+use crate::engine::Engine;
+use crate::read_files::ReadFiles;
+
+/// The row of a run, kept as `run.json` in its folder.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunRecord {
+    pub id: String,
+    pub seed: u64,
+    /// Name of each factor's level.
+    pub levels: BTreeMap<String, String>,
+    /// Exit status of the run's command.
+    pub status: u8,
+    /// Reason of a failure.
+    pub reason: Option<String>,
+    pub real_seconds: f64,
+    /// Hash of the Lua files that it loaded.
+    pub program: String,
+    /// Hash of the recording; `None` for a run on real sockets.
+    pub recording: Option<String>,
+    /// Hash of the samples, and of what `math.random` gave. Earlier versions have none.
+    #[serde(default)]
+    pub results: Option<String>,
+    /// Version of this command.
+    pub version: String,
+    /// The command that repeats the run.
+    pub command: Vec<String>,
+    /// Metrics of the run, by name.
+    pub figures: BTreeMap<String, f64>,
+    /// See [`DEFINITIONS`].
+    #[serde(default)]
+    pub definitions: u32,
+    /// Releases up to 0.3.0 list none.
+    #[serde(default, skip_serializing_if = "ReadFiles::is_empty")]
+    pub read_files: ReadFiles,
+    /// See [`crate::provenance::Build::id`]. Releases up to 0.4.0 have none, nor any of the following fields.
+    pub build: Option<String>,
+    /// The hashes of the shipped files that it loaded, by their path in apps/.
+    #[serde(default)]
+    pub shipped: BTreeMap<String, String>,
+    /// See [`crate::plan::PlannedRun::machines`].
+    pub machines: Option<String>,
+    /// The machines that it really ran on.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// See [`crate::plan::PlannedRun::mode`].
+    pub mode: Option<String>,
+    /// Seconds since 1970.
+    #[serde(default)]
+    pub finished_at: f64,
+    /// The environment variables that it read.
+    #[serde(default)]
+    pub variables: Variables,
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// Its identifier implies it.
+    #[serde(skip)]
+    pub engine: Engine,
+}
+
+/// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
+pub const DEFINITIONS: u32 = 4;
+
+impl RunRecord {
+    pub fn succeeded(&self) -> bool {
+        self.status == 0
+    }
+}
