@@ -53,6 +53,7 @@ fn add_files(folder: &Path, below: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>
             let mut run: Value = serde_json::from_slice(&std::fs::read(entry.path()).unwrap()).unwrap();
             assert!(run["recording"].is_string() && run["results"].is_string(), "{run}");
             run["real_seconds"].take();
+            run["finished_at"].take();
             files.insert(path, run.to_string().into_bytes());
         } else if !["simulation.json", "summary", "counters"].iter().any(|timed| name.contains(timed)) {
             files.insert(path, std::fs::read(entry.path()).unwrap());
