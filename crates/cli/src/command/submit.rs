@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_engines::failure::{Failure, print_status};
@@ -17,6 +18,9 @@ use crate::testbed::client::{Client, path_segment};
 use crate::testbed::submission::{self, SubmissionFlags};
 use crate::testbed::watch::{WatchOptions, watch};
 use crate::testbed::{ControllerArgs, fetch_job, job_files, job_options, outcome, print};
+
+/// The time that is left to kill the job after a second signal. A killed experiment sends one signal for each of its threads.
+const KILL_TIME: Duration = Duration::from_secs(2);
 
 const SHORT_EXAMPLES: &str = "\
 Examples:
@@ -148,7 +152,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         churn: request.churn.as_ref(),
         results: &ResultsArgs { runs: runs.clone(), no_progress, check_time: options.check_time },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
-        interrupt: &Interrupt::listen_with_hangup(|| {})?,
+        interrupt: &Interrupt::listen_with_hangup(|| std::thread::sleep(KILL_TIME))?,
         kill_on_exit,
     };
     Ok(run.execute(client, None)?.into())

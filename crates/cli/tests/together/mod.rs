@@ -50,15 +50,17 @@ fn a_sweep_on_a_testbed_names_what_is_wrong() {
     let file =
         "app = 'app.lua'\nengine = 'testbed'\ngroups = { a = 2 }\narguments = { fails = ['no', 'yes'] }\n";
     workspace.write("e.toml", &format!("{file}[[table]]\ncolumns = ['a/messages']"));
-    assert!(
-        splay(&workspace, "experiment run e.toml", &[]).ended(4).err.contains("not counted on a testbed")
-    );
-    workspace.write("e.toml", file);
     let mut alone = workspace.splay(&["experiment", "run", "e.toml"]);
     alone.env_clear().env("HOME", workspace.path());
     assert!(Outcome::of(alone).ended(8).err.contains("--on"));
-    let first = inside(&workspace, 2, "splay experiment run e.toml 2>&1");
+    let first = inside(&workspace, 2, "SPLAY_MACHINES=lab splay experiment run e.toml 2>&1");
     assert!(first.out.contains("2 of them missing") && first.out.contains("boom"), "{first:#?}");
-    let resumed = inside(&workspace, 1, "splay experiment run e.toml --seeds 1-2 --only fails=no 2>&1");
+    assert!(first.out.contains("a/messages") && !first.out.contains("not counted"), "{first:#?}");
+    // The same testbed has lost a machine.
+    let resumed = inside(
+        &workspace,
+        1,
+        "SPLAY_MACHINES=lab splay experiment run e.toml --seeds 1-2 --only fails=no 2>&1",
+    );
     assert!(resumed.out.contains("have used 2 and 1 machines"), "{resumed:#?}");
 }

@@ -2,7 +2,6 @@
 
 pub mod draw;
 mod hints;
-pub mod job_counters;
 pub mod loaded_program;
 pub mod options;
 pub mod places;

@@ -8,7 +8,8 @@ use crate::plot::{Plot, PlotKind};
 use crate::statistic::Statistic;
 use crate::traffic;
 
-const NEEDS_TRAFFIC: &str = "is not counted in runs of releases up to 0.3.0, nor on a testbed of releases up to 0.4.0";
+const NEEDS_TRAFFIC: &str =
+    "is not counted in runs of releases up to 0.3.0, nor on a testbed of releases up to 0.4.0";
 
 impl Report<'_> {
     /// Plots and tables of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".

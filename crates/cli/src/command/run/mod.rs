@@ -1,5 +1,6 @@
 //! `splay run`. With `--on`, the run is the job of a temporary testbed, and its reports go to the same sink as those of a local run.
 
+mod counters;
 mod events;
 mod follow;
 mod job;

@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
+use super::counters;
 use splay_engines::failure::Failure;
-use splay_engines::report::job_counters;
 use splay_engines::report::options::Options;
 use splay_overlay_svg::Overlay;
 use splay_protocol::api::{Instance, Job, JobCounters};
@@ -24,7 +24,7 @@ pub fn fetch(
 ) -> Result<Vec<String>, Failure> {
     let id = &job.summary.id;
     let rows: Vec<JobCounters> = client.get(&format!("/jobs/{id}/counters"))?;
-    job_counters::write(results.folder(), &rows, job.duration().unwrap_or_default())?;
+    counters::write(results.folder(), &rows, job.duration().unwrap_or_default())?;
     if options.stores_views() {
         let overlay: Overlay = client.get(&format!("/jobs/{id}/overlay"))?;
         if !overlay.nodes.is_empty() {

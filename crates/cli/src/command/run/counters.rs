@@ -5,7 +5,7 @@ use std::path::Path;
 use splay_protocol::api::JobCounters;
 use splay_report::counters;
 
-use crate::failure::Failure;
+use splay_engines::failure::Failure;
 
 /// Writes the counters of a job whose last instance has ended after `duration` seconds. The
 /// controller cannot count lost datagrams.
