@@ -440,12 +440,14 @@ impl Reporter for Terminal {
     }
 
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+        // The last lines may still wait for an output that is closed. The summary goes to standard error all the same.
+        let flushed = self.flush();
         self.print_startup_errors()?;
         // The summary has the errors and ends that were only counted.
         self.shared.remaining().iter().try_for_each(|line| self.command_line(line))?;
         self.select_stream(OutputStream::Err)?;
         let summary = short_summary(run_state, &self.folder, matches!(self.startup, Startup::Printed));
         self.buffer.extend_from_slice(summary.as_bytes());
-        self.flush()
+        self.flush().and(flushed)
     }
 }
