@@ -2,7 +2,7 @@
 --- partial table with a metatable, and reading `job.nodes` completes it. Lua's functions that
 --- ignore metamethods would see the difference, so their replacements read that field first. The
 --- runtime loads this file before the program, and only if `job` begins as a partial table.
---
+---@diagnostic disable: duplicate-set-field (replacing standard functions is the point)
 -- The originals are called in tail calls, so that errors name the line of the program.
 
 local get_metatable, set_metatable = getmetatable, setmetatable
