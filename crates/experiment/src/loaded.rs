@@ -175,7 +175,8 @@ impl Loaded {
         let app = shipped::argument_of(&run.app);
         let mut words = vec!["splay".to_owned(), engine, app];
         words.extend(run.seed_words());
-        words.extend(run.options.iter().chain(&run.mode).cloned());
+        words.extend(run.mode.clone().filter(|_| !run.implies_mode));
+        words.extend(run.options.iter().cloned());
         let mut words = self.with_inputs(words);
         if !run.arguments.is_empty() {
             words.push("--".to_owned());

@@ -50,26 +50,30 @@ impl Loaded {
         }
         let of_file =
             if check_size(&sizes).is_ok() { combinations(&sizes, &self.programs) } else { Vec::new() };
-        let (mut largest, mut seen) = (BTreeMap::<Engine, u32>::new(), BTreeSet::new());
+        let (mut largest, mut sizes) = (BTreeMap::<Engine, u32>::new(), BTreeMap::new());
         for run in of_file.iter().chain(&self.planned) {
-            let size_options =
-                run.options.iter().filter(|word| SIZE_KEYS.iter().any(|key| word[2..].starts_with(key)));
-            if seen.insert((run.engine, size_options.collect::<Vec<_>>())) {
-                let run = PlannedRun { seed: 1, ..run.clone() };
-                let most = largest.entry(run.engine).or_default();
-                *most = self.instances_of(&run).unwrap_or_default().max(*most);
-            }
+            let size = sizes.entry((run.engine, size_options(run)));
+            let size = *size.or_insert_with(|| {
+                self.instances_of(&PlannedRun { seed: 1, ..run.clone() }).unwrap_or_default()
+            });
+            let most = largest.entry(run.engine).or_default();
+            *most = size.max(*most);
         }
         let mut known = BTreeMap::new();
         let mut modes = Vec::new();
         for run in &self.planned {
-            let mode = known
-                .entry((run.engine, &run.options))
-                .or_insert_with(|| self.mode_of(run, largest[&run.engine]));
+            let mode = known.entry((run.engine, &run.options)).or_insert_with(|| {
+                let (mode, options) = (self.mode_of(run, largest[&run.engine]), size_options(run));
+                // With a script, the size depends on the seed.
+                let has_script =
+                    options.iter().any(|word| word.starts_with("--churn") || word.starts_with("--faults"));
+                let is_implied = !has_script && mode == self.mode_of(run, sizes[&(run.engine, options)]);
+                (mode, is_implied)
+            });
             modes.push(mode.clone());
         }
         for (run, mode) in self.planned.iter_mut().zip(modes) {
-            run.mode = mode;
+            (run.mode, run.implies_mode) = mode;
         }
     }
 
@@ -152,6 +156,10 @@ impl Loaded {
         let (sandbox, has_limit) = (options["sandbox"] == true, !options["max_memory_bytes"].is_null());
         Some(lua_states_word(LuaStates::automatic(instances, sandbox, has_limit)))
     }
+}
+
+fn size_options(run: &PlannedRun) -> Vec<&String> {
+    run.options.iter().filter(|word| SIZE_KEYS.iter().any(|key| word[2..].starts_with(key))).collect()
 }
 
 fn lua_states_word(mode: LuaStates) -> String {

@@ -42,6 +42,8 @@ pub struct PlannedRun {
     pub machines: Option<String>,
     /// The option that [`crate::modes`] has chosen.
     pub mode: Option<String>,
+    /// Whether the run would choose that mode by itself, so that its command needs no option.
+    pub implies_mode: bool,
 }
 
 /// An identifier that a run can be stored under.
