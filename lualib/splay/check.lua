@@ -1,9 +1,11 @@
 --- Checks properties while a program runs. The first violation ends the run with exit status 1.
 --- A job of `splay submit` goes on, and the instance counts as failed when it ends. Each call adds
---- a check, also if an earlier one has the same name.
+--- a check, even if an earlier one has the same name.
 ---
---- All engines check `always`, `eventually` and `unreachable`. `global` and `converges` need a
---- simulation. A testbed doesn't check `history` either.
+--- Every check ends in one of four states, which the command lists at the end of the run: held,
+--- violated, never exercised, or not supported by this engine. All engines support `always`,
+--- `eventually`, `reachable` and `unreachable`. `global`, `converges`, `set` and `counter` need a
+--- simulation, and a testbed doesn't support `history`.
 ---
 --- ```lua
 --- local holding = 0
@@ -13,27 +15,27 @@
 ---
 --- Since: 0.1
 local core = require "splay.check_core"
-local benc = require "splay.benc"
 
 local M = {}
 
 local now = require("splay.misc_core").now
 local always, eventually, over = {}, {}, {}
-local expose
-local histories, declared = {}, {}
+local met = {} -- the names of `eventually` that this instance has met at least once
+local histories = {}
+local global -- `splay.check_global`, once the program needs it
 
 -- Reports a name once. A hunt can excuse a missed deadline, so a later one is reported again.
-local function violate(name, reason, within, global)
+local function violate(kind, name, reason, within)
   if not within then
     if over[name] then return end
     over[name] = true
   end
-  core.violated(name, reason == nil and "does not hold" or tostring(reason), within, global)
+  core.violated(kind, name, reason == nil and "does not hold" or tostring(reason), within)
 end
 
 -- Returns true, or false and a reason. An error of the condition is the reason.
-local function holds(fn, ...)
-  local ok, held, reason = pcall(fn, ...)
+local function holds(fn)
+  local ok, held, reason = pcall(fn)
   if not ok then return false, held end
   return held, reason
 end
@@ -51,16 +53,25 @@ local function keep_undecided(conditions, is_decided)
 end
 
 local function is_broken(condition, held, reason)
-  if not held then violate(condition.name, reason) end
+  if not held then
+    violate("always", condition.name, reason)
+  elseif not condition.is_exercised then
+    condition.is_exercised = true
+    core.exercised("always", condition.name)
+  end
   return not held
 end
 
 -- An instance that works or is paused at the deadline comes to rest only after it.
 local function is_met_or_late(wait, held, reason)
   if not held and now() < wait.deadline then return false end
-  core.decided(wait.name)
-  if held and now() <= wait.latest then return true end
-  violate(wait.name, not held and reason or ("not within %g s"):format(wait.within), wait.within)
+  if held and now() <= wait.latest then
+    met[wait.name] = true
+    core.exercised("eventually", wait.name)
+  else
+    reason = not held and reason or ("not within %g s"):format(wait.within)
+    violate("eventually", wait.name, reason, wait.within)
+  end
   return true
 end
 
@@ -69,13 +80,27 @@ local function evaluate()
   if eventually[1] then keep_undecided(eventually, is_met_or_late) end
 end
 
-local function show() return expose and benc.encode(expose()) or nil end
+-- A client may end with its last request unanswered, but one that never got anywhere hasn't passed.
+local function conclude()
+  keep_undecided(eventually, is_met_or_late)
+  for _, wait in ipairs(eventually) do
+    if not met[wait.name] then core.abandoned("eventually", wait.name) end
+  end
+end
+
+local function show() return global and global.encoded_state() end
 
 local installed = false
 local function install()
   if installed then return end
   installed = true
-  core.install(evaluate, show)
+  core.install(evaluate, show, conclude)
+end
+
+local function globally()
+  install()
+  global = global or require "splay.check_global"
+  return global
 end
 
 local function named(name, fn, which)
@@ -101,13 +126,14 @@ end
 function M.always(name, condition)
   named(name, condition, "always")
   install()
-  core.has_invariant()
+  core.register("always", name)
   always[#always + 1] = { name = name, fn = condition }
 end
 
 --- Requires that a condition becomes true at least once within a given time. It is evaluated when
---- the instance comes to rest, at most 50 ms after that time. The summary says if a run ends before
---- any condition of this name has become true or missed its deadline.
+--- the instance comes to rest, at most 50 ms after that time. The check counts as never exercised
+--- if the run ends before any condition of this name has become true, or if an instance ends by
+--- itself without ever meeting its own.
 ---
 --- ```lua
 --- local joined = false
@@ -125,7 +151,8 @@ function M.eventually(name, condition, within)
     error("bad argument #3 to 'eventually' (seconds expected)", 2)
   end
   install()
-  core.awaits(within, name)
+  core.register("eventually", name)
+  core.awaits(within)
   local wait = { name = name, fn = condition, within = within }
   wait.deadline, wait.latest = core.wake(within)
   table.insert(eventually, wait)
@@ -141,7 +168,10 @@ end
 --- Errors: none.
 ---@param name string name of the property, reported with the violation
 ---@param reason any? details for the report
-function M.unreachable(name, reason) violate(name, reason == nil and "was reached" or reason) end
+function M.unreachable(name, reason)
+  core.register("unreachable", name)
+  violate("unreachable", name, reason == nil and "was reached" or reason)
+end
 
 --- Requires that at least one instance reaches a point in the program. Call the returned function
 --- at that point. If no instance calls it during the run, the run violates the property. On a
@@ -156,15 +186,12 @@ function M.unreachable(name, reason) violate(name, reason == nil and "was reache
 ---@param name string name of the property, reported if no instance reaches the point
 ---@return fun() mark
 function M.reachable(name)
-  if not declared[name] then
-    declared[name] = true
-    core.declare(name)
-  end
+  core.register("reachable", name)
   local marked = false
   return function()
     if marked then return end
     marked = true
-    core.reached(name)
+    core.exercised("reachable", name)
   end
 end
 
@@ -188,56 +215,52 @@ function M.assume_no(faults, reason)
   core.assumes(faults, reason)
 end
 
---- Publishes the state of this instance for conditions over all instances (`check.global`).
+--- Declares that the protocol tolerates faults that `splay hunt` leaves out by default, so the hunt
+--- adds them unless `--kinds` is given. Call it when the program starts. Other commands ignore it.
+---
+--- `check.tolerates "join leave"`
+---
+--- Errors: raises an error if the kinds are missing. A hunt refuses an unknown kind.
+--- Since: 0.5
+---@param faults string kinds of `--kinds`, separated by spaces
+function M.tolerates(faults)
+  if type(faults) ~= "string" or not faults:find("%S") then
+    error("bad argument #1 to 'tolerates' (kinds of faults expected)", 2)
+  end
+  core.tolerates(faults)
+end
+
+--- Publishes this instance's state for checks over all nodes, such as `check.global`. Nil is a
+--- state like any other.
+---
+--- Different parts of a program can each expose a table, and the checks see all of their fields
+--- together. If two functions disagree about a field, or one doesn't return a table, the later
+--- function replaces the earlier one, and the run prints a warning.
 ---
 --- `check.expose(function() return { term = 3, leader = true } end)`
 ---
---- Errors: none.
----@param fn fun(): any returns plain data: tables, strings, numbers, booleans
+--- Errors: raises an error if the argument is neither a function nor nil.
+---@param fn (fun(): any)? returns plain data: tables, strings, numbers, booleans or nil; without a
+--- function, the instance stops exposing its state
 function M.expose(fn)
-  install()
-  expose = fn
-end
-
-local converging = {} -- by the conditions of `converges`: their seconds
-local agreed = {} -- by their names: whether the nodes had to agree at the last look, and did
-
-local function set_agreed(name, has_agreed)
-  if agreed[name] == has_agreed then return end
-  agreed[name] = has_agreed
-  if has_agreed then core.decided(name) else core.pending(name) end
-end
-
--- A hunt can excuse a disagreement, so each is reported.
-local function judge_agreement(name, condition, nodes)
-  if not core.must_agree(name) then return set_agreed(name, false) end
-  local compared = {}
-  for _, node in ipairs(nodes) do
-    if node.state ~= nil and core.is_in_core(node.position) then compared[#compared + 1] = node end
+  if fn ~= nil and type(fn) ~= "function" then
+    error("bad argument #1 to 'expose' (a function expected)", 2)
   end
-  local held, reason = holds(condition, compared)
-  set_agreed(name, held)
-  if not held then violate(name, reason, converging[condition], true) end
+  globally().expose(fn)
 end
 
--- `is_past`: another instance has judged these states, and the condition only gets to know them.
-local function judge(name, condition, nodes, is_past)
-  if converging[condition] then return is_past or judge_agreement(name, condition, nodes) end
-  if over[name] then return end
-  local held, reason = holds(condition, nodes)
-  if not held and not is_past then violate(name, reason, nil, true) end
-end
-
---- Checks a condition over all live instances at the same instant: whenever a state that an
---- instance exposes has changed, and once per second of virtual time. The function given to
---- `check.expose` runs each time that its instance has run, so it should be short. Only a
---- simulation checks the condition, because real machines have no common instant. Other engines
---- ignore it.
+--- Checks a condition over all live instances at the same instant: whenever an exposed state has
+--- changed, and once per second of virtual time. The function given to `check.expose` runs each
+--- time that its instance has run, so keep it short. Only a simulation supports this check, because
+--- real machines have no common instant.
 ---
---- If several instances declare a condition, and the variables that it uses are equal in all of
---- them, only one evaluates it. A condition may remember what it has seen, such as the leader of
---- each term. When its instance ends, another one takes over, and its condition first gets all the
---- earlier states. Do not read such variables elsewhere, because they stay empty in most instances.
+--- The condition lives outside the nodes. It sees the simulation's true clock, and it goes on after
+--- the instance that declared it has crashed, so it can remember things such as the leader of each
+--- term. If several instances declare the same condition, it is evaluated only once. Don't read its
+--- memory elsewhere in the program, because that stays empty in most instances.
+---
+--- A condition that reads a variable which the program changes is about its own instance, and ends
+--- with it. So does one that remembers nothing and reads values that differ between instances.
 ---
 --- ```lua
 --- check.expose(function() return { leader = false } end)
@@ -252,55 +275,211 @@ end
 ---
 --- Errors: none.
 ---@param name string name of the property, reported if it does not hold
----@param condition fun(nodes: table[]): any, any? gets an array of tables with `position` and
---- `state`, the data that the instance exposes
+---@param condition fun(nodes: table[]): any, any? gets an array of tables with `position`,
+--- `state` (the data that the instance exposes) and `exposes` (whether it has called `expose`)
 ---@return boolean asked true in a simulation, else false
 function M.global(name, condition)
   named(name, condition, "global")
-  if not core.simulated() then return false end
-  install()
-  core.has_invariant()
-  core.look(judge, name, condition)
+  if not core.register("global", name) then return false end
+  globally().watch(name, condition)
   return true
 end
 
---- Requires that all live instances expose equal states after a time, and from then on. This is the
---- promise of gossip protocols and of CRDTs. Tables are equal if their contents are, and NaN equals
---- NaN. Instances that expose nothing, such as clients, are left out.
+local function timed(name, within, field, which)
+  if type(name) ~= "string" or type(within) ~= "number" or type(field or "") ~= "string" then
+    error("bad argument to '" .. which .. "' (a name, seconds and perhaps a field expected)", 3)
+  end
+end
+
+--- Requires that the nodes converge within a time limit, and stay that way. By default, all live
+--- instances have to expose equal states, which is the promise of gossip protocols and CRDTs.
+--- Tables are equal if their contents are, and NaN equals NaN. Instances that never call
+--- `check.expose`, such as clients, are left out.
 ---
---- The time counts from the last call with this name in any instance. So call it at the start, and
---- again with each update. If the run ends within the time of the last call, its updates are not
---- checked, and the command says so.
+--- For any other goal, such as a correct ring, pass a condition over the nodes, as for
+--- `check.global`. Under `splay hunt --permanent`, it gets the nodes of the core, and as its second
+--- argument the live nodes outside the core. A later call with a condition replaces this one.
 ---
---- In a hunt, the time also counts from the end of the last fault. As with `check.global`, only a
---- simulation checks it, and at least once a second. Other engines warn that they do not.
+--- The time counts from the last call with this name in any instance, so call it at the start, and
+--- again with each update. In a hunt, the time also restarts after every fault, join or leave. If
+--- the run ends before the time is up, the check counts as never exercised. Only a simulation
+--- supports it.
 ---
 --- ```lua
---- local items, rounds = {}, 0
---- check.expose(function() return { items = items, rounds = rounds } end)
+--- local items, successor = {}, 1
+--- check.expose(function() return { items = items, successor = successor } end)
 --- check.converges("all have the same items", 10, "items")
+--- check.converges("the ring is closed", 20, function(nodes)
+---   for i, node in ipairs(nodes) do
+---     if node.state.successor ~= nodes[i % #nodes + 1].position then
+---       return false, "node " .. node.position .. " has the wrong successor"
+---     end
+---   end
+---   return true
+--- end)
 --- ```
 ---
 --- Errors: raises an error if an argument has the wrong type.
 --- Since: 0.4
 ---@param name string name of the property, reported with two nodes and a value in which they differ
 ---@param within number seconds from now
----@param field string? the field of the exposed state that is compared, which must not stay nil; by
---- default the whole state
+---@param goal (string|fun(nodes: table[], outsiders: table[]): any, any?)? the field of the exposed
+--- state to compare, which must not stay nil, or a condition; by default the whole state
 ---@return boolean asked true in a simulation, else false
-function M.converges(name, within, field)
-  if type(name) ~= "string" or type(within) ~= "number" or type(field or "") ~= "string" then
-    error("bad argument to 'converges' (a name, seconds and perhaps a field's name expected)", 2)
-  end
-  core.agree_within(name, within)
-  if not core.simulated() then return false end
-  local condition = require "splay.check_agreement"(name, field)
-  install()
-  if not converging[condition] then core.look(judge, name, condition) end
-  if converging[condition] ~= within then core.awaits(within, name) end
-  converging[condition] = math.max(within, converging[condition] or 0)
+function M.converges(name, within, goal)
+  timed(name, within, type(goal) ~= "function" and goal, "converges")
+  if not core.register("converges", name) then return false end
+  globally().converge(name, within, goal)
   return true
 end
+
+---@class splay.check.update
+local Update = {}
+Update.__index = Update
+
+---@class splay.check.set
+local Set = {}
+Set.__index = Set
+
+---@class splay.check.counter
+local Counter = {}
+Counter.__index = Counter
+
+local function replicated(class, sort, name, within, field)
+  local is_checked = core.register("converges", name)
+  if is_checked then globally().track(name, within, sort, field) end
+  return setmetatable({ name = name, within = within, is_checked = is_checked }, class)
+end
+
+-- Returns the number of the step.
+local function record(object, step)
+  if not object.is_checked then return nil end
+  core.converge_within(object.name, object.within)
+  return core.add_update(object.name, step)
+end
+
+local function begin(object, step)
+  return setmetatable({ object = object, number = record(object, step) }, Update)
+end
+
+local function element(value, which)
+  if type(value) ~= "string" and type(value) ~= "number" or value ~= value then
+    error("bad argument #1 to '" .. which .. "' (a string or a number expected)", 3)
+  end
+  return value
+end
+
+--- Checks a replicated set, or a broadcast, without demanding linearizability. Record each addition
+--- with the returned object. No node may ever have an element that nobody added. Once there has
+--- been no update for `within` seconds, every node must have every acknowledged element. As with
+--- `check.converges`, faults restart that time in a hunt, and only a simulation supports the check.
+---
+--- Each node exposes its elements as an array, or as the keys of a table whose values are `true`.
+---
+--- ```lua
+--- local seen = {}
+--- check.expose(function() return { seen = seen } end)
+--- local messages = check.set("no message is lost", 10, "seen")
+--- local update = messages:add("hello")
+--- seen.hello = true
+--- update:ok()
+--- ```
+---
+--- Errors: raises an error if an argument has the wrong type.
+--- Since: 0.5
+---@param name string name of the property; all instances add to the set of the same name
+---@param within number seconds that an update may take to reach all nodes
+---@param field string? the field of the exposed state with the elements; by default the whole state
+---@return splay.check.set
+function M.set(name, within, field)
+  timed(name, within, field, "set")
+  return replicated(Set, "set", name, within, field)
+end
+
+--- Records an attempt to add an element. Call it before the program adds the element anywhere.
+---
+--- `check.set("s", 10):add(7)`
+---
+--- Errors: raises an error if the element is neither a string nor a number.
+--- Since: 0.5
+---@param value string|number
+---@return splay.check.update
+function Set:add(value) return begin(self, { add = element(value, "add") }) end
+
+--- Records an attempt to remove an element. From then on the element may be missing, until it is
+--- added again after the removal has ended. Whether it has to be missing depends on the kind of
+--- set, so that isn't checked.
+---
+--- `check.set("s", 10):remove(7):ok()`
+---
+--- Errors: raises an error if the element is neither a string nor a number.
+--- Since: 0.5
+---@param value string|number
+---@return splay.check.update
+function Set:remove(value) return begin(self, { remove = element(value, "remove") }) end
+
+--- Checks a replicated counter. Record each increment with the returned object. Once there has been
+--- no update for `within` seconds, every node's value must include all acknowledged increments, and
+--- may include those with an unknown outcome. As with `check.converges`, faults restart that time
+--- in a hunt, and only a simulation supports the check.
+---
+--- ```lua
+--- local total = 0
+--- check.expose(function() return { total = total } end)
+--- local update = check.counter("every click counts once", 10, "total"):add(3)
+--- total = total + 3
+--- update:ok()
+--- ```
+---
+--- Errors: raises an error if an argument has the wrong type.
+--- Since: 0.5
+---@param name string name of the property; all instances add to the counter of the same name
+---@param within number seconds that an update may take to reach all nodes
+---@param field string? the field of the exposed state with the value; by default the whole state
+---@return splay.check.counter
+function M.counter(name, within, field)
+  timed(name, within, field, "counter")
+  return replicated(Counter, "counter", name, within, field)
+end
+
+--- Records an attempt to add to the counter. Call it before the program changes any replica.
+---
+--- `check.counter("c", 10):add(-2)`
+---
+--- Errors: raises an error if the amount is no whole number, because sums of fractions depend on
+--- their order.
+--- Since: 0.5
+---@param amount integer may be negative
+---@return splay.check.update
+function Counter:add(amount)
+  if type(amount) ~= "number" or amount % 1 ~= 0 then
+    error("bad argument #1 to 'add' (a whole number expected)", 2)
+  end
+  return begin(self, { add = amount })
+end
+
+local function finish(update, outcome)
+  if update.over then error("this update has ended already", 3) end
+  update.over = true
+  record(update.object, { ends = update.number, outcome = outcome })
+end
+
+--- Records that the update was acknowledged, so it must never be lost. An update that is neither
+--- acknowledged nor failed may or may not take effect.
+---
+--- `check.counter("c", 10):add(0):ok()`
+---
+--- Errors: raises an error if the update has ended already.
+--- Since: 0.5
+function Update:ok() finish(self, "ok") end
+
+--- Records that the update did not take effect, and never will.
+---
+--- `check.counter("c", 10):add(1):fail()`
+---
+--- Errors: raises an error if the update has ended already.
+--- Since: 0.5
+function Update:fail() finish(self, "fail") end
 
 ---@class splay.check.operation
 local Operation = {}
@@ -332,7 +511,7 @@ History.__index = History
 --- Values are compared exactly, without any rounding. A number equals its text, because many
 --- stores return texts. Let the values that are written to an object or key differ: then the check
 --- is fast, also for long histories. Otherwise it searches all orders, for a second or for
---- `--check-time`. A testbed does not check histories, and warns.
+--- `--check-time`. The check counts as never exercised if no operation succeeds.
 ---
 --- ```lua
 --- local h = check.history("store", "map")
@@ -354,6 +533,7 @@ function M.history(name, model)
   if not history then
     history = setmetatable({ name = name, model = model, count = 0 }, History)
     histories[name] = history
+    core.register("history", name)
   end
   return history
 end

@@ -1,5 +1,6 @@
---- Makes the conditions of `check.converges`. They read nothing of their instance, so that one
---- instance evaluates them for all.
+--- Makes the conditions of `check.converges` that compare states. They read nothing of their
+--- instance, so they are evaluated once for all.
+local M = {}
 
 local function is_utf8(text)
   return not text:gsub("[\194-\244][\128-\191]+", ""):find "[\128-\255]"
@@ -47,23 +48,28 @@ local function agree(nodes, field)
   for i = 2, #nodes do
     local path, a, b = difference(first, part_of(nodes[i], field))
     if path then
-      return false, ("%s%s is %s at node %d, and %s at node %d"):format(
-        field or "state", path, shown(a), nodes[1].position, shown(b), nodes[i].position)
+      local one, other = nodes[1].position, nodes[i].position
+      local reason = ("%s%s is %s at node %d, and %s at node %d"):format(
+        field or "state", path, shown(a), one, shown(b), other)
+      return false, reason, (field and step_to(field) or "") .. path, one, other
     end
   end
-  return first ~= nil, field and "no instance exposes `" .. field .. "`"
+  return first ~= nil or not field, field and "no instance exposes `" .. field .. "`"
 end
 
 local conditions = {}
 
---- Returns a condition over nodes: the same function for the same name and field.
----
---- `require "splay.check_agreement"("equal") { { state = 1 }, { state = 1 } }`
+-- Returns a condition over nodes: the same function for the same name and field. If the condition
+-- fails, its reason is followed by the path to the difference, and the two nodes.
 ---@param name string
 ---@param field string?
----@return fun(nodes: table[]): boolean, string?
-return function(name, field)
+---@return fun(nodes: table[]): boolean, string?, string?, integer?, integer?
+function M.condition(name, field)
   local key = name .. "\0" .. (field or "")
   conditions[key] = conditions[key] or function(nodes) return agree(nodes, field) end
   return conditions[key]
 end
+
+M.shown, M.step_to, M.part_of = shown, step_to, part_of
+
+return M

@@ -124,7 +124,7 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- may be "unfinished": it is too early to judge
 ---@field limit number? seconds until the property must hold; default 60, and 0.1 for each instance
 ---@field every number? shortest time between two attempts in seconds, default 1
----@field stay boolean? true: all instances keep running, and the verdict sets no exit status
+---@field stay boolean? true: all instances keep running after the verdict
 
 -- Ends many nodes at the same time. A busy node or a broken connection needs a second call.
 local function dismiss(rpc, list)
@@ -158,12 +158,23 @@ local function wait_for_the_end(settings, limit)
   os.exit(1)
 end
 
+--- States that the program will call `proof.judge`. Call it at the start if the judge comes much
+--- later: a run that is cut off in between then says that its verdict is missing, and a hunt waits
+--- for the verdict.
+---
+--- `proof.announce()`
+---
+--- Errors: none.
+--- Since: 0.5
+function M.announce() core.awaits_verdict() end
+
 --- Judges the application on its first instance. The function tries a property until it holds or
 --- the time limit passes. It prints `WHAT correct: description` or `WHAT wrong: reason`. Then it
 --- ends the other instances and its own. The exit status is 0 if the property holds, else 1.
 ---
 --- If it is still too early to judge at the time limit, the verdict is `WHAT unfinished: reason`
---- and the status is 1.
+--- and the status is 1. The verdict is a check like those of `splay.check`: if it isn't correct, the
+--- command exits with status 1 even with `stay`, and a run that ends before it says so.
 ---
 --- On the other instances the function waits until the first instance ends them. From 30 s after
 --- the limit they exit with status 1, unless the first instance is still judging.

@@ -20,6 +20,7 @@ use std::borrow::Cow;
 use memchr::memmem;
 
 pub use function_text::function_text;
+use lexer::TokenKind;
 
 /// One replacement: `removed` bytes at `at` become `inserted`.
 #[derive(Debug, PartialEq, Eq)]
@@ -27,6 +28,25 @@ struct Edit {
     at: usize,
     removed: usize,
     inserted: &'static str,
+}
+
+/// Whether the code reads a field of this name, and has a string with the name of this module. Comments don't count.
+pub fn uses_field_of_module(source: &[u8], module: &str, field: &str) -> bool {
+    let (mut lexer, mut before) = (lexer::Lexer::new(source), TokenKind::End);
+    let (mut has_module, mut has_field) = (false, false);
+    loop {
+        let token = lexer.next_token();
+        let text = &source[token.start.min(source.len())..token.end.min(source.len())];
+        match token.kind {
+            TokenKind::End | TokenKind::Broken => return has_module && has_field,
+            TokenKind::String => has_module |= text.get(1..text.len() - 1) == Some(module.as_bytes()),
+            TokenKind::Word => {
+                has_field |= before == TokenKind::Punctuation(b'.') && text == field.as_bytes()
+            }
+            _ => {}
+        }
+        before = token.kind;
+    }
 }
 
 /// Returns the source that LuaJIT compiles in place of `source`.

@@ -4,3 +4,4 @@ mod explain;
 pub mod explore;
 pub mod hunt;
 mod monitor;
+mod unchecked;

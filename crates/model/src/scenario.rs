@@ -3,6 +3,7 @@
 
 mod conditions;
 mod fault_plan;
+mod named_churn;
 #[cfg(test)]
 mod tests;
 mod twins;
@@ -140,9 +141,10 @@ impl Scenario {
         let starts = |schedule: &ChurnSchedule| {
             schedule.events().iter().filter(|event| event.action == NodeAction::Start).count()
         };
+        let churn = config.churn.or_else(|| config.faults.as_ref()?.churn().cloned());
         Scenario {
-            starts_left: config.churn.as_ref().map_or(0, starts),
-            churn: config.churn.map(ChurnProgress::new),
+            starts_left: churn.as_ref().map_or(0, starts),
+            churn: churn.map(ChurnProgress::new),
             instants: 0,
             faults: config.faults,
             grace: config.grace,

@@ -63,6 +63,17 @@ pub enum ReportKind {
     Reached {
         name: String,
     },
+    /// A check other than `check.reachable` is registered, or has made progress. `kind` and `stage` have the words of
+    /// `CheckKind` and `CheckStage` in the crate `report`.
+    Check {
+        name: String,
+        kind: String,
+        stage: String,
+    },
+    /// The verdict of `proof.judge`. `wrong` is its line, unless it is correct.
+    Verdict {
+        wrong: Option<String>,
+    },
     /// A sample of `splay.measure`.
     Sample {
         name: String,

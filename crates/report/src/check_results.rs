@@ -1,18 +1,17 @@
-//! Collects the results of `splay.check`: violations when they occur, and at the end the judgement of
-//! histories and of states that some instance had to reach. Pure: events in, violations out.
+//! Collects the reports of `splay.check` in one run: violations as they occur, and at the end the state of every check.
+//! Pure: reports in, violations and states out.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_history::{Budget, History, Model, Operation, Outcome, Phase, Verdict, check, show};
+use splay_history::{Budget, Model};
 
+use crate::checks::{Check, CheckKind, CheckStage, Checks, Gap};
 use crate::event::seconds;
-use crate::{CheckReport, InstanceNumber};
-
-/// Greatest number of operations in the message about a history.
-const MAX_OPERATIONS: usize = 12;
+pub use crate::histories::Undecided;
+use crate::histories::{self, HistoryEvent, HistoryResult};
+use crate::{CheckReport, InstanceNumber, VERDICT};
 
 /// Time for the check of a history, if no option says otherwise.
 pub const DEFAULT_CHECK_TIME: Duration = Duration::from_secs(1);
@@ -20,9 +19,6 @@ pub const DEFAULT_CHECK_TIME: Duration = Duration::from_secs(1);
 /// A search takes this number of steps in a second, or more. Steps are counted instead of time, so that a run has the same
 /// result on every machine.
 const STEPS_PER_SECOND: f64 = 5e6;
-
-/// Greatest length of a value in a message.
-const SHOWN_CHARACTERS: usize = 100;
 
 /// A violated check.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -44,16 +40,15 @@ pub struct Violation {
     pub operations: Vec<(InstanceNumber, Duration, String)>,
 }
 
-/// An event of a history.
-#[derive(Debug, Clone)]
-struct HistoryEvent {
-    at: Duration,
-    instance: InstanceNumber,
-    number: u64,
-    phase: Phase,
+impl Violation {
+    /// A violation that only the complete run shows.
+    fn at_end(at: Duration, name: &str, message: String) -> Violation {
+        let name = name.to_owned();
+        Violation { at, instance: None, name, message, concerned: Vec::new(), operations: Vec::new() }
+    }
 }
 
-/// The verdict of `proof.judge` in a run with `--judge-after`.
+/// The verdict of `proof.judge`, for a run with `--judge-after`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VerdictState {
     /// No instance has called the judge.
@@ -67,74 +62,69 @@ pub enum VerdictState {
 #[derive(Debug, Default)]
 pub struct CheckResults {
     violations: Vec<Violation>,
-    declared: BTreeSet<String>,
-    reached: BTreeSet<String>,
-    /// The names of `check.eventually` and `check.converges`, and whether any condition of that name is decided.
-    awaited: BTreeMap<String, bool>,
+    stages: BTreeMap<(String, CheckKind), CheckStage>,
+    /// Names of the checks that missed a deadline because of a fault.
+    excused: BTreeSet<String>,
     verdict: VerdictState,
+    /// The line of the first verdict that wasn't correct.
+    wrong_verdict: Option<String>,
     /// A run without a verdict is a violation.
     pub needs_verdict: bool,
+    /// The run is one of a search, so another run may reach the states of `check.reachable`.
+    pub is_one_of_many: bool,
     histories: BTreeMap<String, (Model, Vec<HistoryEvent>)>,
+    /// The histories that were judged without a violation, each with its gap.
+    judged: BTreeMap<String, Option<Gap>>,
     undecided: Vec<Undecided>,
-}
-
-/// A history that was too long to check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Undecided {
-    /// Name of the history.
-    pub name: String,
-    /// Number of operations.
-    pub operations: usize,
-    /// Number of operations with an unknown result.
-    pub unknown: usize,
-}
-
-impl fmt::Display for Undecided {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Undecided { name, operations, unknown } = self;
-        write!(f, "the history `{name}` is too long to check: {operations} operations, {unknown} of them ")?;
-        write!(
-            f,
-            "with an unknown result; give it more time (--check-time 1m), shorten the run (--for), let "
-        )?;
-        write!(
-            f,
-            "written values differ and fewer clients call at the same time, or call `fail()` if an operation "
-        )?;
-        write!(f, "surely had no effect")
-    }
+    is_concluded: bool,
 }
 
 impl CheckResults {
     /// Adds the report of an instance.
     pub fn apply(&mut self, at: Duration, instance: InstanceNumber, check: &CheckReport) {
         match check.clone() {
-            CheckReport::Violated { name, message, global, .. } => {
-                let concerned = if global { Vec::new() } else { vec![instance] };
+            CheckReport::Violated { name, message, kind, .. } => {
+                let is_of_all = kind.reads_exposed_states() || kind == CheckKind::Verdict;
+                let concerned = if is_of_all { Vec::new() } else { vec![instance] };
                 let (instance, operations) = (Some(instance), Vec::new());
                 self.violations.push(Violation { at, instance, name, message, concerned, operations });
             }
-            CheckReport::Declared { name } => drop(self.declared.insert(name)),
-            CheckReport::Reached { name } => drop(self.reached.insert(name)),
-            CheckReport::Awaited { name, .. } => drop(self.awaited.entry(name).or_default()),
-            CheckReport::Decided { name } => drop(self.awaited.insert(name, true)),
-            CheckReport::Pending { name } => drop(self.awaited.insert(name, false)),
+            CheckReport::Stage { name, kind, stage } => self.advance(name, kind, stage),
+            CheckReport::Excused { name, .. } => drop(self.excused.insert(name)),
             CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
                 self.verdict = VerdictState::Awaited(after);
             }
-            CheckReport::VerdictGiven => self.verdict = VerdictState::Given,
-            CheckReport::VerdictAwaited { .. }
-            | CheckReport::Excused { .. }
-            | CheckReport::Assumed { .. } => {}
-            CheckReport::Operation { history, model, number, phase } => {
-                let (_, steps) = self.histories.entry(history).or_insert((model, Vec::new()));
-                steps.push(HistoryEvent { at, instance, number, phase });
+            CheckReport::VerdictGiven { wrong } => {
+                self.verdict = VerdictState::Given;
+                self.wrong_verdict = self.wrong_verdict.take().or(wrong);
+                self.advance(VERDICT.to_owned(), CheckKind::Verdict, CheckStage::Exercised);
             }
+            CheckReport::VerdictAwaited { .. }
+            | CheckReport::Awaited { .. }
+            | CheckReport::Assumed { .. }
+            | CheckReport::Tolerated { .. } => {}
+            CheckReport::Operation { history, model, number, phase } => {
+                let (_, events) = self.histories.entry(history).or_insert((model, Vec::new()));
+                events.push(HistoryEvent { at, instance, number, phase });
+            }
+        }
+    }
+
+    fn advance(&mut self, name: String, kind: CheckKind, stage: CheckStage) {
+        let known = self.stages.entry((name, kind)).or_insert(stage);
+        // The success of other instances doesn't make up for one that has given up.
+        if stage != CheckStage::Registered && *known != CheckStage::Abandoned {
+            *known = stage;
         }
     }
 
     pub fn verdict(&self) -> VerdictState {
         self.verdict
+    }
+
+    /// Whether a check is violated. A wrong verdict counts, although it doesn't stop the run.
+    pub fn has_failed(&self) -> bool {
+        !self.violations.is_empty() || self.wrong_verdict.is_some()
     }
 
     /// Judges histories, declared states and a missing verdict at the end of the run. `check_time`: for each history.
@@ -144,50 +134,35 @@ impl CheckResults {
     }
 
     fn conclude_within(&mut self, at: Duration, budget: Budget) {
-        let end = |name: &String, message: String| Violation {
-            at,
-            instance: None,
-            name: name.clone(),
-            message,
-            concerned: Vec::new(),
-            operations: Vec::new(),
-        };
-        let missed = self.declared.difference(&self.reached);
-        let missed = missed.map(|name| end(name, "no instance reached it".to_owned())).collect::<Vec<_>>();
-        self.violations.extend(missed);
+        self.is_concluded = true;
+        for ((name, kind), stage) in &self.stages {
+            if (*kind, *stage) == (CheckKind::Reachable, CheckStage::Registered) && !self.is_one_of_many {
+                self.violations.push(Violation::at_end(at, name, Gap::NotReached.to_string()));
+            }
+        }
         if self.needs_verdict && self.verdict != VerdictState::Given && self.violations.is_empty() {
             let message = "the first instance gave none before the run ended".to_owned();
-            self.violations.push(end(&crate::VERDICT.to_owned(), message));
+            self.advance(VERDICT.to_owned(), CheckKind::Verdict, CheckStage::Registered);
+            self.violations.push(Violation::at_end(at, VERDICT, message));
         }
-        for (name, (model, mut steps)) in std::mem::take(&mut self.histories) {
-            // Reports of different workers arrive out of order, but their clock is the same.
-            steps.sort_by_key(|step| step.at);
-            let mut history = History::new(model);
-            let mut fits = Ok(());
-            let times: Vec<Duration> = steps.iter().map(|step| step.at).collect();
-            for step in steps {
-                // Numbers of operations are unique until the instance restarts.
-                fits = fits.and(history.add(step.instance, step.number, step.phase));
-            }
-            match fits.map(|()| check(&history, budget)) {
-                Err(error) => self.violations.push(end(&name, error.to_string())),
-                Ok(Verdict::Linearizable) => {}
-                Ok(Verdict::Undecided) => {
-                    let unknown = |operation: &&Operation| operation.outcome == Outcome::Unknown;
-                    self.undecided.push(Undecided {
-                        name,
-                        operations: history.operations().count(),
-                        unknown: history.operations().filter(unknown).count(),
+        for (name, (model, events)) in std::mem::take(&mut self.histories) {
+            let gap = match histories::judge(&name, model, events, budget) {
+                HistoryResult::Linearizable => None,
+                HistoryResult::NoSuccess => Some(Gap::NoSuccess),
+                HistoryResult::Undecided(undecided) => {
+                    self.undecided.push(undecided);
+                    Some(Gap::TooLong)
+                }
+                HistoryResult::Violated { message, concerned, operations } => {
+                    self.violations.push(Violation {
+                        concerned,
+                        operations,
+                        ..Violation::at_end(at, &name, message)
                     });
+                    continue;
                 }
-                Ok(Verdict::Violated(why)) => {
-                    let involved = why.contradiction.iter().map(|operation| operation.client);
-                    let concerned = involved.collect::<BTreeSet<_>>().into_iter().collect();
-                    let message = describe_history(model, &history, &why, &times);
-                    let operations = ends_of(&why, &times);
-                    self.violations.push(Violation { concerned, operations, ..end(&name, message) });
-                }
-            }
+            };
+            self.judged.insert(name, gap);
         }
     }
 
@@ -196,99 +171,57 @@ impl CheckResults {
         &self.violations
     }
 
-    /// The names of `check.eventually` of which no condition has become true or late.
-    pub fn still_awaited(&self) -> Vec<&str> {
-        self.awaited.iter().filter(|(_, is_decided)| !**is_decided).map(|(name, _)| name.as_str()).collect()
-    }
-
     /// Histories that were too long to check.
     pub fn undecided(&self) -> &[Undecided] {
         &self.undecided
     }
-}
 
-/// The instances and times at which the operations of a violation have ended; an operation without an end counts with its
-/// beginning.
-fn ends_of(why: &splay_history::Violation, times: &[Duration]) -> Vec<(InstanceNumber, Duration, String)> {
-    let operations =
-        if why.contradiction.len() <= MAX_OPERATIONS { &why.contradiction } else { &why.unexplained };
-    let end = |operation: &Operation| {
-        let event = operation.answered.unwrap_or(operation.called);
-        let text = call_and_result(operation);
-        let begun = text.strip_suffix(" -> unknown").filter(|_| operation.answered.is_none());
-        let text = begun.map_or(text.clone(), |call| format!("{call} begins"));
-        Some((operation.client, *times.get(event as usize - 1)?, text))
-    };
-    operations.iter().take(MAX_OPERATIONS).filter_map(end).collect()
-}
-
-/// `times` has the time of each event of the history.
-fn describe_history(
-    model: Model,
-    history: &History,
-    why: &splay_history::Violation,
-    times: &[Duration],
-) -> String {
-    let is_transactional = matches!(model, Model::Append | Model::Registers);
-    let part = why.part.as_ref().map_or(String::new(), |part| format!(" of {}", shown(part)));
-    let total = history.operations().count();
-    let mut explanation = if is_transactional {
-        let anomaly = why.anomaly.map_or(String::new(), |anomaly| format!(": {anomaly}"));
-        format!("no serial order explains the {total} transactions{anomaly}")
-    } else {
-        format!("the {}{part} is not linearizable ({total} operations)", model.name())
-    };
-    let mut list = |title: &str, operations: &[Operation]| {
-        if !operations.is_empty() {
-            explanation.push_str(title);
-            operations.iter().for_each(|operation| {
-                explanation.push_str(&format!("\n    {}", format_operation(operation, times)))
+    /// The state of every check. `end` says why the run didn't go on, which is the gap of the checks that were still waiting.
+    pub fn checks(&self, end: Gap) -> Checks {
+        let mut messages: BTreeMap<&str, &str> = BTreeMap::new();
+        messages.extend(self.wrong_verdict.as_deref().map(|line| (VERDICT, line)));
+        for violation in &self.violations {
+            messages.entry(&violation.name).or_insert(&violation.message);
+        }
+        let mut checks = Checks::default();
+        for ((name, kind), stage) in &self.stages {
+            checks.add(match (messages.get(name.as_str()), self.gap(name, *kind, *stage, end)) {
+                (Some(message), _) => Check::violated(name, *kind, message),
+                (None, Some(gap)) => Check::with_gap(name, *kind, gap),
+                (None, None) => Check::held(name, *kind),
             });
         }
-    };
-    if why.contradiction.len() <= MAX_OPERATIONS {
-        list("\n  no order explains these:", &why.contradiction);
-        let because = why.reasons.iter().map(|reason| format!("\n  because {reason}"));
-        explanation.extend(because);
-        return explanation;
+        for (name, message) in messages {
+            if !self.stages.keys().any(|(known, _)| known == name) {
+                checks.add(Check::violated(name, CheckKind::Other, message));
+            }
+        }
+        checks
     }
-    let last = &why.explained[why.explained.len().saturating_sub(MAX_OPERATIONS)..];
-    list("\n  the last that can be explained:", last);
-    list("\n  none of these fits:", &why.unexplained[..why.unexplained.len().min(MAX_OPERATIONS)]);
-    explanation
-}
 
-/// Formats an operation: `put(x, 1) -> ok`.
-fn call_and_result(operation: &Operation) -> String {
-    let arguments = operation.arguments.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", ");
-    let result = match &operation.outcome {
-        Outcome::Ok(results) if results.is_empty() => "ok".to_owned(),
-        Outcome::Ok(results) => results.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", "),
-        Outcome::Unknown => "unknown".to_owned(),
-        Outcome::Failed => "failed".to_owned(),
-    };
-    format!("{}({arguments}) -> {result}", operation.kind.name())
-}
-
-/// Formats an operation: `[3] put(x, 1) -> ok, from 1.200 s to 1.250 s`.
-fn format_operation(operation: &Operation, times: &[Duration]) -> String {
-    // Events are numbered from 1.
-    let time = |event: u64| times.get(event as usize - 1).map_or(0.0, Duration::as_secs_f64);
-    let until = operation.answered.map_or(String::new(), |event| format!(" to {:.3} s", time(event)));
-    let from = time(operation.called);
-    format!("[{}] {}, from {from:.3} s{until}", operation.client, call_and_result(operation))
-}
-
-fn shown(value: &[u8]) -> String {
-    let text = show(value);
-    match text.char_indices().nth(SHOWN_CHARACTERS) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
+    fn gap(&self, name: &str, kind: CheckKind, stage: CheckStage, end: Gap) -> Option<Gap> {
+        Some(match (stage, kind) {
+            (CheckStage::Exercised, _) => return None,
+            (CheckStage::ExercisedOnConstantStates, _) => Gap::ConstantStates,
+            (CheckStage::Stateless, _) => Gap::NoState,
+            (CheckStage::WithoutSuccess, _) => Gap::NoSuccess,
+            (CheckStage::Abandoned, _) => Gap::Abandoned,
+            (CheckStage::Unsupported, CheckKind::History) => Gap::NeedsCommonClock,
+            (CheckStage::Unsupported, _) => Gap::NeedsSimulation,
+            (_, CheckKind::History) if self.is_concluded => {
+                return self.judged.get(name).copied().unwrap_or(Some(Gap::NoSuccess));
+            }
+            (_, CheckKind::Reachable) if self.is_concluded => Gap::NotReached,
+            _ if self.excused.contains(name) => Gap::Excused,
+            _ => end,
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use splay_history::Phase;
+
     use super::*;
 
     fn operation(history: &str, number: u64, phase: Phase) -> CheckReport {
@@ -298,6 +231,10 @@ mod tests {
     fn invoke(name: &str, arguments: &[&str]) -> Phase {
         let arguments = arguments.iter().map(|text| format!("i{text}e").as_bytes().into()).collect();
         Phase::Invoke { name: name.into(), arguments }
+    }
+
+    fn stage(name: &str, kind: CheckKind, stage: CheckStage) -> CheckReport {
+        CheckReport::Stage { name: name.into(), kind, stage }
     }
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
@@ -346,12 +283,30 @@ mod tests {
     fn unreached_states_are_violations() {
         let mut check_results = CheckResults::default();
         for name in ["seen", "missed"] {
-            check_results.apply(MS(1), 1, &CheckReport::Declared { name: name.into() });
+            check_results.apply(MS(1), 1, &stage(name, CheckKind::Reachable, CheckStage::Registered));
         }
-        check_results.apply(MS(2), 2, &CheckReport::Reached { name: "seen".into() });
+        check_results.apply(MS(2), 2, &stage("seen", CheckKind::Reachable, CheckStage::Exercised));
         check_results.conclude(MS(3), DEFAULT_CHECK_TIME);
         let names: Vec<&str> =
             check_results.violations().iter().map(|violation| violation.name.as_str()).collect();
         assert_eq!(names, ["missed"]);
+    }
+
+    #[test]
+    fn a_check_holds_only_once_it_is_exercised() {
+        use CheckStage::{Abandoned, Exercised, Pending, Registered};
+        for (stages, gap) in [
+            (&[Registered][..], Some(Gap::TimeLimit)),
+            (&[Registered, Exercised, Registered], None),
+            (&[Registered, Exercised, Pending], Some(Gap::TimeLimit)),
+            (&[Registered, Abandoned, Exercised], Some(Gap::Abandoned)),
+        ] {
+            let mut check_results = CheckResults::default();
+            for reached in stages {
+                check_results.apply(MS(1), 1, &stage("a", CheckKind::Eventually, *reached));
+            }
+            let checks = Vec::from(check_results.checks(Gap::TimeLimit));
+            assert_eq!(checks[0].gap, gap, "{stages:?}");
+        }
     }
 }

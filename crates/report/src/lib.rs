@@ -2,11 +2,13 @@
 //! which decides when the run stops, prints it, and writes its results folder. This crate knows no Lua.
 
 pub mod check_results;
+pub mod checks;
 pub mod counters;
 mod description;
 mod end_reason;
 pub mod event;
 mod event_log;
+mod histories;
 pub mod instance_set;
 mod kinds;
 mod logs;
@@ -32,7 +34,7 @@ pub mod warnings;
 pub use description::{Engine, RunDescription};
 pub use end_reason::EndReason;
 pub use report::{
-    CallStep, CheckReport, INSTANCE_CONTINUES, InstanceNumber, MessageCounts, NO_FAILURE, OutputStream,
-    Report, ResourceUsage, Sample, SentTraffic, VERDICT, WorkerLoad,
+    CallStep, CheckReport, Difference, INSTANCE_CONTINUES, InstanceNumber, MessageCounts, NO_FAILURE,
+    OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT, WorkerLoad,
 };
 pub use sink::RunSink;

@@ -3,9 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 pub use splay_model::message_kind::MessageCounts;
 use splay_model::view::View;
 
+use crate::checks::{CheckKind, CheckStage};
 use crate::end_reason::EndReason;
 
 /// Step of a remote call, as one of its ends sees it.
@@ -45,38 +47,43 @@ pub const VERDICT: &str = "the verdict";
 /// Name of the violation that a failed instance or thread is, with `--failures`.
 pub const NO_FAILURE: &str = "no instance fails";
 
+/// Where the exposed states are wrong, for a convergence check that can tell.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Difference {
+    /// Two nodes that disagree, or one whose set or counter is wrong.
+    pub nodes: Vec<InstanceNumber>,
+    /// The way from the exposed state to the value, such as `.dead[3]`; empty: the whole state.
+    pub path: String,
+}
+
 /// Report of `splay.check`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckReport {
+    /// A check is registered, or has made progress. A worker doesn't repeat the stage that it has reported last.
+    Stage { name: String, kind: CheckKind, stage: CheckStage },
     /// A property is violated.
     Violated {
         /// Name of the property.
         name: String,
+        kind: CheckKind,
         /// Reason for the violation.
         message: String,
         /// Time that the property had to become true; `None`: none.
         within: Option<Duration>,
-        /// It is a property of all instances together.
-        global: bool,
+        difference: Option<Difference>,
     },
-    /// Some instance should reach this state.
-    Declared { name: String },
-    /// An instance has reached this state.
-    Reached { name: String },
-    /// A condition has to become true within this time.
-    Awaited { name: String, within: Duration },
-    /// Such a condition is true or late.
-    Decided { name: String },
+    /// The instance has a condition that has to become true within this time.
+    Awaited { within: Duration },
     /// A condition has missed its deadline, which a fault excuses.
-    Excused { within: Duration, global: bool },
-    /// The nodes of `check.converges` have yet to agree, because they differ or have got more time.
-    Pending { name: String },
+    Excused { name: String, kind: CheckKind, within: Duration },
     /// An instance has called `proof.judge`, whose verdict counts after this time.
     VerdictAwaited { after: Duration },
-    /// The judge has given the verdict. A wrong one is a violation, too.
-    VerdictGiven,
+    /// The judge has given the verdict. `wrong` is its line, unless it is correct.
+    VerdictGiven { wrong: Option<String> },
     /// The program does not tolerate these faults.
     Assumed { faults: String, reason: String },
+    /// The program tolerates these faults, which hunts leave out by default.
+    Tolerated { faults: String },
     /// A step of an operation.
     Operation {
         history: String,
@@ -86,6 +93,13 @@ pub enum CheckReport {
         number: u64,
         phase: splay_history::Phase,
     },
+}
+
+impl CheckReport {
+    /// A violation that has no deadline, and concerns only the instance that reports it.
+    pub fn violation(name: String, message: String) -> CheckReport {
+        CheckReport::Violated { name, kind: CheckKind::Other, message, within: None, difference: None }
+    }
 }
 
 /// Number of an instance, chosen by the host (`splay run`: its position in the job).

@@ -9,6 +9,7 @@ use splay_model::churn::stats::Distribution;
 use crate::EndReason;
 use crate::RunDescription;
 use crate::check_results::{CheckResults, Violation};
+use crate::checks::{Checks, Gap};
 use crate::event::{Event, EventKind, StopCause};
 use crate::kinds::MessageKinds;
 use crate::measures::Measures;
@@ -175,8 +176,7 @@ impl RunState {
             }
             EventKind::WorkerBroke { .. } => self.broken = true,
             EventKind::Violated { instance: Some(instance), name, message } => {
-                let (name, message) = (name.clone(), message.clone());
-                let check = CheckReport::Violated { name, message, within: None, global: false };
+                let check = CheckReport::violation(name.clone(), message.clone());
                 self.check_results.apply(event.at, *instance, &check);
             }
             EventKind::Checked { instance, check } => self.check_results.apply(event.at, *instance, check),
@@ -198,9 +198,8 @@ impl RunState {
         // If a check stopped the run, other checks did not get their time.
         let known = self.check_results.violations().len();
         // The report that a state was reached may be among those that a job lacks.
-        let lacks_reports = self.job.as_ref().is_some_and(|job| job.is_untyped || !job.flaws.is_empty());
         if known == 0
-            && !lacks_reports
+            && !self.lacks_reports()
             && !matches!(
                 self.cause,
                 Some(StopCause::Interrupted | StopCause::OutputClosed | StopCause::OutOfMemory)
@@ -209,6 +208,21 @@ impl RunState {
             self.check_results.conclude(self.latest, check_time);
         }
         &self.check_results.violations()[known..]
+    }
+
+    fn lacks_reports(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.is_untyped || !job.flaws.is_empty())
+    }
+
+    /// The state of every check, once the run is [concluded](RunState::conclude).
+    pub fn checks(&self) -> Checks {
+        self.check_results.checks(match self.cause {
+            _ if self.lacks_reports() => Gap::MissingReports,
+            _ if !self.check_results.violations().is_empty() => Gap::Stopped,
+            None => Gap::InstancesEnded,
+            Some(StopCause::TimeLimit) => Gap::TimeLimit,
+            Some(_) => Gap::Stopped,
+        })
     }
 
     pub(crate) fn set_job(&mut self, outcome: JobOutcome) {
@@ -325,7 +339,7 @@ impl RunState {
             Some(StopCause::Interrupted) => STATUS_INTERRUPTED,
             Some(StopCause::OutOfMemory) => STATUS_MACHINE,
             Some(StopCause::OutputClosed) => STATUS_UNWRITTEN,
-            _ if !self.check_results.violations().is_empty() => STATUS_INSTANCE_FAILED,
+            _ if self.check_results.has_failed() => STATUS_INSTANCE_FAILED,
             _ if self.failed > 0 || self.thread_errors > 0 => STATUS_INSTANCE_FAILED,
             _ if !self.check_results.undecided().is_empty() => STATUS_UNDECIDED,
             _ => self.job.as_ref().map_or(0, |job| job.status),

@@ -163,6 +163,7 @@ mod tests {
 
     use super::*;
     use crate::CheckReport;
+    use crate::checks::{CheckKind, CheckStage};
 
     const AT: Duration = Duration::from_secs(1);
 
@@ -194,7 +195,8 @@ mod tests {
     #[test]
     fn a_job_that_lacks_reports_is_not_blamed_for_an_unreached_state() {
         let status = |outcome| {
-            let check = Box::new(CheckReport::Declared { name: "repaired".into() });
+            let (kind, stage) = (CheckKind::Reachable, CheckStage::Registered);
+            let check = Box::new(CheckReport::Stage { name: "repaired".into(), kind, stage });
             sink_with(EventKind::Checked { instance: 1, check }).finish_job(outcome).unwrap()
         };
         assert_eq!(status(JobOutcome::default()), 1);

@@ -13,6 +13,7 @@ use splay_model::quantity::size_text;
 
 use crate::EndReason;
 use crate::RunDescription;
+use crate::checks::Checks;
 use crate::event::{Event, StopCause, UsageFields, rounded_seconds};
 use crate::reporter::{Reporter, ReporterError};
 use crate::results::{Results, read_json};
@@ -36,6 +37,7 @@ const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; a program begi
 fn only_finished(run_state: &RunState) -> bool {
     run_state.status() == 0
         && run_state.measures().is_empty()
+        && run_state.checks().is_empty()
         && run_state
             .instances()
             .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, EndReason::Finished))))
@@ -111,8 +113,8 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
         Some((number, format!("{what}: {first}")))
     });
     list_messages(&mut text, threads, "lost threads");
-    for warning in closing_warnings(run_state) {
-        let _ = writeln!(text, "splay: {warning}");
+    for line in run_state.checks().results_line().into_iter().chain(closing_warnings(run_state)) {
+        let _ = writeln!(text, "splay: {line}");
     }
     let _ = writeln!(text, "splay: results in {}", folder.display());
     text
@@ -120,12 +122,8 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
 
 /// The warnings that only the complete run gives a reason for.
 fn closing_warnings(run_state: &RunState) -> Vec<String> {
-    let checks = run_state.check_results();
-    let mut warnings: Vec<String> = checks.undecided().iter().map(ToString::to_string).collect();
-    if let (0, [name, others @ ..]) = (run_state.status(), &checks.still_awaited()[..]) {
-        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        warnings.push(format!("not checked: `{name}`{more}; the instances ended before the deadline"));
-    }
+    let mut warnings = run_state.checks().warnings();
+    warnings.extend(run_state.check_results().undecided().iter().map(ToString::to_string));
     warnings.extend(run_state.kinds().warnings());
     let usage = run_state.usage();
     if run_state.lines() + usage.sent_bytes + usage.received_bytes == 0 && only_finished(run_state) {
@@ -208,6 +206,9 @@ fn table(run_state: &RunState, run: &RunDescription, started: Timestamp) -> Stri
     if let Some(line) = churn_line(run_state) {
         field("churn", line);
     }
+    for line in run_state.checks().lines() {
+        field("checks", line.trim_start_matches("checks ").to_owned());
+    }
     let is_lost = |entry: &InstanceState| matches!(entry.failure.as_deref(), Some(EndReason::Lost));
     let lost: Vec<String> = run_state
         .instances()
@@ -279,6 +280,7 @@ struct Summary<'a> {
     duration_seconds: f64,
     status: u8,
     stopped_by: Option<StopCause>,
+    checks: Checks,
     warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     flaws: Option<&'a [String]>,
@@ -361,6 +363,7 @@ fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timest
         duration_seconds: rounded_seconds(run_state.latest()),
         status: run_state.status(),
         stopped_by: run_state.cause(),
+        checks: run_state.checks(),
         warnings: all_warnings(run_state),
         flaws: run_state.job().map(|job| &job.flaws[..]),
         machines: run_state.job().map(|job| &job.machines),

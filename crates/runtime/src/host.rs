@@ -10,9 +10,10 @@ use std::time::Duration;
 use splay_drivers::disk_share::JobDisk;
 use splay_drivers::real::perimeter::Perimeter;
 use splay_model::Job;
+pub use splay_report::checks::{CheckKind, CheckStage, word_of};
 pub use splay_report::{
-    CallStep, CheckReport, EndReason, INSTANCE_CONTINUES, InstanceNumber, MessageCounts, NO_FAILURE,
-    OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT,
+    CallStep, CheckReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber, MessageCounts,
+    NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT,
 };
 
 use crate::program::Program;

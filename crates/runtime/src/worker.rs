@@ -521,5 +521,7 @@ impl Drop for Worker {
         for slot in 0..self.slots.len() as u32 {
             self.close(slot, EndReason::Stopped);
         }
+        // Retired instances need the watchdog and the driver until they are dropped.
+        self.exposed = ExposedStates::default();
     }
 }

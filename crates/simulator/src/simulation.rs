@@ -22,7 +22,8 @@ use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioRe
 use splay_model::seed::Seeding;
 use splay_model::{ListError, NodeLists};
 use splay_runtime::host::{
-    CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
+    CheckKind, CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report,
+    WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::{StepResult, Worker, apply};
@@ -281,7 +282,10 @@ impl Simulation {
             self.samples.push(sample);
             self.worker.report_traffic(EPOCH + self.sample_at);
             self.sample_at += SAMPLE_EVERY;
-            self.worker.run_global_checks();
+            // After the last instance has ended for good, the run only waits for the data in flight.
+            if self.live() > 0 || self.scenario.will_start() {
+                self.worker.run_global_checks();
+            }
         }
         let next = self.scenario.next_at().unwrap_or(Duration::MAX);
         let mut until = until.min(self.sample_at).min(next);
@@ -299,6 +303,8 @@ impl Simulation {
         };
         Ok(match step {
             StepResult::Empty if self.scenario.will_start() => {
+                // Global checks see a time without any node too.
+                self.worker.run_global_checks();
                 self.worker.advance_to(until)?;
                 Progress::Going
             }
@@ -395,16 +401,6 @@ impl Simulation {
         self.worker.live() - usize::from(self.etcd_started && self.worker.is_live(ETCD_INSTANCE))
     }
 
-    /// Whether an instance has declared a check.
-    pub fn has_checks(&self) -> bool {
-        self.worker.totals().has_checks.get()
-    }
-
-    /// Whether one of these checks has no deadline.
-    pub fn has_invariants(&self) -> bool {
-        self.worker.totals().has_invariants.get()
-    }
-
     /// Stops all live instances.
     pub fn stop(&mut self) {
         self.stop_each(|_| ());
@@ -451,8 +447,12 @@ impl Simulation {
 /// Whether a report is a violation or an operation of one of these instances. A global check is about the others.
 fn is_own_check(report: &Report, instances: &[u32]) -> bool {
     let Report::Check { instance, check, .. } = report else { return false };
-    instances.contains(instance)
-        && matches!(**check, CheckReport::Violated { global: false, .. } | CheckReport::Operation { .. })
+    let is_own = match **check {
+        CheckReport::Violated { kind, .. } => !kind.reads_exposed_states() && kind != CheckKind::Verdict,
+        CheckReport::Operation { .. } => true,
+        _ => false,
+    };
+    is_own && instances.contains(instance)
 }
 
 /// Records a report.

@@ -17,7 +17,8 @@ use splay_protocol::log_lines::LineKind;
 use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::host::{
-    CheckReport, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
+    CheckKind, CheckReport, CheckStage, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage,
+    Sample, word_of,
 };
 
 use super::WriterMessage;
@@ -81,6 +82,10 @@ pub struct ReportWriter {
     unchecked: BTreeSet<&'static str>,
     /// States of `check.reachable` that were reported as reached.
     reached: BTreeSet<String>,
+    /// The stages of other checks that were reported.
+    stages: Vec<ReportKind>,
+    /// For each verdict that was reported, whether it was wrong.
+    verdicts: BTreeSet<bool>,
     /// The Lua files that were reported as loaded.
     loaded: BTreeSet<Origin>,
     /// The time for those reports.
@@ -103,6 +108,8 @@ impl ReportWriter {
             violations: BTreeMap::new(),
             unchecked: BTreeSet::new(),
             reached: BTreeSet::new(),
+            stages: Vec::new(),
+            verdicts: BTreeSet::new(),
             loaded: BTreeSet::new(),
             latest_start_us: 0,
             views: ViewBuffer::default(),
@@ -359,14 +366,14 @@ impl ReportWriter {
                     self.add_warning(at_us, position, text);
                 }
             }
-            CheckReport::Declared { name } => {
+            CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Registered } => {
                 // Only a command that follows the reports checks it, so the warning is for the readers of the log.
                 if let Some(text) = self.first_unchecked("`check.reachable`") {
                     self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
                 }
                 self.add_report(at_us, position, ReportKind::Declared { name: shortened(&name) });
             }
-            CheckReport::Reached { name } => {
+            CheckReport::Stage { name, kind: CheckKind::Reachable, .. } => {
                 // A program can mark the same state any number of times.
                 let name = shortened(&name);
                 if !self.reached.contains(&name) {
@@ -376,7 +383,33 @@ impl ReportWriter {
                     self.add_report(at_us, position, ReportKind::Reached { name });
                 }
             }
+            CheckReport::Stage { name, kind, stage } => {
+                let stage = if kind == CheckKind::History { CheckStage::Unsupported } else { stage };
+                self.add_stage(at_us, position, (shortened(&name), kind), stage);
+            }
+            CheckReport::VerdictGiven { wrong } if self.verdicts.insert(wrong.is_some()) => {
+                self.add_report(
+                    at_us,
+                    position,
+                    ReportKind::Verdict { wrong: wrong.as_deref().map(shortened) },
+                );
+            }
             _ => {}
+        }
+    }
+
+    /// Reports each stage of a check once, so that a program can't send more than its log allows in this way.
+    fn add_stage(&mut self, at_us: u64, position: u32, (name, kind): (String, CheckKind), stage: CheckStage) {
+        let report = ReportKind::Check { name, kind: word_of(kind), stage: word_of(stage) };
+        if self.stages.contains(&report) {
+            return;
+        }
+        if self.stages.len() < MAX_REMEMBERED_STATES {
+            self.stages.push(report.clone());
+            self.add_report(at_us, position, report);
+        } else if self.unchecked.insert("too many checks") {
+            let text = "the job has too many differently named checks to list them all; violations are still reported";
+            self.add_warning(at_us, position, text.to_owned());
         }
     }
 

@@ -166,6 +166,11 @@ impl Scenario {
     pub fn fault_plan(&self, instances: u32, seed: Seed) -> Result<Option<FaultPlan>, Failure> {
         let Some((path, script)) = &self.faults else { return Ok(None) };
         for rule in &script.faults {
+            if rule.fault.is_churn() && (self.churn.is_some() || script.twin_count() > 0) {
+                let message =
+                    "a join or leave of named nodes can't be combined with other churn, or with twins";
+                return Err(Failure::Source { path: path.clone(), error: rule.span.error(message) });
+            }
             if let Fault::Call(_, code) = &rule.fault
                 && let Err(message) = compile_in_new_state("=call", code.as_bytes())
             {

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
-use splay_runtime::host::VERDICT;
+use splay_report::checks::CheckKind;
 use splay_runtime::vm::inspection::data_flow::{Point, Read, ReadKind, Trigger};
 
 use super::landmarks::Past;
@@ -166,7 +166,7 @@ struct Walk<'a> {
 
 /// Whether `check.eventually` has reported the violation.
 fn is_missed_deadline(found: &FoundViolation) -> bool {
-    found.within.is_some() && !found.is_global && found.name != VERDICT
+    found.kind == CheckKind::Eventually
 }
 
 /// Returns the candidates, in the order in which the walk finds them.

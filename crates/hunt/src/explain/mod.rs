@@ -44,7 +44,7 @@ pub fn explain(
     let rerun = Rerun { options, program, judgement };
     let trace = rerun.trace()?;
     let Some(found) = &trace.found else { return Ok(None) };
-    let is_of_states = found.is_global && found.name != VERDICT;
+    let is_of_states = found.kind.reads_exposed_states();
     let changes = if is_of_states { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
     let verdict = Verdict::of(&trace, found).filter(|_| found.name == VERDICT);
     let lines = slice::select(&trace, found, changes, verdict.as_ref());

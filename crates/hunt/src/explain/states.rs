@@ -114,13 +114,15 @@ impl<'a> Trials<'a> {
     /// be asked.
     fn verdict(&mut self, other: Option<(u32, &Tree)>) -> Option<String> {
         self.count += 1;
-        let judge = self.found.instance.filter(|_| self.count <= MAX_TRIALS)?;
+        if self.count > MAX_TRIALS {
+            return None;
+        }
         let state = |(&node, history): (&u32, &History<'_>)| match other {
             Some((changed, state)) if changed == node => (node, Some(state.bytes())),
             _ => (node, history.states[history.tried].state.clone()),
         };
         let states: Vec<_> = self.histories.iter().map(state).collect();
-        self.simulation.worker().try_global_check(judge, &self.found.name, &states).ok()?
+        self.simulation.worker().try_global_check(&self.found.name, &states).ok()?
     }
 
     fn try_state(&mut self, node: u32, index: usize) -> Option<String> {

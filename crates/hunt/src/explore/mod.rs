@@ -2,6 +2,7 @@
 //! that fork at each decision, `shared.rs` has the memory that these share.
 
 pub mod args;
+mod check_log;
 mod files;
 mod search;
 mod shared;
@@ -24,6 +25,7 @@ use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::fork::leave;
 use splay_engines::sim::options;
 use splay_model::quantity::duration_text;
+use splay_report::checks::Checks;
 use splay_report::event::rounded_seconds;
 use splay_report::progress;
 use splay_report::results::Results;
@@ -33,8 +35,9 @@ use splay_simulator::simulation::choices::Move;
 use splay_viewer::explanation::Explanation;
 
 use crate::explain::{self, Explained, explain};
-use crate::hunt::{STATUS_UNCHECKED, has_unreachable_places};
+use crate::hunt::warn_of_single_node;
 use crate::monitor::FoundViolation;
+use crate::unchecked::{self, STATUS_UNCHECKED};
 use args::ExploreArgs;
 use files::BranchFiles;
 use search::{Exploration, fork};
@@ -57,10 +60,10 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     args.check()?;
     let options = Options::simulated(&args.simulation(None))?;
     let program = Arc::new(Program::load(&options.app)?);
+    warn_of_single_node(&options);
     let files = InstanceFolders::temporary("explore")?;
     let config = configuration(&options, program.clone(), &files)?;
     let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
-    shared.has_checks.store(has_unreachable_places(&program), SeqCst);
     let exploration = Exploration {
         shared,
         config,
@@ -85,11 +88,12 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
         Some(path) => Some(Violation::repeat(args, &program, &results, &path)?),
         None => None,
     };
-    report(args, shared, &results, end, violation.as_ref())?;
+    let checks = shared.checks.read();
+    report(args, shared, &checks, &results, end, violation.as_ref())?;
     Ok(ExitCode::from(match () {
         () if violation.is_some() => STATUS_INSTANCE_FAILED,
         () if end == End::Interrupted => STATUS_INTERRUPTED,
-        () if !shared.has_checks.load(SeqCst) && !args.failures => STATUS_UNCHECKED,
+        () if unchecked::reason(&checks).is_some() => STATUS_UNCHECKED,
         () => 0,
     }))
 }
@@ -195,6 +199,7 @@ impl Violation {
 fn report(
     args: &ExploreArgs,
     shared: &Shared,
+    checks: &Checks,
     results: &Results,
     end: End,
     violation: Option<&Violation>,
@@ -219,6 +224,7 @@ fn report(
         "states": states,
         "covered_decisions": covered,
         "complete": is_whole,
+        "checks": checks,
         "violation": violated,
     });
     results.write_json("explore.json", &all)?;
@@ -243,18 +249,14 @@ fn report(
             End::Interrupted => " (interrupted)",
         };
         print_status(&format!("no violation{reason}"));
-        if shared.has_deadlines.load(SeqCst) {
-            print_status(
-                "not checked: check.eventually and check.converges, because messages can take any time; use `splay hunt`",
-            );
+        for line in checks.lines() {
+            print_status(&line);
         }
         if !is_whole {
             print_status("not covered: later decisions in another order than that of sending");
         }
-        if !shared.has_checks.load(SeqCst) && !args.failures {
-            print_status(
-                "nothing was checked: see `splay doc splay.check`, or count failures too with --failures",
-            );
+        if let Some(reason) = unchecked::reason(checks) {
+            print_status(&reason);
         }
         return Ok(());
     };

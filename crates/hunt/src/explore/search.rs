@@ -112,8 +112,7 @@ impl Exploration {
         let mut explorer = explorer.borrow_mut();
         match outcome {
             Ok(outcome) => {
-                self.shared.has_checks.fetch_or(outcome.checks && !outcome.has_only_deadlines, SeqCst);
-                self.shared.has_deadlines.fetch_or(outcome.longest_wait.is_some(), SeqCst);
+                self.shared.checks.add(&outcome.checks);
                 if outcome.found.is_some() {
                     self.shared.report(&explorer.path);
                 }

@@ -7,6 +7,8 @@ use rustix::mm::{MapFlags, ProtFlags, mmap_anonymous};
 use splay_simulator::network::MessageId;
 use splay_simulator::simulation::choices::Move;
 
+use super::check_log::CheckLog;
+
 /// Greatest number of decisions that are tried in every way.
 pub const MAX_DEPTH: usize = 200;
 
@@ -30,10 +32,7 @@ pub struct Shared {
     pub was_cut: AtomicBool,
     /// No run had more decisions than the depth: everything is covered.
     pub is_whole: AtomicBool,
-    /// A program checked something.
-    pub has_checks: AtomicBool,
-    /// Some of its checks have deadlines, which do not count.
-    pub has_deadlines: AtomicBool,
+    pub checks: CheckLog,
     /// Several processes have written to the same files.
     pub has_mixed_files: AtomicBool,
     /// Every process ends soon.

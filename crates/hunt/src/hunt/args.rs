@@ -48,9 +48,10 @@ cores and machines.
 
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, a script for `splay sim --faults`
+  original.faults    the faults of the run that first showed it, before shrinking
   found.html         the trace viewer of that run, which opens on its explanation
   found.svg          the messages from which the violation follows, as a space-time diagram
-  hunt.json          statistics of the search, and the violation
+  hunt.json          statistics of the search, the state of each check, and the violation
   coverage.html      what the runs reached, and in which run first
 
 Kinds of faults:
@@ -58,15 +59,17 @@ Kinds of faults:
   wipe        an instance restarts with an empty disk (with --sandbox)
   corrupt     a byte of a datagram changes
   disk        reading and writing files fails (with --sandbox)
-Without --kinds, a hunt leaves out the faults that the application names in check.assume_no.
+  join leave  an instance starts late, or stops for good
+Without --kinds, a hunt adds the faults that the application names in check.tolerates, and leaves
+out those in check.assume_no.
 
 Exit status:
   0    no violation was found
-  1    a violation was found
+  1    a violation was found, or the program fails even without faults
   2    the command line is wrong
   3    the application's file, a script or a topology is missing or unreadable
   4    one of them is wrong
-  5    no violation, but nothing was checked, or no operation of a history ever succeeded
+  5    no violation, but the program has no checks, or no run exercised one of them
   6    results or output cannot be written
   14   all machines of --on failed
   70   a worker crashed (a bug in splay)
@@ -149,5 +152,12 @@ impl HuntArgs {
         let mut world = self.world.clone();
         world.scenario.faults = None;
         SimArgs::quiet(world, self.time_limit)
+    }
+
+    /// Gives a run its number of nodes. Under `--churn` that number is fixed, and `-n` only counts the nodes of the start.
+    pub(super) fn resize(sim: &mut SimArgs, nodes: u32) {
+        if sim.world.scenario.churn.churn.is_none() {
+            sim.world.instances = nodes;
+        }
     }
 }

@@ -1,4 +1,6 @@
-//! Keeps a hunt from generating the faults that the application names in `check.assume_no`.
+//! Adds the faults that the application names in `check.tolerates` to those of a hunt, and removes those of `check.assume_no`.
+
+use std::collections::BTreeSet;
 
 use splay_engines::failure::Failure;
 use splay_model::groups::Groups;
@@ -7,6 +9,17 @@ use super::generate::FaultGenerator;
 use super::kind::FaultKind;
 use super::limits::spared_nodes;
 use super::note;
+
+pub fn add_tolerated(tolerated: &BTreeSet<String>, generator: &mut FaultGenerator) -> Result<(), Failure> {
+    for name in tolerated.iter().flat_map(|faults| faults.split_whitespace()) {
+        let kind =
+            FaultKind::named(name).map_err(|error| Failure::Usage(format!("check.tolerates: {error}")))?;
+        if !generator.kinds.contains(&kind) {
+            generator.kinds.push(kind);
+        }
+    }
+    Ok(())
+}
 
 /// Applies each pair of faults and reason to the generator, and tells the user.
 pub fn apply(

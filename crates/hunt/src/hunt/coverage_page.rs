@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use splay_chart::{Chart, Point};
 use splay_overlay_svg::svg::escape;
+use splay_report::checks::{Check, word_of};
 
 use super::search::SearchStats;
 
@@ -46,8 +47,11 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
         }
         text.push_str("</table>\n");
     };
-    let reached = |reached: bool| if reached { "reached" } else { "never reached" }.to_owned();
-    table("Declared states", stats.goals.iter().map(|(name, done)| (name.clone(), reached(*done))).collect());
+    let state = |check: &Check| match (&check.reason, word_of(check.state).replace('_', " ")) {
+        (Some(reason), state) => format!("{state}: {reason}"),
+        (None, state) => state,
+    };
+    table("Checks", stats.checks.iter().map(|check| (check.name.clone(), state(check))).collect());
     for (kind, title) in [
         ("call", "Remote calls"),
         ("lost", "Remote calls that were lost"),

@@ -158,8 +158,12 @@ impl FaultGenerator {
     }
 
     fn fault(&self, kind: FaultKind, random: &mut SplitMix64) -> Fault<NodeSelector> {
+        self.fault_near(1 + random.below(self.nodes), kind, random)
+    }
+
+    /// A fault that hits this node, or its links, unless it is one of the whole network.
+    pub fn fault_near(&self, first: u32, kind: FaultKind, random: &mut SplitMix64) -> Fault<NodeSelector> {
         let node = |random: &mut SplitMix64| 1 + random.below(self.nodes);
-        let first = node(random);
         let one = node_set([first]);
         let other = |random: &mut SplitMix64| match node(random) {
             same if same == first => node_set([first % self.nodes + 1]),
@@ -204,6 +208,9 @@ impl FaultGenerator {
                 _ => Fault::Drift(one, [0.001, 0.01, -0.001, -0.01][random.below(4) as usize]),
             },
             FaultKind::Wipe => Fault::Restart { nodes: one, mode: CrashMode::Killed, keeps_files: false },
+            FaultKind::Join => Fault::Join(one),
+            FaultKind::Leave if mode == CrashMode::Gracefully => Fault::Leave(one, mode),
+            FaultKind::Leave => Fault::Leave(one, CrashMode::Killed),
             FaultKind::Corrupt => Fault::Corrupt(some, share(random)),
             FaultKind::Disk => match random.below(3) {
                 0 => Fault::FullDisk(one),
@@ -227,13 +234,13 @@ impl FaultGenerator {
 
     fn keeps_majority(&self, rules: &[FaultRule]) -> bool {
         let is_active = |rule: &FaultRule, at: Duration| {
-            active_periods(rule).any(|(from, to)| from <= at && to.is_none_or(|to| at < to))
+            down_periods(rule).any(|(from, to)| from <= at && to.is_none_or(|to| at < to))
         };
         let away = |at: Duration| -> BTreeSet<u32> {
             rules.iter().filter(|rule| is_active(rule, at)).flat_map(|rule| nodes_down(&rule.fault)).collect()
         };
         let Some(last) = rules.last().filter(|last| !nodes_down(&last.fault).is_empty()) else { return true };
-        let starts = rules.iter().map(|rule| rule.when.start());
+        let starts = rules.iter().flat_map(|rule| down_periods(rule).next()).map(|(from, _)| from);
         starts.filter(|at| is_active(last, *at)).all(|at| away(at).len() as u32 <= self.minority())
     }
 }
@@ -262,12 +269,23 @@ pub fn active_periods(rule: &FaultRule) -> impl Iterator<Item = (Duration, Optio
     rule.times().map(move |(from, to)| (from, if momentary { Some(from + RESTART_INTERVAL) } else { to }))
 }
 
+/// As [`active_periods`], but a node is also away before its join, and after its leave.
+fn down_periods(rule: &FaultRule) -> impl Iterator<Item = (Duration, Option<Duration>)> {
+    active_periods(rule).map(|(from, to)| match rule.fault {
+        Fault::Join(_) => (Duration::ZERO, Some(from)),
+        Fault::Leave(..) => (from, None),
+        _ => (from, to),
+    })
+}
+
 /// The nodes that do not run while the fault is active.
 pub fn nodes_down(fault: &Fault<NodeSelector>) -> Vec<u32> {
     match fault {
-        Fault::Pause(nodes) | Fault::Crash { nodes, .. } | Fault::Restart { nodes, .. } => {
-            listed_nodes(nodes)
-        }
+        Fault::Pause(nodes)
+        | Fault::Crash { nodes, .. }
+        | Fault::Restart { nodes, .. }
+        | Fault::Join(nodes)
+        | Fault::Leave(nodes, _) => listed_nodes(nodes),
         _ => Vec::new(),
     }
 }

@@ -33,17 +33,25 @@ pub enum FaultKind {
     Corrupt,
     /// Let reading and writing files fail.
     Disk,
+    /// Start a node late, as churn does.
+    Join,
+    /// Stop a node for good, as churn does.
+    Leave,
 }
 
 impl FaultKind {
+    pub fn is_churn(self) -> bool {
+        matches!(self, FaultKind::Join | FaultKind::Leave)
+    }
+
     /// The kind that `--kinds` calls so.
     pub fn named(name: &str) -> Result<FaultKind, String> {
         FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of fault is called `{name}`"))
     }
 }
 
-/// Faults that most protocols promise to tolerate. Most do not promise that for an empty disk, changed bytes
-/// and a failing disk.
+/// Faults that most protocols promise to tolerate. Most do not promise that for an empty disk, changed bytes,
+/// a failing disk or a changing membership.
 pub const DEFAULT_KINDS: [FaultKind; 11] = [
     FaultKind::Partition,
     FaultKind::Drop,

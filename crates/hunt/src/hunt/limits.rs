@@ -57,13 +57,15 @@ fn fault_kind(name: &str) -> Result<FaultKind, String> {
 }
 
 /// Kinds that affect single nodes.
-const STRIKING_KINDS: [FaultKind; 6] = [
+const STRIKING_KINDS: [FaultKind; 8] = [
     FaultKind::Pause,
     FaultKind::Crash,
     FaultKind::Restart,
     FaultKind::Clock,
     FaultKind::Wipe,
     FaultKind::Disk,
+    FaultKind::Join,
+    FaultKind::Leave,
 ];
 
 impl FromStr for Spare {
@@ -105,6 +107,13 @@ impl FromStr for MostNodes {
 }
 
 impl FaultLimits {
+    /// Keeps a node in the run from its start to its end.
+    pub fn spare_from_churn(&mut self, node: u32) {
+        for kind in [FaultKind::Join, FaultKind::Leave] {
+            self.spared.push(SparedNodes { kind: Some(kind), nodes: [node].into_iter().collect() });
+        }
+    }
+
     pub fn spares_from_all(&self, node: u32) -> bool {
         self.spared.iter().any(|spared| spared.kind.is_none() && spared.nodes.contains(node))
     }
@@ -135,6 +144,8 @@ fn struck_nodes(fault: &Fault<NodeSelector>) -> Option<(FaultKind, Vec<u32>)> {
         Fault::Crash { nodes, .. } => (FaultKind::Crash, nodes),
         Fault::Restart { nodes, keeps_files: true, .. } => (FaultKind::Restart, nodes),
         Fault::Restart { nodes, .. } => (FaultKind::Wipe, nodes),
+        Fault::Join(nodes) => (FaultKind::Join, nodes),
+        Fault::Leave(nodes, _) => (FaultKind::Leave, nodes),
         Fault::Clock(nodes, _) | Fault::Drift(nodes, _) => (FaultKind::Clock, nodes),
         Fault::FullDisk(nodes) | Fault::ReadErrors(nodes, _) | Fault::WriteErrors(nodes, _) => {
             (FaultKind::Disk, nodes)

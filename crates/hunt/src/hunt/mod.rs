@@ -4,6 +4,7 @@
 
 pub mod args;
 mod assumptions;
+mod combined;
 mod corpus;
 mod coverage_page;
 mod dense;
@@ -25,6 +26,7 @@ mod targets;
 mod twins;
 mod verdict;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -37,6 +39,8 @@ use splay_engines::sim;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
+use splay_report::check_results::VerdictState;
+use splay_report::checks::Gap;
 use splay_report::progress;
 use splay_report::results::Results;
 use splay_runtime::program::Program;
@@ -58,8 +62,7 @@ use shrink::Shrinker;
 use targets::TargetedFault;
 use twins::TwinChoice;
 
-/// No run violated anything, because nothing was checked.
-pub const STATUS_UNCHECKED: u8 = 5;
+use crate::unchecked::STATUS_UNCHECKED;
 
 /// Everything that determines a run.
 #[derive(Debug, Clone, PartialEq)]
@@ -106,8 +109,14 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let own = script(args)?;
     let options = Options::simulated(&args.simulation())?;
     // Errors of the application and the network are reported once, before any runner starts.
-    let program = Program::load(&options.app)?;
+    Program::load(&options.app)?;
     sim::options::network(&options)?;
+    if let (Some(path), Some(_)) = (&options.churn, sim::options::scenario(&options)?.faults()) {
+        return Err(Failure::Usage(format!(
+            "{}: give a hunt its faults with --faults, not with --churn",
+            path.display()
+        )));
+    }
     Words::beside(&options.app)?;
     let results = Results::begin(&args.world.results.runs, &options.name)?;
     let interrupt = Interrupt::listen(|| {})?;
@@ -131,6 +140,13 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if args.twins.is_some_and(|count| count > 0 && count + 1 == options.instances) {
         note("checks see only the one node without a twin, so they cannot compare nodes");
     }
+    let takes_churn = options.churn.is_none() && !has_twins;
+    if !takes_churn && kinds.iter().any(|kind| kind.is_churn()) {
+        return Err(Failure::Usage(
+            "--kinds: joins and leaves can't be combined with --churn or twins".into(),
+        ));
+    }
+    warn_of_single_node(&options);
     let until = args.time_limit * 3 / 5;
     let generator = FaultGenerator { nodes: options.instances, twins: Vec::new(), until, kinds, limits };
     let start = TestCase {
@@ -142,7 +158,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         targeted: Vec::new(),
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
-    let mut stats = SearchStats { checks: has_unreachable_places(&program), ..SearchStats::default() };
+    let mut stats = SearchStats::default();
     let mut pool = RunnerPool::new(Runners::start(args, &options, &interrupt)?, generator);
     let judge_after = if has_twins {
         start.limit.max(verdict::NEVER)
@@ -150,23 +166,29 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         verdict::judge_after(&start, pool.generator.until)
     };
     (pool.judge_after, pool.excuse_deadlines) = (Some(judge_after), !user_faults);
-    let first = first_run(&start, &mut pool, &interrupt)?;
-    if let Some((instance, error)) = first.failure.as_ref().filter(|_| !args.failures) {
-        note(&format!("instance {instance} fails without a generated fault: {error}"));
+    pool.failures = args.failures;
+    pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
+    let first = run_once(&start, &mut pool, &interrupt)?;
+    if !pool.failures && fails_without_faults(&start, &first, &mut pool, &interrupt)? {
+        note("the program fails even without faults, so this hunt counts errors as violations");
+        pool.failures = true;
     }
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
-    for name in first.still_awaited.iter().filter(|_| first.found.is_none()) {
-        print_status(&format!(
-            "warning: `{name}` is not checked: the first run ends before its time is over"
-        ));
-    }
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
     let early_end = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
-    pool.needs_verdict = !has_twins && verdict::is_judged(&program, &first, judge_after, start.limit);
+    pool.needs_verdict = !has_twins && verdict::is_judged(&first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
+        if !user_faults {
+            assumptions::add_tolerated(&first.tolerated, &mut pool.generator)?;
+        }
         assumptions::apply(&first.assumptions, &options.groups, &mut pool.generator)?;
+        pool.generator.kinds.retain(|kind| takes_churn || !kind.is_churn());
+    }
+    if pool.needs_verdict {
+        // The first instance is the judge.
+        pool.generator.limits.spare_from_churn(1);
     }
     let generator = pool.generator.clone();
     let permanent = args
@@ -195,12 +217,16 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     let search = Search { planner: Planner::new(space, &first), runs, budget: args.budget };
     let failing = search.run(&mut pool, &mut stats, &control);
+    let missing_verdict = if has_twins { Gap::Twins } else { Gap::DuringFaults };
+    let is_ignored = first.verdict != VerdictState::Absent && !pool.needs_verdict;
+    stats.conclude(&first.checks, is_ignored.then_some(missing_verdict));
     results.write(coverage_page::FILE, coverage_page::page(&options.name, &stats).as_bytes())?;
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
     let mut report = HuntReport::new(args, &results, stats);
     if let Some(failing) = failing? {
+        report.save_original(&failing, &pool)?;
         let mut shrinker = Shrinker {
             pool: &mut pool,
             control: &control,
@@ -213,6 +239,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             may_reduce_instances: !has_fixed_size && failing.case.script.core().is_none(),
             most_rules: failing.case.script.faults.len(),
             runs: 0,
+            passing_sizes: BTreeMap::new(),
         };
         let before = shrinker.run_detailed(&failing.case)?;
         if let Some(before) = &before {
@@ -225,8 +252,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         if let Some(corpus) = &corpus {
             corpus.keep(&smallest)?;
         }
-        let judge_after = pool.judge_after_in(&smallest);
-        report.add_violation(failing, smallest, judge_after, [before, after], runs, &interrupt)?;
+        report.add_violation(failing, smallest, &pool, [before, after], runs, &interrupt)?;
     }
     if let Some(bar) = &bar {
         bar.finish_and_clear();
@@ -241,13 +267,32 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     }))
 }
 
-/// Whether a program uses `check.unreachable`, which a correct run never calls.
-pub(crate) fn has_unreachable_places(program: &Program) -> bool {
-    String::from_utf8_lossy(&program.text).contains("check.unreachable")
+/// `-n` has the default 1, with which no fault of the network has any effect.
+pub(crate) fn warn_of_single_node(options: &Options) {
+    if options.instances == 1 {
+        print_status(
+            "warning: the runs have only one node, so nothing between nodes is tested; set their number with -n",
+        );
+    }
 }
 
-/// Executes the run without generated faults. It shows the application's injection points, deadlines and assumptions.
-fn first_run(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
+/// Whether an instance or a thread fails even without the faults of `--faults`.
+fn fails_without_faults(
+    start: &TestCase,
+    first: &RunOutcome,
+    pool: &mut RunnerPool,
+    interrupt: &Interrupt,
+) -> Result<bool, Failure> {
+    if first.failure.is_none() || start.script.faults.is_empty() {
+        return Ok(first.failure.is_some());
+    }
+    let calm = TestCase { script: Script::default(), ..start.clone() };
+    Ok(run_once(&calm, pool, interrupt)?.failure.is_some())
+}
+
+/// Executes one run, and waits for it. The one without generated faults shows the application's injection points, deadlines and
+/// assumptions.
+fn run_once(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> Result<RunOutcome, Failure> {
     pool.submit(start.clone(), false);
     while !interrupt.is_requested() {
         if let Some(run) = pool.next_outcome()? {

@@ -4,6 +4,8 @@
 //! * Runs 2 to 40 have one to eight faults at random times.
 //! * Of runs 41 to 200, three quarters have faults at injection points, and the others dense faults.
 //! * From run 201, four fifths have dense faults, and the others random or targeted ones.
+//! * From run 41, every eighth run has faults that hit one node together instead, and if the program tolerates
+//!   joins and leaves, every eighth has only those.
 //! * The first run has the default latency of 20 ms. Of the others a quarter has it too. The rest draw the
 //!   latency of each message from 5 to 60 ms or from 1 to 300 ms, so that messages overtake each other.
 //!   `--latency`, `--jitter` or `--topology` fixes the network of all runs. Shrinking returns to the default
@@ -16,10 +18,10 @@
 
 use std::time::Duration;
 
-use splay_model::script::Script;
+use splay_model::script::{FaultRule, Script};
 use splay_model::seed::{Purpose, SplitMix64};
+use splay_report::checks::CheckKind;
 
-use super::TestCase;
 use super::dense::DenseFaults;
 use super::draw::one_of;
 use super::generate::{FaultGenerator, active_periods};
@@ -27,6 +29,7 @@ use super::messages::RunOutcome;
 use super::permanent::PermanentFaults;
 use super::targets::Targets;
 use super::twins::TwinChoice;
+use super::{TestCase, combined};
 use crate::monitor::FoundViolation;
 
 /// The first runs have only a few faults at random times, which suffice for plain mistakes.
@@ -35,6 +38,9 @@ const SPARSE_RUNS: u64 = 40;
 /// Up to this run, most have targeted faults, which by then have tried each injection point of a small program. Of the later
 /// ones, four of five have dense faults.
 const TARGETED_RUNS: u64 = 200;
+
+/// One in this many runs has combined faults, and one has only churn.
+const SPECIAL_RUNS: u64 = 8;
 
 /// Protocols that agree need three nodes.
 const SMALLEST_CLUSTER: u32 = 3;
@@ -96,7 +102,7 @@ impl RunSpace<'_> {
         let since = found.at.saturating_sub(found.within?);
         let mut calm = case.clone();
         calm.script.faults.retain(|rule| rule.when.start() < since);
-        let has_cause = calm.script.faults.iter().any(|rule| rule.fault.excuses_deadlines());
+        let has_cause = calm.script.faults.iter().any(|rule| excuses(rule, found));
         (has_cause && calm != *case && counts_as_violation(found, &calm.script, self.user_faults))
             .then_some(calm)
     }
@@ -145,6 +151,9 @@ impl<'a> Planner<'a> {
         if number < SPARSE_RUNS {
             return sparse;
         }
+        if let Some(case) = special_case(number, &bare, &generator, random) {
+            return case;
+        }
         let choice = random.below(8);
         let is_dense = if number < TARGETED_RUNS { choice >= 6 } else { random.below(5) > 0 };
         if is_dense {
@@ -175,7 +184,9 @@ impl<'a> Planner<'a> {
         mut case: TestCase,
         random: &mut SplitMix64,
     ) -> TestCase {
-        let generator = FaultGenerator { until: self.space.early_end, ..self.space.generator.clone() };
+        let mut generator = FaultGenerator { until: self.space.early_end, ..self.space.generator.clone() };
+        // The nodes of the core stay.
+        generator.kinds.retain(|kind| !kind.is_churn());
         case.instances = generator.nodes;
         let period = self.dense.period(generator.until.as_secs_f64(), random);
         permanent.add_to(&mut case.script, &generator, period, random);
@@ -186,9 +197,36 @@ impl<'a> Planner<'a> {
     }
 }
 
+/// A run with combined faults or with churn alone, if its number calls for one and the kinds of the hunt allow it.
+fn special_case(
+    number: u64,
+    bare: &TestCase,
+    generator: &FaultGenerator,
+    random: &mut SplitMix64,
+) -> Option<TestCase> {
+    let mut case = bare.clone();
+    // These runs have odd numbers, so their faults end early enough for the longest deadline.
+    match number % SPECIAL_RUNS {
+        3 => combined::add_to(&mut case.script, generator, random),
+        7 if generator.kinds.iter().any(|kind| kind.is_churn()) => {
+            let kinds = generator.kinds.iter().copied().filter(|kind| kind.is_churn()).collect();
+            case.script = FaultGenerator { kinds, ..generator.clone() }.add_rules(&case.script, random);
+        }
+        _ => {}
+    }
+    (case != *bare).then_some(case)
+}
+
 /// A majority of the instances that the user asks for, and at least three.
 pub fn smallest_cluster(instances: u32) -> u32 {
     (instances / 2 + 1).max(SMALLEST_CLUSTER)
+}
+
+fn excuses(rule: &FaultRule, found: &FoundViolation) -> bool {
+    match found.kind {
+        CheckKind::Converges => rule.fault.restarts_convergence(),
+        _ => rule.fault.excuses_deadlines(),
+    }
 }
 
 /// Whether a violation counts: a state that must be reached within a time needs that time without faults.
@@ -196,7 +234,7 @@ pub fn smallest_cluster(instances: u32) -> u32 {
 pub fn counts_as_violation(found: &FoundViolation, script: &Script, user_faults: bool) -> bool {
     let Some(within) = found.within.filter(|_| !user_faults && script.core().is_none()) else { return true };
     let since = found.at.saturating_sub(within);
-    let faults = script.faults.iter().filter(|rule| rule.fault.excuses_deadlines());
+    let faults = script.faults.iter().filter(|rule| excuses(rule, found));
     let mut times = faults.flat_map(active_periods);
     !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
 }

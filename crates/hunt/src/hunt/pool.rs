@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use splay_engines::failure::Failure;
 use splay_engines::pool::ChildEvent;
+use splay_engines::report::options::Options;
+use splay_engines::sim::args::SimArgs;
 use splay_machines::RemoteEvent;
 use splay_model::script::Script;
 
 use super::generate::FaultGenerator;
 use super::messages::{RunOutcome, RunRequest};
 use super::runners::Runners;
+use super::shrink::without_nodes_above;
 use super::{TestCase, verdict};
 
 /// Number of a requested run.
@@ -34,6 +37,10 @@ pub struct RunnerPool {
     pub needs_verdict: bool,
     /// See `splay sim --excuse-deadlines`.
     pub excuse_deadlines: bool,
+    /// See [`RunRequest`].
+    pub failures: bool,
+    /// The arguments of a run with `--churn`, whose script creates a different number of nodes with each seed.
+    pub with_churn: Option<SimArgs>,
 }
 
 struct RequestedRun {
@@ -59,6 +66,8 @@ impl RunnerPool {
             judge_after: None,
             needs_verdict: false,
             excuse_deadlines: false,
+            failures: false,
+            with_churn: None,
             generator,
         }
     }
@@ -79,6 +88,12 @@ impl RunnerPool {
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
     pub fn submit(&mut self, mut case: TestCase, detailed: bool) -> RunId {
+        if let Some(sim) = &mut self.with_churn {
+            sim.world.set_seed(case.seed);
+            // If the script fails with this seed, the runner says why.
+            case.instances = Options::simulated(sim).map_or(case.instances, |options| options.instances);
+            case.script = without_nodes_above(&case.script, case.instances);
+        }
         // Groups alone are no script.
         if case.script.faults.is_empty() {
             case.script.groups.clear();
@@ -90,6 +105,7 @@ impl RunnerPool {
             judge_after: self.judge_after_in(&case),
             needs_verdict: self.needs_verdict && !self.has_core(&case),
             excuse_deadlines: self.excuse_deadlines,
+            failures: self.failures,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,

@@ -26,12 +26,15 @@ use splay_viewer::{PageHead, write_page};
 
 use super::args::HuntArgs;
 use super::messages::RunOutcome;
+use super::pool::RunnerPool;
 use super::search::{FailingRun, SearchStats};
 use super::{TestCase, coverage_page, note};
 use crate::explain::{self, explain};
 use crate::monitor::{FaultEvents, FoundViolation, Judgement};
+use crate::unchecked;
 
 const SCRIPT: &str = "found.faults";
+const ORIGINAL_SCRIPT: &str = "original.faults";
 const PICTURE: &str = "found.svg";
 const PAGE: &str = "found.html";
 
@@ -40,6 +43,15 @@ pub struct HuntReport<'a> {
     results: &'a Results,
     pub stats: SearchStats,
     violation: Option<ViolationReport>,
+    /// The command that repeats the first failing run.
+    original: Vec<String>,
+}
+
+/// What `splay sim` needs in order to judge a run as the hunt did.
+struct RunRules {
+    judge_after: Option<Duration>,
+    needs_excuse: bool,
+    violated_at: Duration,
 }
 
 /// Size of a run, before and after shrinking.
@@ -74,6 +86,8 @@ struct ViolationReport {
     explanation: Option<Explanation>,
     faults: String,
     command_line: Vec<String>,
+    /// Repeats the run that first showed the violation.
+    original_command_line: Vec<String>,
     /// Whether `command_line` repeated the violation.
     confirmed: bool,
     /// The user has interrupted the hunt before that command ended.
@@ -98,7 +112,7 @@ impl RunSize {
 impl<'a> HuntReport<'a> {
     /// A report without a violation.
     pub fn new(args: &'a HuntArgs, results: &'a Results, stats: SearchStats) -> HuntReport<'a> {
-        HuntReport { args, results, stats, violation: None }
+        HuntReport { args, results, stats, violation: None, original: Vec::new() }
     }
 
     /// Whether one run violated a check, or no run reached a declared state.
@@ -108,27 +122,44 @@ impl<'a> HuntReport<'a> {
 
     /// Why the absence of violations says nothing.
     pub fn unchecked(&self) -> Option<String> {
-        let SearchStats { runs, checks, histories, .. } = &self.stats;
-        if *runs == 0 || self.args.failures || self.violation.is_some() {
+        if self.stats.runs == 0 || self.is_violated() {
             return None;
         }
-        if !checks && self.stats.ends_too_early {
-            return Some(
-                "nothing was checked: each run ends before a check is due; try a longer --for".to_owned(),
-            );
+        unchecked::reason(&self.stats.checks)
+    }
+
+    /// The options of `splay sim` for a run whose faults are in a file of the results.
+    fn options_of(&self, case: &TestCase, file: &str, rules: &RunRules) -> Result<Options, Failure> {
+        let mut sim = self.args.simulation();
+        // The runners keep the hunt's Lua states when they try fewer instances.
+        sim.world.lua_states = lua_states(&Options::simulated(&sim)?);
+        sim.world.set_seed(case.seed);
+        HuntArgs::resize(&mut sim, case.instances);
+        sim.judge_after = rules.judge_after;
+        sim.excuse_deadlines =
+            self.args.world.scenario.faults.is_none() && (rules.needs_excuse || case.script.core().is_some());
+        // The run may have waited for its verdict.
+        let is_late = rules.violated_at > case.limit;
+        sim.time_limit =
+            if is_late { Duration::from_secs(rules.violated_at.as_secs() + 1) } else { case.limit };
+        if let Some(latency) = case.latency {
+            sim.world.network = sim.world.network.with_latency(latency);
         }
-        if !checks {
-            let help = "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
-            return Some(format!("nothing was checked: {help}"));
+        let faults = case.script.to_string();
+        self.results.write(file, faults.as_bytes())?;
+        if !faults.is_empty() {
+            sim.world.scenario.faults = Some(self.results.folder().join(file));
         }
-        if self.stats.undecided == *runs {
-            return Some("nothing was checked: in every run a history was too long".to_owned());
-        }
-        let idle = histories.iter().find(|(_, succeeded)| !**succeeded)?;
-        Some(format!(
-            "nothing was checked in the history `{}`: none of its operations succeeded in any run",
-            idle.0
-        ))
+        Options::simulated(&sim)
+    }
+
+    /// Saves the run that first showed the violation, before shrinking begins. Its script starts with the command that repeats it.
+    pub fn save_original(&mut self, failing: &FailingRun, pool: &RunnerPool) -> Result<(), Failure> {
+        let judge_after = pool.judge_after_in(&failing.case);
+        let rules = RunRules { judge_after, needs_excuse: true, violated_at: failing.found.at };
+        self.original = self.options_of(&failing.case, ORIGINAL_SCRIPT, &rules)?.command_line;
+        let command = shell_line(&self.original).replace('\n', "\n# ");
+        Ok(self.results.write(ORIGINAL_SCRIPT, format!("# {command}\n{}", failing.case.script).as_bytes())?)
     }
 
     /// Adds a violation: writes the script, repeats the run as the user will, and explains it.
@@ -136,43 +167,23 @@ impl<'a> HuntReport<'a> {
         &mut self,
         failing: FailingRun,
         small: TestCase,
-        judge_after: Option<Duration>,
+        pool: &RunnerPool,
         outcomes: [Option<RunOutcome>; 2],
         runs: u32,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let [before, after] = outcomes;
         let faults = small.script.to_string();
-        self.results.write(SCRIPT, faults.as_bytes())?;
         let found: FoundViolation =
             after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
-        let mut sim = self.args.simulation();
-        // The runners keep the hunt's Lua states when they try fewer instances.
-        sim.world.lua_states = lua_states(&Options::simulated(&sim)?);
-        sim.world.set_seed(small.seed);
-        (sim.world.instances, sim.time_limit) = (small.instances, small.limit);
-        sim.judge_after = judge_after;
         // An interrupted hunt has not measured its last run.
         let needs_excuse = after.as_ref().is_none_or(|outcome| outcome.excused.is_some());
-        sim.excuse_deadlines =
-            self.args.world.scenario.faults.is_none() && (needs_excuse || small.script.core().is_some());
-        // The run may have waited for its verdict.
-        if found.at > small.limit {
-            sim.time_limit = Duration::from_secs(found.at.as_secs() + 1);
-        }
-        if let Some(latency) = small.latency {
-            sim.world.network = sim.world.network.with_latency(latency);
-        }
-        if !faults.is_empty() {
-            sim.world.scenario.faults = Some(self.results.folder().join(SCRIPT));
-        }
-        let again = Options::simulated(&sim)?;
+        let judge_after = pool.judge_after_in(&small);
+        let again =
+            self.options_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
         let program = Arc::new(Program::load(&again.app)?);
-        let judgement = Judgement {
-            failures: self.args.failures,
-            check_time: again.check_time,
-            verdict_after: judge_after,
-        };
+        let judgement =
+            Judgement { failures: pool.failures, check_time: again.check_time, verdict_after: judge_after };
         let explained = if interrupt.is_requested() { None } else { explain(&again, &program, judgement)? };
         if let Some(explained) = &explained {
             self.results.write(PICTURE, explained.picture.as_bytes())?;
@@ -183,7 +194,7 @@ impl<'a> HuntReport<'a> {
         write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()
-                && repeats_violation(&again, &found, self.args.failures, interrupt)?,
+                && repeats_violation(&again, &found, pool.failures, interrupt)?,
             unconfirmed: interrupt.is_requested(),
             name: found.name,
             message: found.message,
@@ -197,6 +208,7 @@ impl<'a> HuntReport<'a> {
             explanation,
             faults,
             command_line: again.command_line,
+            original_command_line: self.original.clone(),
         });
         Ok(())
     }
@@ -216,19 +228,22 @@ impl<'a> HuntReport<'a> {
             "failed_runs": self.stats.failed,
             "permanent": self.args.permanent,
             "never_reached": unreached,
+            "checks": self.stats.checks,
             "violation": self.violation,
         });
         self.results.write_json("hunt.json", &all)?;
-        if let Some(reason) = self.unchecked() {
-            note(&reason);
-        }
         let text = if self.args.json {
             format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form"))
         } else {
             self.violation.as_ref().map_or(String::new(), |violation| violation.faults.clone())
         };
-        if !self.args.json {
+        if self.args.json {
+            self.stats.checks.warnings().iter().for_each(|line| print_status(line));
+        } else {
             self.print_summary(&unreached, is_interrupted);
+        }
+        if let Some(reason) = self.unchecked() {
+            note(&reason);
         }
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)
     }
@@ -245,6 +260,7 @@ impl<'a> HuntReport<'a> {
         let Some(violation) = &self.violation else {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
             print_status(&format!("{done}{none}{}", if is_interrupted { " (interrupted)" } else { "" }));
+            self.stats.checks.lines().iter().for_each(|line| print_status(line));
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
             if self.stats.excused > 0 {
                 print_status(&format!(
@@ -265,7 +281,10 @@ impl<'a> HuntReport<'a> {
                 ));
             }
             if self.args.permanent {
-                print_status(&format!("covered: permanent faults in {} of the runs", self.stats.permanent));
+                let SearchStats { permanent, permanent_progress, .. } = self.stats;
+                print_status(&format!(
+                    "covered: permanent faults in {permanent} of the runs, and progress despite them in {permanent_progress}"
+                ));
             } else {
                 let has_script = self.args.world.scenario.faults.is_some();
                 let scope = if has_script { ", beyond those of --faults" } else { " (--permanent)" };
@@ -298,6 +317,7 @@ impl<'a> HuntReport<'a> {
             "shrank run {} in {} attempts: {result}",
             violation.run, violation.runs_to_shrink
         ));
+        print_status(&format!("before shrinking: {}", self.results.folder().join(ORIGINAL_SCRIPT).display()));
         print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
         if violation.explanation.is_some() {
             print_status(&format!("picture: {}", self.results.folder().join(PICTURE).display()));

@@ -48,7 +48,8 @@ pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
 fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<RunOutcome, Failure> {
     let mut sim = args.simulation();
     sim.world.set_seed(request.seed);
-    (sim.world.instances, sim.time_limit) = (request.instances, request.limit);
+    sim.time_limit = request.limit;
+    HuntArgs::resize(&mut sim, request.instances);
     (sim.judge_after, sim.excuse_deadlines) = (request.judge_after, request.excuse_deadlines);
     if let Some(latency) = &request.latency {
         sim.world.network = sim.world.network.with_latency(latency);
@@ -61,7 +62,7 @@ fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<R
     let config =
         options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;
     let verdict_after = request.judge_after.filter(|_| request.needs_verdict);
-    let judgement = Judgement { failures: args.failures, check_time: options.check_time, verdict_after };
+    let judgement = Judgement { failures: request.failures, check_time: options.check_time, verdict_after };
     let rules = scenario.faults().map_or(Vec::new(), |script| script.faults.clone());
     let injector = Rc::new(RefCell::new(Injector::new(request.generator, rules, request.targeted)));
     let hooked = injector.clone();

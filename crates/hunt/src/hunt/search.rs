@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use splay_dissect::points::PointKind;
 use splay_engines::failure::Failure;
 use splay_report::check_results::VerdictState;
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
 
 use super::messages::RunOutcome;
 use super::planner::{Planner, counts_as_violation};
@@ -35,12 +36,8 @@ pub struct SearchStats {
     pub virtual_time: Duration,
     /// The kinds of injection points that the runs reached. Reports call them states.
     pub states: BTreeSet<PointKind>,
-    /// Names of the states that programs declared, and whether a run reached them.
-    pub goals: BTreeMap<String, bool>,
-    /// Whether a program checked anything.
-    pub checks: bool,
-    /// Whether a run ended before any of its checks was due.
-    pub ends_too_early: bool,
+    /// The checks of all runs together.
+    pub checks: Checks,
     /// Number of runs in which a fault has excused a missed deadline of `check.eventually`.
     pub excused: u64,
     /// Number of runs that ended before the nodes had to agree.
@@ -49,12 +46,12 @@ pub struct SearchStats {
     pub failed: u64,
     /// The error of the first of them.
     pub first_error: Option<String>,
-    /// Number of runs with permanent faults.
-    pub permanent: u64,
     /// Number of runs in which `proof.judge` gave its verdict.
     pub verdicts: u64,
-    /// Histories of operations, and whether an operation succeeded in any run.
-    pub histories: BTreeMap<String, bool>,
+    /// Number of runs with permanent faults.
+    pub permanent: u64,
+    /// Number of those in which a check of progress held.
+    pub permanent_progress: u64,
     /// Number of runs with a history that was too long to check.
     pub undecided: u64,
     /// Events, and the number of the first run with each.
@@ -125,7 +122,8 @@ impl Search<'_> {
                 made.insert(number, (case, outcome));
             }
             while let Some((case, outcome)) = made.get(&stats.runs).filter(|_| stats.runs < last) {
-                stats.add(case, outcome);
+                let is_failing = failing.as_ref().is_some_and(|failing| failing.run == stats.runs + 1);
+                stats.add(case, outcome, is_failing);
             }
             control.show_progress(|| stats.line(begun.elapsed()));
         }
@@ -134,7 +132,7 @@ impl Search<'_> {
 
 impl SearchStats {
     /// Adds the next run, in the order of their numbers.
-    fn add(&mut self, case: &TestCase, outcome: &RunOutcome) {
+    fn add(&mut self, case: &TestCase, outcome: &RunOutcome, is_failing: bool) {
         self.sizes.insert(case.instances);
         self.runs += 1;
         self.virtual_time += outcome.now;
@@ -146,27 +144,30 @@ impl SearchStats {
         }
         self.add_seen(self.runs, &outcome.seen);
         outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
-        self.checks |= outcome.checks && !outcome.ends_too_early;
-        self.ends_too_early |= outcome.ends_too_early;
+        // A missed deadline that doesn't count is no violation.
+        for check in outcome.checks.iter().filter(|check| is_failing || check.state != CheckState::Violated) {
+            self.checks.add(check.clone());
+        }
         self.excused += u64::from(outcome.excuses_eventually);
-        self.unagreed += u64::from(outcome.ends_before_agreement && outcome.found.is_none());
+        let mut idle = outcome.checks.in_state(CheckState::NeverExercised);
+        let is_unagreed = idle.any(|check| check.kind == CheckKind::Converges);
+        let has_verdict = outcome.verdict == VerdictState::Given;
+        self.unagreed += u64::from(is_unagreed && !has_verdict && outcome.found.is_none());
         if let Some((_, error)) = &outcome.failure {
             self.failed += 1;
             self.first_error.get_or_insert_with(|| error.clone());
         }
-        self.permanent += u64::from(case.script.core().is_some());
-        self.verdicts += u64::from(outcome.verdict == VerdictState::Given);
+        if case.script.core().is_some() {
+            let mut held = outcome.checks.in_state(CheckState::Held);
+            self.permanent += 1;
+            self.permanent_progress += u64::from(held.any(|check| check.kind.demands_progress()));
+        }
+        self.verdicts += u64::from(has_verdict);
         if let Some(history) = outcome.undecided.first() {
             if self.undecided == 0 {
                 note(&format!("in the first such run, {history}"));
             }
             self.undecided += 1;
-        }
-        for (name, succeeded) in &outcome.histories {
-            *self.histories.entry(name.clone()).or_default() |= succeeded;
-        }
-        for (name, reached) in &outcome.goals {
-            *self.goals.entry(name.clone()).or_default() |= reached;
         }
     }
 
@@ -178,9 +179,29 @@ impl SearchStats {
         }
     }
 
+    /// Judges the checks by all runs together. `first` is the run without generated faults. `verdict`: why no verdict was taken.
+    pub fn conclude(&mut self, first: &Checks, verdict: Option<Gap>) {
+        let is_complete = !self.checks.has(CheckState::Violated);
+        for Check { name, kind, state, gap, .. } in Vec::from(self.checks.clone()) {
+            match (kind, verdict) {
+                _ if state == CheckState::Violated => {}
+                (CheckKind::Reachable, _) if gap.is_some() && is_complete => {
+                    self.checks.replace(Check::violated(&name, kind, &Gap::NotReached.to_string()));
+                }
+                (CheckKind::Verdict, Some(gap)) => self.checks.replace(Check::with_gap(&name, kind, gap)),
+                _ => {}
+            }
+        }
+        // A fault that kills the instance before it gives up doesn't make the program right.
+        for check in first.iter().filter(|check| check.gap == Some(Gap::Abandoned) && is_complete) {
+            self.checks.replace(check.clone());
+        }
+    }
+
     /// Declared states that no run reached.
     pub fn unreached(&self) -> impl Iterator<Item = &String> {
-        self.goals.iter().filter(|(_, reached)| !**reached).map(|(name, _)| name)
+        let violated = self.checks.in_state(CheckState::Violated);
+        violated.filter(|check| check.kind == CheckKind::Reachable).map(|check| &check.name)
     }
 
     fn line(&self, taken: Duration) -> String {

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use splay_model::quantity::duration_text;
 use splay_report::check_results::VerdictState;
-use splay_runtime::program::Program;
 
 use super::generate::active_periods;
 use super::messages::RunOutcome;
@@ -30,16 +29,9 @@ pub fn judge_after(start: &TestCase, until: Duration) -> Duration {
 }
 
 /// Whether the first run shows that the program gives a verdict after the faults. A note tells why a judge is ignored.
-pub fn is_judged(program: &Program, first: &RunOutcome, after: Duration, limit: Duration) -> bool {
-    let names_judge = || String::from_utf8_lossy(&program.text).contains("proof.judge");
+pub fn is_judged(first: &RunOutcome, after: Duration, limit: Duration) -> bool {
     let (is_complete, at) = (first.found.is_none(), duration_text(after));
     let reason = match first.verdict {
-        VerdictState::Absent if is_complete && names_judge() => {
-            format!(
-                "no instance called proof.judge within {}; see `splay sim`, or try a longer --for",
-                duration_text(limit)
-            )
-        }
         VerdictState::Absent => return false,
         _ if after >= limit => format!("the faults last until {at}; try a longer --for"),
         VerdictState::Awaited(_) if is_complete && first.now <= after => {

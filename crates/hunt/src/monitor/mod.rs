@@ -3,18 +3,20 @@
 
 mod coverage;
 mod outcome;
+mod unreachable;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_history::Phase;
-use splay_model::faults::Fault;
+use splay_model::churn::{ChurnEvent, NodeAction};
+use splay_model::faults::{CrashMode, Fault, NodeSet};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_report::check_results::{CheckResults, VerdictState};
-use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report, VERDICT};
+use splay_report::checks::{Check, CheckKind, Gap};
+use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -66,13 +68,19 @@ pub fn observe<I: Default>(
         ..RunMonitor::default()
     };
     monitor.check_results.needs_verdict = judgement.verdict_after.is_some_and(|after| after < limit);
+    monitor.check_results.is_one_of_many = true;
     while monitor.advance(&mut simulation, &reports, limit)? {}
+    let end = match simulation.live() {
+        _ if monitor.found.is_some() => Gap::Stopped,
+        0 => Gap::InstancesEnded,
+        _ => Gap::TimeLimit,
+    };
     // Stopping the instances has no injection points.
     simulation.strike(Box::new(|_| None));
     simulation.stop();
     monitor.take_reports(&mut simulation, &reports);
     monitor.conclude(simulation.now(), judgement.check_time);
-    Ok(monitor.into_outcome(&simulation, &mut coverage.borrow_mut()))
+    Ok(monitor.into_outcome(&simulation, end, &mut coverage.borrow_mut()))
 }
 
 /// Collects violations and faults of a run.
@@ -86,23 +94,15 @@ struct RunMonitor {
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
-    /// The names of `check.converges` whose nodes have yet to agree.
-    pending: BTreeSet<String>,
     warnings: Vec<String>,
     failure: Option<(u32, String)>,
     check_results: CheckResults,
-    goals: BTreeMap<String, bool>,
-    /// The program has reported a check without a deadline.
-    checked: bool,
-    /// A condition with a deadline was met or missed.
-    has_decided: bool,
-    /// Whether an operation of a history succeeded, by the history's name.
-    histories: BTreeMap<String, bool>,
     /// See [`RunOutcome`].
     longest_wait: Option<Duration>,
     waiting_nodes: BTreeSet<u32>,
     /// See [`RunOutcome`].
     assumptions: BTreeSet<(String, String)>,
+    tolerated: BTreeSet<String>,
     /// See [`FaultEvents`].
     strikes: u32,
     faults: Vec<FaultPeriod>,
@@ -145,34 +145,45 @@ impl RunMonitor {
         Ok(!is_violated && progress == Progress::Going && simulation.now() < self.end(limit))
     }
 
-    fn into_outcome<I: Default>(self, simulation: &Simulation, coverage: &mut RunObserver) -> Outcome<I> {
+    fn into_outcome<I: Default>(
+        self,
+        simulation: &Simulation,
+        end: Gap,
+        coverage: &mut RunObserver,
+    ) -> Outcome<I> {
         let mut detail = coverage.take_detail();
         if let Some(detail) = &mut detail {
             detail.faults = self.faults;
         }
-        let has_only_deadlines = self.longest_wait.is_some() && !simulation.has_invariants() && !self.checked;
+        let mut checks = self.check_results.checks(end);
+        if checks.is_empty() && unreachable::is_used() {
+            checks.add(Check::held(unreachable::NAME, CheckKind::Unreachable));
+        }
+        if self.failures {
+            checks.add(Check::held(NO_FAILURE, CheckKind::Other));
+        }
+        if let Some(FoundViolation { name, message, .. }) =
+            self.found.as_ref().filter(|found| found.name == NO_FAILURE)
+        {
+            checks.add(Check::violated(name, CheckKind::Other, message));
+        }
         Outcome {
             found: self.found,
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
-            ends_before_agreement: !self.pending.is_empty(),
             warnings: self.warnings,
             failure: self.failure,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
             now: simulation.now(),
             recording: format!("{:032x}", simulation.fingerprint().1),
-            goals: self.goals.into_iter().collect(),
-            checks: simulation.has_checks() || self.checked || self.has_decided,
-            has_only_deadlines,
-            ends_too_early: has_only_deadlines && !self.has_decided,
-            histories: self.histories.into_iter().collect(),
+            checks,
             undecided: self.check_results.undecided().to_vec(),
             longest_wait: self.longest_wait,
             waiting_nodes: self.waiting_nodes,
-            still_awaited: self.check_results.still_awaited().into_iter().map(str::to_owned).collect(),
             verdict: self.check_results.verdict(),
             assumptions: self.assumptions.into_iter().collect(),
+            tolerated: self.tolerated,
             seen: coverage.take_labels(),
             activity: coverage.activity(),
             detail,
@@ -215,7 +226,8 @@ impl RunMonitor {
                     nodes: fault.affected(population),
                     is_of_nodes: fault.is_of_nodes(),
                     twins: fault.twin_pairs(population),
-                    is_crash: matches!(fault, Fault::Crash { .. }),
+                    is_crash: matches!(fault, Fault::Crash { .. } | Fault::Leave(..)),
+                    is_churn: fault.is_churn(),
                 });
             }
             ScenarioChange::FaultEnded(fault) => {
@@ -228,7 +240,26 @@ impl RunMonitor {
                     record_fault.to = Some(at);
                 }
             }
-            ScenarioChange::Churn { .. } => {}
+            ScenarioChange::Churn { event: ChurnEvent { node, action, .. }, applied } => {
+                let nodes = NodeSet::numbers([node]);
+                let fault = match action {
+                    // The nodes of the start don't join anything.
+                    _ if !applied || at.is_zero() => return,
+                    NodeAction::Start => Fault::Join(nodes),
+                    NodeAction::Stop => Fault::Leave(nodes, CrashMode::Killed),
+                    NodeAction::Leave => Fault::Leave(nodes, CrashMode::Gracefully),
+                };
+                let is_its_leave = |period: &&mut FaultPeriod| period.is_churn && period.nodes == [node];
+                if let Some(leave) =
+                    self.faults.iter_mut().rfind(is_its_leave).filter(|period| period.is_crash)
+                {
+                    leave.to = Some(at);
+                }
+                self.record_fault(
+                    ScenarioReport { at, change: ScenarioChange::FaultBegan(fault) },
+                    population,
+                );
+            }
         }
     }
 
@@ -264,56 +295,34 @@ impl RunMonitor {
 
     fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
         match check {
-            CheckReport::Assumed { .. }
-            | CheckReport::Awaited { .. }
-            | CheckReport::Pending { .. }
-            | CheckReport::VerdictAwaited { .. } => {}
-            CheckReport::Decided { .. } | CheckReport::Excused { .. } => self.has_decided = true,
-            _ => self.checked = true,
-        }
-        match check {
             CheckReport::Assumed { faults, reason } => drop(self.assumptions.insert((faults, reason))),
-            CheckReport::VerdictAwaited { .. } | CheckReport::VerdictGiven => {
-                self.check_results.apply(at, instance, &check);
-            }
-            CheckReport::Violated { name, message, within, global } => {
-                let (instance, is_global, operations) =
-                    (Some(instance), global && name != VERDICT, Vec::new());
-                let found = FoundViolation { at, instance, name, message, within, is_global, operations };
-                self.found.get_or_insert(found);
-            }
-            CheckReport::Excused { within, global } => {
-                self.excuses_eventually |= !global;
-                self.excused.get_or_insert(FoundViolation {
-                    at,
-                    within: Some(within),
-                    ..FoundViolation::default()
-                });
-            }
-            // A declared state counts as reached if any run reaches it.
-            CheckReport::Declared { name } => drop(self.goals.entry(name).or_default()),
-            CheckReport::Reached { name } => drop(self.goals.insert(name, true)),
-            CheckReport::Decided { ref name } => {
-                self.pending.remove(name);
-                self.check_results.apply(at, instance, &check);
-            }
-            CheckReport::Pending { ref name } => {
-                self.pending.insert(name.clone());
-                self.check_results.apply(at, instance, &check);
-            }
-            CheckReport::Awaited { within, .. } => {
+            CheckReport::Tolerated { faults } => drop(self.tolerated.insert(faults)),
+            CheckReport::Awaited { within } => {
                 self.longest_wait = self.longest_wait.max(Some(within));
                 self.waiting_nodes.insert(instance);
+            }
+            CheckReport::Violated { ref name, kind, ref message, within, ref difference } => {
+                self.found.get_or_insert_with(|| FoundViolation {
+                    at,
+                    instance: Some(instance),
+                    name: name.clone(),
+                    message: message.clone(),
+                    within,
+                    kind,
+                    difference: difference.clone(),
+                    operations: Vec::new(),
+                });
                 self.check_results.apply(at, instance, &check);
             }
-            CheckReport::Operation { ref history, ref phase, .. } => {
-                let succeeded = matches!(phase, Phase::Ok(_));
-                match self.histories.get_mut(history) {
-                    Some(before) => *before |= succeeded,
-                    None => drop(self.histories.insert(history.clone(), succeeded)),
-                }
+            CheckReport::Excused { kind, within, .. } => {
+                self.excuses_eventually |= kind == CheckKind::Eventually;
+                let within = Some(within);
+                self.excused.get_or_insert(FoundViolation { at, within, kind, ..FoundViolation::default() });
                 self.check_results.apply(at, instance, &check);
             }
+            // Without a time from which it counts, a verdict may have been given in the middle of the faults.
+            CheckReport::VerdictGiven { .. } if self.check_results.verdict() == VerdictState::Absent => {}
+            _ => self.check_results.apply(at, instance, &check),
         }
     }
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_report::Difference;
 use splay_report::check_results::{Undecided, VerdictState};
+use splay_report::checks::{CheckKind, Checks};
 
 /// A violated check.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -18,8 +20,8 @@ pub struct FoundViolation {
     pub message: String,
     /// Time that the program had to reach the state; `None`: the check had to hold at once.
     pub within: Option<Duration>,
-    /// It is one of `check.global`.
-    pub is_global: bool,
+    pub kind: CheckKind,
+    pub difference: Option<Difference>,
     /// For a history: the ends of the operations that contradict each other, each with its instance and its text.
     pub operations: Vec<(u32, Duration, String)>,
 }
@@ -47,8 +49,6 @@ pub struct Outcome<Injections = ()> {
     pub excused: Option<FoundViolation>,
     /// Some excused deadline was one of `check.eventually`. A fault only moves the deadline of `check.converges`.
     pub excuses_eventually: bool,
-    /// The run ended within the time that `check.converges` gives the nodes.
-    pub ends_before_agreement: bool,
     /// Warnings of the runtime.
     pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.
@@ -59,27 +59,18 @@ pub struct Outcome<Injections = ()> {
     /// Virtual time at the end.
     pub now: Duration,
     pub recording: String,
-    /// States that the program declared, and whether an instance reached them.
-    pub goals: Vec<(String, bool)>,
-    /// Whether the program checked anything.
-    pub checks: bool,
-    /// All of its checks have a deadline.
-    pub has_only_deadlines: bool,
-    /// Besides, none of them was decided.
-    pub ends_too_early: bool,
-    /// Histories of operations, and whether an operation succeeded.
-    pub histories: Vec<(String, bool)>,
+    pub checks: Checks,
     /// Histories that were too long to check.
     pub undecided: Vec<Undecided>,
     /// The longest time that `check.eventually` gives a condition.
     pub longest_wait: Option<Duration>,
     /// The nodes that have such conditions.
     pub waiting_nodes: BTreeSet<u32>,
-    /// The names of such conditions whose time had not ended with the run.
-    pub still_awaited: Vec<String>,
     pub verdict: VerdictState,
     /// The faults of `check.assume_no`, each with its reason.
     pub assumptions: Vec<(String, String)>,
+    /// The faults of `check.tolerates`.
+    pub tolerated: BTreeSet<String>,
     /// Remote calls, lines and ends of instances. Each begins with a word for its kind.
     pub seen: Vec<String>,
     /// By the kind of a message or the function of a call. All other packets have the empty name.
@@ -132,4 +123,6 @@ pub struct FaultPeriod {
     pub twins: Vec<(u32, u32)>,
     /// Its nodes are down meanwhile.
     pub is_crash: bool,
+    /// It is a join or a leave. A leave lasts until its node joins again.
+    pub is_churn: bool,
 }

@@ -58,9 +58,14 @@ impl ChurnSchedule {
                 }
             }
         }
+        ChurnSchedule::of_events(trace.nodes(), events)
+    }
+
+    /// Sorts events in which each node starts and stops in turn.
+    pub(crate) fn of_events(nodes: u32, mut events: Vec<ChurnEvent>) -> ChurnSchedule {
         events.sort_unstable();
         let starts = events.iter().filter(|event| event.action == NodeAction::Start).count();
-        ChurnSchedule { nodes: trace.nodes(), ends_empty: events.len() == 2 * starts, events }
+        ChurnSchedule { nodes, ends_empty: events.len() == 2 * starts, events }
     }
 
     /// Number of nodes, which is the greatest node number.

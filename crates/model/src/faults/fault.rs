@@ -88,6 +88,10 @@ pub enum Fault<S = NodeSet> {
         /// False: they lose their files.
         keeps_files: bool,
     },
+    /// Nodes start, as under churn. A node whose first such rule is a join is absent until then.
+    Join(S),
+    /// Nodes stop for good, as under churn: they also leave the lists of live nodes.
+    Leave(S, CrashMode),
     /// Computing takes this many times as long.
     Slow(S, f64),
     /// Clocks are ahead by this many nanoseconds; negative: behind.
@@ -179,6 +183,8 @@ impl<S> Fault<S> {
             Fault::Pause(_) => "pause",
             Fault::Crash { .. } => "crash",
             Fault::Restart { .. } => "restart",
+            Fault::Join(_) => "join",
+            Fault::Leave(..) => "leave",
             Fault::Slow(..) => "slow",
             Fault::Clock(..) | Fault::Drift(..) => "clock",
             Fault::FullDisk(_) => "full disk",
@@ -195,10 +201,25 @@ impl<S> Fault<S> {
     pub fn excuses_deadlines(&self) -> bool {
         match self {
             Fault::Delay(..) | Fault::Reorder(..) => self.longest_delay() > TOLERATED_DELAY,
-            Fault::Jitter(..) | Fault::Duplicate(..) | Fault::Twin(..) => false,
+            Fault::Jitter(..) | Fault::Duplicate(..) | Fault::Twin(..) | Fault::Join(_) => false,
             Fault::OfKind(fault, _) => fault.excuses_deadlines(),
             _ => true,
         }
+    }
+
+    /// Whether the nodes of a convergence check get their time anew after it. They may differ for a moment whenever a packet is
+    /// late or a node is new, however soon they agree again.
+    pub fn restarts_convergence(&self) -> bool {
+        match self {
+            Fault::Duplicate(..) | Fault::Twin(..) => false,
+            Fault::OfKind(fault, _) => fault.restarts_convergence(),
+            _ => true,
+        }
+    }
+
+    /// Whether it is a join or a leave.
+    pub fn is_churn(&self) -> bool {
+        matches!(self, Fault::Join(_) | Fault::Leave(..))
     }
 
     /// The time for which it can hold a packet back, also beyond its own end.
@@ -212,7 +233,7 @@ impl<S> Fault<S> {
 
     /// Whether the fault happens at an instant instead of lasting.
     pub fn is_momentary(&self) -> bool {
-        matches!(self, Fault::Reset(_) | Fault::Restart { .. } | Fault::Call(..))
+        matches!(self, Fault::Reset(_) | Fault::Restart { .. } | Fault::Call(..)) || self.is_churn()
     }
 
     /// Whether the fault decides about each datagram, so that it can be limited to a kind of messages.
@@ -261,6 +282,8 @@ impl<S> Fault<S> {
             | Fault::Pause(nodes)
             | Fault::Crash { nodes, .. }
             | Fault::Restart { nodes, .. }
+            | Fault::Join(nodes)
+            | Fault::Leave(nodes, _)
             | Fault::Slow(nodes, _)
             | Fault::Clock(nodes, _)
             | Fault::Drift(nodes, _)
@@ -299,6 +322,8 @@ impl<S> Fault<S> {
             Fault::Restart { nodes, mode, keeps_files } => {
                 Fault::Restart { nodes: map(nodes)?, mode: *mode, keeps_files: *keeps_files }
             }
+            Fault::Join(nodes) => Fault::Join(map(nodes)?),
+            Fault::Leave(nodes, mode) => Fault::Leave(map(nodes)?, *mode),
             Fault::Slow(nodes, times) => Fault::Slow(map(nodes)?, *times),
             Fault::Clock(nodes, ahead) => Fault::Clock(map(nodes)?, *ahead),
             Fault::Drift(nodes, share) => Fault::Drift(map(nodes)?, *share),
@@ -426,7 +451,8 @@ impl<S: fmt::Display + PartialEq> fmt::Display for Fault<S> {
             | Fault::NoNames(nodes)
             | Fault::NoSockets(nodes)
             | Fault::FullDisk(nodes) => write!(f, "{name} of {nodes}"),
-            Fault::Pause(nodes) => write!(f, "{name} {nodes}"),
+            Fault::Pause(nodes) | Fault::Join(nodes) => write!(f, "{name} {nodes}"),
+            Fault::Leave(nodes, mode) => write!(f, "{name} {nodes}{mode}"),
             Fault::Twin(nodes, twins) if twins.is_empty() => write!(f, "{name} {nodes}"),
             Fault::Twin(nodes, twins) => {
                 write!(f, "{name} {nodes} as {}", NodeSet::numbers(twins.iter().copied()))

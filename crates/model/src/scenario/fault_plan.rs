@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Twin;
+use super::{Twin, named_churn};
+use crate::churn::ChurnSchedule;
 use crate::faults::{Fault, NodeSet};
 use crate::script::{FaultRule, NodeAmount, NodeSelector, Script, SourceError, SourceSpan};
 use crate::seed::{Purpose, Seed, SplitMix64};
@@ -62,6 +63,7 @@ pub struct FaultPlan {
     rules: Vec<FaultRule>,
     groups: BTreeMap<String, NodeSet>,
     twins: Vec<Twin>,
+    churn: Option<ChurnSchedule>,
     occurrences: Vec<Occurrence>,
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
@@ -77,6 +79,7 @@ impl FaultPlan {
             rules: Vec::new(),
             groups: BTreeMap::new(),
             twins: Vec::new(),
+            churn: None,
             occurrences: Vec::new(),
             steps: Vec::new(),
             next: 0,
@@ -111,6 +114,8 @@ impl FaultPlan {
                 return Err(rule.span.error(error.to_string()));
             }
         }
+        plan.churn = named_churn::schedule(&script.faults, population);
+        plan.rules.retain(|rule| !rule.fault.is_churn());
         plan.schedule();
         Ok(plan)
     }
@@ -148,6 +153,9 @@ impl FaultPlan {
 
     /// The time from which runs with the two plans may differ; `None`: they are the same run.
     pub fn first_difference(&self, other: &FaultPlan) -> Option<Duration> {
+        if self.churn != other.churn {
+            return Some(Duration::ZERO);
+        }
         let chooses_alike =
             (self.seed, self.population, &self.groups) == (other.seed, other.population, &other.groups);
         let pairs = self.occurrences.iter().zip(&other.occurrences);
@@ -210,6 +218,11 @@ impl FaultPlan {
         &self.twins
     }
 
+    /// The starts and stops that the rules `join` and `leave` give; `None`: the script has no such rule.
+    pub fn churn(&self) -> Option<&ChurnSchedule> {
+        self.churn.as_ref()
+    }
+
     /// Seed of the random choices.
     pub fn seed(&self) -> Seed {
         self.seed
@@ -217,7 +230,7 @@ impl FaultPlan {
 
     /// Whether the script has no faults.
     pub fn is_empty(&self) -> bool {
-        self.occurrences.is_empty()
+        self.occurrences.is_empty() && self.churn.is_none()
     }
 
     /// Time of the next beginning or end; `None`: there are no more.

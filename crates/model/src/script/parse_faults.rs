@@ -232,8 +232,30 @@ impl Cursor<'_> {
         } else if self.keyword(&["slow"]) {
             self.slow()?
         } else {
-            return Ok(None);
+            return self.named_churn();
         }))
+    }
+
+    /// Parses `join {5}` or `leave {3}`. With an amount instead of numbers, the same words begin a rule of churn.
+    fn named_churn(&mut self) -> Parsed<Option<Fault<NodeSelector>>> {
+        let begin = self.at;
+        let joins = self.keyword(&["join"]);
+        if joins || self.keyword(&["leave"]) {
+            self.blanks();
+            let nodes = self.at;
+            if self.take('{') || self.keyword(&["node"]) {
+                self.at = nodes;
+                let nodes = self.set()?;
+                if joins {
+                    return Ok(Some(Fault::Join(nodes)));
+                }
+                let mode =
+                    if self.keyword(&["gracefully"]) { CrashMode::Gracefully } else { CrashMode::Killed };
+                return Ok(Some(Fault::Leave(nodes, mode)));
+            }
+        }
+        self.at = begin;
+        Ok(None)
     }
 
     fn slow(&mut self) -> Parsed<Fault<NodeSelector>> {

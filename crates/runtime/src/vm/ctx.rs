@@ -290,6 +290,7 @@ impl Ctx {
     pub(super) fn lead(&self) -> Duration {
         match self.rare.get().map(|rare| rare.clock_floor.get()) {
             None | Some(Duration::ZERO) => Duration::ZERO,
+            Some(_) if self.totals.checks.is_judging.get() => Duration::ZERO,
             Some(floor) => floor.saturating_sub(self.driver.borrow().now()),
         }
     }

@@ -286,8 +286,9 @@ impl Instance {
     }
 
     /// Closes the instance and reports its end. The counts of its messages come before that; a simulation reports
-    /// the sums with its last instance.
-    pub fn close(self, reason: EndReason, is_last: bool) {
+    /// the sums with its last instance. With `keeps_values`, it returns the instance, which then has no files, sockets or
+    /// threads that run, but whose functions can still be called.
+    pub fn close(self, reason: EndReason, is_last: bool, keeps_values: bool) -> Option<Instance> {
         let cx = &*self.context;
         cx.abandon_charges(true);
         if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
@@ -309,10 +310,36 @@ impl Instance {
         let report =
             Report::Ended { instance: cx.number, at, reason, usage, drawn: (BUILTINS.drawn_numbers)(cx) };
         let (sink, totals) = (cx.setup.sink.clone(), cx.totals.clone());
-        drop(self);
+        let kept = keeps_values.then_some(self).map(Instance::retire);
         // The finalisers may have measured something.
         totals.report_samples(&mut *sink.borrow_mut());
         (sink.borrow_mut())(report);
+        kept
+    }
+
+    /// Has all effects that a drop has on the world, but leaves the Lua state open.
+    fn retire(self) -> Instance {
+        let (cx, entered) = (&*self.context, self.context.enter());
+        cx.finalise_proxies();
+        cx.cancel_finalisers_of_proxies();
+        if let Some(heap) = &cx.heap {
+            // SAFETY: the state is open, and no Lua code runs.
+            unsafe { heap.finalise_userdata() };
+        }
+        cx.release_files_and_sockets();
+        cx.rare().is_retired.set(true);
+        drop(entered);
+        self
+    }
+}
+
+impl Ctx {
+    fn release_files_and_sockets(&self) {
+        let disk = self.driver().used_disk(self.owner);
+        if let Some(disk) = disk {
+            disk.finish_program();
+        }
+        self.close_all_sockets();
     }
 }
 
@@ -331,11 +358,10 @@ impl Drop for Instance {
                 |(_, thread): (_, &Thread<_, _, _>)| self.context.release_coroutine(thread.coroutine, false);
             tasks.threads.borrow().iter().for_each(release);
         }
-        let disk = self.context.driver().used_disk(self.context.owner);
-        if let Some(disk) = disk {
-            disk.finish_program();
+        // The disk of a retired instance belongs to its successor.
+        if self.context.rare.get().is_none_or(|rare| !rare.is_retired.get()) {
+            self.context.release_files_and_sockets();
         }
-        self.context.close_all_sockets();
         self.context.unregister();
     }
 }

@@ -105,6 +105,8 @@ pub(super) struct Rare {
     pub reported_limits: RefCell<Vec<&'static str>>,
     /// `None`: no fault has changed the machine.
     pub machine: OnceCell<MachineState>,
+    /// The instance has ended, and only its Lua values are left: see [`crate::vm::Instance::close`].
+    pub is_retired: Cell<bool>,
 }
 
 /// Registry references of the Lua values of events.

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::Worker;
 use super::judges::Judges;
@@ -10,62 +11,20 @@ use crate::host::{ETCD_INSTANCE, InstanceNumber};
 use crate::natives::check::ExposedState;
 use crate::vm::Instance;
 use crate::vm::inspection::observation::Observation;
+use crate::vm::reporting::checks::Exposure;
 
 /// Longest time of a check on states that the run never had, on which it may loop.
 const TRIAL_SECONDS: u32 = 5;
 
-/// The exposed states of the live instances, in ascending order.
-#[derive(Debug, Clone, Default)]
-pub(super) struct States(Vec<(InstanceNumber, ExposedState)>);
-
-/// Gives an instance a state, or removes it.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Change(InstanceNumber, Option<ExposedState>);
-
-impl Change {
-    pub fn bytes(&self) -> usize {
-        size_of::<Change>() + self.1.iter().flatten().map(|bytes| bytes.len()).sum::<usize>()
-    }
-}
-
-impl States {
-    pub fn all(&self) -> &[(InstanceNumber, ExposedState)] {
-        &self.0
-    }
-
-    /// Returns the change that undoes it; `None`: it has changed nothing.
-    fn apply(&mut self, Change(number, state): Change) -> Option<Change> {
-        let before = match (self.0.binary_search_by_key(&number, |entry| entry.0), state) {
-            (Ok(index), Some(state)) if self.0[index].1 != state => {
-                Some(std::mem::replace(&mut self.0[index].1, state))
-            }
-            (Ok(index), None) => Some(self.0.remove(index).1),
-            (Err(index), Some(state)) => {
-                self.0.insert(index, (number, state));
-                None
-            }
-            _ => return None,
-        };
-        Some(Change(number, before))
-    }
-
-    /// Applies changes from the last to the first, and returns those that undo this in the same way.
-    pub fn undo(&mut self, changes: &[Change]) -> Vec<Change> {
-        changes.iter().rev().filter_map(|change| self.apply(change.clone())).collect()
-    }
-}
-
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct ExposedStates {
-    states: States,
-    judges: Judges,
+    /// The states of the live instances, in ascending order.
+    states: Vec<(InstanceNumber, ExposedState)>,
+    pub judges: Judges,
     /// Slots that have run, started or ended since the last check; `None`: there was no check yet.
     stale: Option<Vec<u32>>,
     /// Instances that global checks and observers do not see.
     left_out: Vec<InstanceNumber>,
-    /// Some instance has declared a global check, and some has exposed a state.
-    has_conditions: bool,
-    has_states: bool,
 }
 
 impl ExposedStates {
@@ -99,19 +58,7 @@ impl Worker {
     #[inline]
     pub(super) fn check_changes(&mut self) {
         if self.is_virtual && self.totals.collects_states.get() {
-            self.check_states(self.totals.is_agreement_due.take());
-        }
-    }
-
-    /// Warns at the end of the last instance if global checks have had nothing to look at.
-    pub(super) fn warn_if_nothing_exposed(&self, slot: u32) {
-        if let Some(instance) = &self.slots[slot as usize].instance
-            && self.live == 1
-            && self.exposed.has_conditions
-            && !self.exposed.has_states
-        {
-            let text = "check.global has seen no state: no instance has exposed one with check.expose";
-            instance.context().warn("exposed states", || text.to_owned());
+            self.check_states(self.totals.checks.is_convergence_due.take());
         }
     }
 
@@ -129,35 +76,27 @@ impl Worker {
 
     /// The state that each live instance exposed at the last check, by number; nothing if nobody collects them.
     pub fn exposed_states(&self) -> Vec<(InstanceNumber, Option<Vec<u8>>)> {
-        self.exposed
-            .states
-            .all()
-            .iter()
-            .map(|(number, state)| (*number, state.as_deref().map(Vec::from)))
-            .collect()
+        self.exposed.states.iter().map(|(number, state)| (*number, state.as_deref().map(Vec::from))).collect()
     }
 
-    /// Returns the message with which other states would violate a global check of an instance. The check runs in a copy
-    /// of the process, because it may remember what it has seen.
+    /// Returns the message with which other states would violate a global check. The check runs in a copy of the process,
+    /// because it may remember what it has seen.
     pub fn try_global_check(
         &self,
-        judge: InstanceNumber,
         name: &str,
         states: &[(InstanceNumber, Option<Vec<u8>>)],
     ) -> io::Result<Option<String>> {
-        let Some((_, instance)) = self.slot_of(judge) else { return Ok(None) };
         let verdict = || {
-            instance.prepare_look();
+            let checks = &self.totals.checks;
             // The copy is just before the deadline, and may have missed an excused one.
-            self.totals.agreement_due.take();
-            instance.take_global_violation(name);
+            for convergence in checks.convergences.borrow_mut().values_mut() {
+                convergence.due = Duration::ZERO;
+            }
+            checks.violation.take();
             let states: Vec<_> =
                 states.iter().map(|(number, state)| (*number, state.as_deref().map(Rc::from))).collect();
-            (0..instance.global_conditions())
-                .for_each(|index| instance.evaluate_condition(index, &states, false));
-            instance
-                .take_global_violation(name)
-                .map_or(Vec::new(), |message| format!("!{message}").into_bytes())
+            self.exposed.judges.try_states(&self.slots, name, &states);
+            checks.violation.take().map_or(Vec::new(), |message| format!("!{message}").into_bytes())
         };
         // SAFETY: an instance and its simulated world belong to this thread.
         let verdict = unsafe { compute_in_copy(TRIAL_SECONDS, verdict) }?;
@@ -187,33 +126,48 @@ impl Worker {
         let mut stale = self.exposed.stale.take().unwrap_or_else(|| (0..self.slots.len() as u32).collect());
         stale.sort_unstable();
         stale.dedup();
-        let mut undo = Vec::new();
         for slot in stale.drain(..) {
-            undo.extend(self.update_state(slot));
-            if self.exposed.judges.update(&self.slots, slot) {
-                (is_due, self.exposed.has_conditions) = (true, true);
+            is_due |= self.update_state(slot);
+            if let Some(instance) = &self.slots[slot as usize].instance {
+                is_due |= self.exposed.judges.update(slot, instance);
             }
         }
         self.exposed.stale = Some(stale);
-        if is_due || !undo.is_empty() {
-            self.exposed.judges.evaluate(&self.slots, &self.exposed.states, undo);
+        if is_due {
+            self.exposed.judges.evaluate(&self.slots, &self.exposed.states);
         }
     }
 
-    /// Returns the change that leads back to the earlier state of a slot.
-    fn update_state(&mut self, slot: u32) -> Option<Change> {
+    /// Asks the instance in a slot for its state. Returns whether that has changed.
+    fn update_state(&mut self, slot: u32) -> bool {
         let slot = &self.slots[slot as usize];
         // The number may belong to a new instance, whose first run replaces the state.
         if slot.instance.is_none() && self.by_number.contains_key(&slot.number) {
-            return None;
+            return false;
         }
         let is_live = |instance: &&Instance| !instance.is_killed() && !instance.context().is_unstarted();
         let instance = slot.instance.as_ref().filter(|_| self.exposed.shows(slot.number)).filter(is_live);
-        let Some(instance) = instance else { return self.exposed.states.apply(Change(slot.number, None)) };
+        let states = &mut self.exposed.states;
+        let place = states.binary_search_by_key(&slot.number, |entry| entry.0);
+        let Some(instance) = instance else { return place.map(|index| states.remove(index)).is_ok() };
         let state: ExposedState = instance.exposed_state().map(Rc::from);
-        self.exposed.has_states |= state.is_some();
-        let undo = self.exposed.states.apply(Change(slot.number, Some(state.clone())))?;
+        let is_nil = state.as_ref().is_none_or(|bytes| bytes.is_empty());
+        let exposure = match place {
+            Ok(index) if states[index].1 == state => return false,
+            Ok(index) => {
+                states[index].1.clone_from(&state);
+                Exposure::Changing
+            }
+            Err(index) => {
+                states.insert(index, (slot.number, state.clone()));
+                Exposure::Constant
+            }
+        };
+        let known = &self.totals.checks.exposure;
+        if !is_nil || known.get() > Exposure::OnlyNil {
+            known.set(known.get().max(exposure));
+        }
         instance.context().trace_exposure(state.as_deref());
-        Some(undo)
+        true
     }
 }

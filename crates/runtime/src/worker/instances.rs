@@ -233,7 +233,6 @@ impl Worker {
         }
         self.charge_runs();
         self.watch_slot(slot, true);
-        self.warn_if_nothing_exposed(slot);
         self.expose_again(slot);
         let entry = &mut self.slots[slot as usize];
         entry.deadline = NO_DEADLINE;
@@ -241,7 +240,13 @@ impl Worker {
             self.by_number.remove(&entry.number);
             self.live -= 1;
             self.activity.begin_close(entry.number);
-            instance.close(reason, self.live == 0);
+            if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
+                instance.conclude_checks();
+            }
+            let is_judge = self.exposed.judges.end(slot, &instance);
+            if let Some(retired) = instance.close(reason, self.live == 0, is_judge) {
+                self.exposed.judges.retire(slot, retired);
+            }
             self.activity.end();
         }
     }

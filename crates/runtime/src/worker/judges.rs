@@ -1,19 +1,22 @@
-//! Chooses the instances that evaluate the conditions of `check.global`.
+//! Keeps the conditions of `check.global` and `check.converges`, and chooses the ones to evaluate.
 //!
-//! Usually all instances declare a condition. Declarations with the same code and equal variables form a class, and only the oldest
-//! one, its *judge*, is evaluated. A declaration leaves its class when its program changes one of these variables. A condition may
-//! change them itself, to remember something. A new judge of such a condition first gets the states that it has missed.
+//! Usually every instance declares the same condition. Declarations with the same code and equal variables form a class, and only
+//! the oldest one, its *judge*, is evaluated. When the judge's instance ends, its Lua values are kept, so the condition goes on
+//! with everything that it remembers. Later declarations join its class, and are never evaluated.
+//!
+//! A condition that is about its own instance ends with that instance: it would otherwise compare the live nodes with a dead
+//! one's variables. That is the case if the program changes a variable that the condition reads, or if the condition remembers
+//! nothing and its variables differ from instance to instance.
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::InstanceSlot;
-use super::global_checks::{Change, States};
+use crate::host::InstanceNumber;
+use crate::natives::check::ExposedState;
 use crate::vm::Instance;
-
-/// Beyond this size of the history, all declarations catch up, and it begins again.
-const MAX_HISTORY_BYTES: usize = 256 << 20;
+use crate::vm::raw::fingerprint::Fingerprint;
 
 /// With more judges, the user learns why the run is slow.
 const MANY_JUDGES: usize = 100;
@@ -23,137 +26,206 @@ type Key = (u32, usize);
 
 #[derive(Debug)]
 struct Declaration {
-    /// `None`: it is its own judge.
-    class: Option<u64>,
-    /// The hash of its variables.
-    inputs: Option<u64>,
-    /// It was evaluated after that hash.
-    was_evaluated: bool,
-    /// Numbers of the first evaluation after its declaration, and of the first that it has missed.
-    first: usize,
-    next: usize,
+    /// The fingerprint with which it joined its class; `None`: it is in a class of its own.
+    class: Option<Fingerprint>,
+    /// Its fingerprint at the last look.
+    present: Fingerprint,
+    /// It was evaluated since that look.
+    is_unsettled: bool,
+    is_judge: bool,
+    /// It has changed its own variables.
+    remembers: bool,
+    /// Declarations are numbered in their order.
+    number: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Judges {
     declarations: BTreeMap<Key, Declaration>,
+    declared: u64,
+    /// Instances that have ended, and whose conditions go on, by their former slots.
+    retired: BTreeMap<u32, Instance>,
     /// `None`: the classes have changed.
     chosen: Option<Vec<Key>>,
-    /// Some condition has changed its own variables.
-    remember: bool,
-    evaluations: usize,
-    /// For each of the last evaluations, the changes that lead back to the one before.
-    history: Vec<Vec<Change>>,
-    history_bytes: usize,
+    /// By [code](Fingerprint::code).
+    conditions: FxHashMap<u64, Condition>,
 }
 
-fn instance_in(slots: &[InstanceSlot], slot: u32) -> &Instance {
-    slots[slot as usize].instance.as_ref().expect("an instance that has ended has no declarations")
+/// What all declarations with the same name and code have shown.
+#[derive(Debug)]
+struct Condition {
+    first: Fingerprint,
+    /// Its variables differ from instance to instance.
+    varies: bool,
+    /// Some program has changed one of them.
+    is_changed: bool,
+    /// Some declaration remembers something.
+    remembers: bool,
+    has_been_judged: bool,
+}
+
+impl Condition {
+    fn can_outlive_instance(&self, declaration: &Declaration) -> bool {
+        !self.is_changed && (declaration.remembers || !self.varies)
+    }
+}
+
+fn of_slot(slot: u32) -> std::ops::Range<Key> {
+    (slot, 0)..(slot + 1, 0)
 }
 
 impl Judges {
-    /// Notes what evaluations have done to the variables of an instance. Called before its program runs or ends.
-    pub fn settle(&mut self, slot: u32, instance: &Instance) {
-        for (&(_, index), declaration) in self.declarations.range_mut((slot, 0)..(slot + 1, 0)) {
-            if std::mem::take(&mut declaration.was_evaluated) && declaration.class.is_some() {
-                let inputs = instance.inputs_of_condition(index);
-                self.remember |= std::mem::replace(&mut declaration.inputs, inputs) != inputs;
-            }
-        }
+    fn instance<'a>(&'a self, slots: &'a [InstanceSlot], slot: u32) -> &'a Instance {
+        let instance = slots[slot as usize].instance.as_ref().or_else(|| self.retired.get(&slot));
+        instance.expect("an instance with declarations is live or retired")
     }
 
-    fn settle_all(&mut self, slots: &[InstanceSlot]) {
-        let evaluated = self.declarations.iter().filter(|(_, declaration)| declaration.was_evaluated);
-        for slot in evaluated.map(|(key, _)| key.0).collect::<Vec<_>>() {
-            slots[slot as usize].instance.iter().for_each(|instance| self.settle(slot, instance));
+    /// Notes what evaluations have done to the variables of an instance. Call it before its program runs or ends.
+    pub fn settle(&mut self, slot: u32, instance: &Instance) {
+        for (&(_, index), declaration) in self.declarations.range_mut(of_slot(slot)) {
+            if std::mem::take(&mut declaration.is_unsettled) {
+                let present = instance.fingerprint_of_condition(index);
+                if std::mem::replace(&mut declaration.present, present) != present {
+                    declaration.remembers = true;
+                    self.conditions.entry(present.code).and_modify(|condition| condition.remembers = true);
+                }
+            }
         }
     }
 
     /// Notes what the program in a slot has done. Returns whether it has declared a condition.
-    pub fn update(&mut self, slots: &[InstanceSlot], slot: u32) -> bool {
-        let Some(instance) = slots[slot as usize].instance.as_ref().filter(|instance| !instance.is_killed())
-        else {
-            if self.declarations.extract_if((slot, 0)..(slot + 1, 0), |_, _| true).count() > 0 {
-                self.chosen = None;
-            }
-            return false;
-        };
+    pub fn update(&mut self, slot: u32, instance: &Instance) -> bool {
         let known = self.declarations.len();
         for index in 0..instance.global_conditions() {
-            let earlier = self.declarations.get(&(slot, index));
-            if earlier.is_some_and(|declaration| declaration.class.is_none()) {
-                continue;
-            }
-            let inputs = instance.inputs_of_condition(index);
-            let (class, first, next) = match earlier {
-                None => (inputs, self.evaluations, self.evaluations),
-                Some(declaration) if declaration.inputs == inputs => continue,
-                Some(&Declaration { first, next, .. }) => {
-                    self.settle_all(slots);
-                    // The memory of a judge is part of its hash, so such hashes cannot be compared.
-                    (inputs.filter(|_| !self.remember), first, next)
+            let present = instance.fingerprint_of_condition(index);
+            let condition = self.conditions.entry(present.code).or_insert(Condition {
+                first: present,
+                varies: false,
+                is_changed: false,
+                remembers: false,
+                has_been_judged: false,
+            });
+            match self.declarations.get_mut(&(slot, index)) {
+                Some(declaration) if declaration.present == present => continue,
+                Some(declaration) => {
+                    declaration.class = (!declaration.remembers).then_some(present);
+                    (declaration.present, condition.is_changed) = (present, true);
                 }
-            };
-            self.declarations
-                .insert((slot, index), Declaration { class, inputs, was_evaluated: false, first, next });
+                None => {
+                    condition.varies |= present != condition.first;
+                    self.declared += 1;
+                    let declaration = Declaration {
+                        class: Some(present),
+                        present,
+                        is_unsettled: false,
+                        is_judge: false,
+                        remembers: false,
+                        number: self.declared,
+                    };
+                    self.declarations.insert((slot, index), declaration);
+                }
+            }
             self.chosen = None;
         }
         self.declarations.len() > known
     }
 
-    fn choose(&self, slots: &[InstanceSlot]) -> Vec<Key> {
-        let mut all: Vec<_> = self.declarations.iter().collect();
-        all.sort_by_key(|(_, declaration)| declaration.first);
-        let mut classes = FxHashSet::default();
-        all.retain(|(_, declaration)| declaration.class.is_none_or(|class| classes.insert(class)));
-        if let Some(&(&(slot, index), _)) = all.get(MANY_JUDGES) {
-            let instance = instance_in(slots, slot);
-            instance.context().warn("judges", || {
-                format!(
-                    "the global check `{}` is slow: it uses variables or functions of its own instance, so each instance \
-                     evaluates it. Take these values from `nodes`, or declare it in one instance",
-                    instance.name_of_condition(index)
-                )
-            });
-        }
-        all.into_iter().map(|(key, _)| *key).collect()
-    }
-
-    /// Evaluates each class. `undo` leads from `states` to those of the last call.
-    pub fn evaluate(&mut self, slots: &[InstanceSlot], states: &States, undo: Vec<Change>) {
-        let judges = self.chosen.take().unwrap_or_else(|| self.choose(slots));
-        self.history_bytes += size_of::<Vec<Change>>() + undo.iter().map(Change::bytes).sum::<usize>();
-        self.history.push(undo);
-        self.evaluations += 1;
-        judges.iter().for_each(|key| self.catch_up(slots, *key, states));
-        if self.history_bytes > MAX_HISTORY_BYTES {
-            self.settle_all(slots);
-            let all: Vec<Key> = self.declarations.keys().copied().collect();
-            all.into_iter().for_each(|key| self.catch_up(slots, key, states));
-        }
-        if self.history_bytes > MAX_HISTORY_BYTES || judges.len() == self.declarations.len() {
-            (self.history, self.history_bytes) = (Vec::new(), 0);
-        }
-        self.chosen = Some(judges);
-    }
-
-    /// Evaluates a declaration on the present states, after the missed ones if it may remember them.
-    fn catch_up(&mut self, slots: &[InstanceSlot], key @ (slot, index): Key, states: &States) {
-        let (instance, declaration) =
-            (instance_in(slots, slot), self.declarations.get_mut(&key).expect("it is known"));
-        let due = self.evaluations - std::mem::replace(&mut declaration.next, self.evaluations);
-        declaration.was_evaluated = true;
-        if self.remember && due > 1 {
-            let mut past = states.clone();
-            let undone = self.history.iter().rev().take(due - 1);
-            let redo: Vec<Vec<Change>> = undone.map(|changes| past.undo(changes)).collect();
-            for changes in redo.iter().rev() {
-                instance.evaluate_condition(index, past.all(), true);
-                past.undo(changes);
+    /// Removes the declarations of an instance that ends. Returns whether some of them outlive it: then [`Judges::retire`]
+    /// has to get the instance.
+    pub fn end(&mut self, slot: u32, instance: &Instance) -> bool {
+        self.update(slot, instance);
+        let ended: Vec<_> = self.declarations.extract_if(of_slot(slot), |_, _| true).collect();
+        for (key, mut declaration) in ended {
+            let condition = self.conditions.get_mut(&declaration.present.code).expect("it was declared");
+            // The first instance may end within the instant of its declaration, before a judge is chosen.
+            declaration.is_judge |= !std::mem::replace(&mut condition.has_been_judged, true);
+            if declaration.is_judge {
+                self.chosen = None;
+                if condition.can_outlive_instance(&declaration) {
+                    self.declarations.insert(key, declaration);
+                }
             }
         }
-        if due > 0 {
-            instance.evaluate_condition(index, states.all(), false);
+        self.declarations.range(of_slot(slot)).next().is_some()
+    }
+
+    pub fn retire(&mut self, slot: u32, instance: Instance) {
+        self.retired.insert(slot, instance);
+    }
+
+    /// Removes the retired judges whose conditions have turned out to be about their own instances.
+    fn dismiss_retired(&mut self) {
+        let mut retired = std::mem::take(&mut self.retired);
+        retired.retain(|&slot, instance| {
+            self.settle(slot, instance);
+            let is_over = |_: &Key, declaration: &mut Declaration| {
+                !self.conditions[&declaration.present.code].can_outlive_instance(declaration)
+            };
+            self.declarations.extract_if(of_slot(slot), is_over).count();
+            self.declarations.range(of_slot(slot)).next().is_some()
+        });
+        self.retired = retired;
+    }
+
+    fn choose(&mut self, slots: &[InstanceSlot]) -> Vec<Key> {
+        self.dismiss_retired();
+        let unsettled = self.declarations.iter().filter(|(_, declaration)| declaration.is_unsettled);
+        for slot in unsettled.map(|(key, _)| key.0).collect::<Vec<_>>() {
+            self.settle(slot, slots[slot as usize].instance.as_ref().expect("retired ones are settled"));
+        }
+        let mut all: Vec<_> = self.declarations.iter_mut().collect();
+        all.sort_by_key(|(_, declaration)| declaration.number);
+        let (mut classes, mut chosen, mut forgetful) = (FxHashSet::default(), Vec::new(), None);
+        for (key, declaration) in all {
+            let is_judge = declaration.class.is_none_or(|class| classes.insert(class));
+            let condition = self.conditions.get_mut(&declaration.present.code).expect("it was declared");
+            if is_judge && !declaration.is_judge && condition.remembers && condition.is_changed {
+                forgetful = Some(*key);
+            }
+            (declaration.is_judge, condition.has_been_judged) = (is_judge, true);
+            chosen.extend(is_judge.then_some(*key));
+        }
+        if let Some(key) = forgetful {
+            let text = "has lost what it remembered, because it also reads a variable that the program changes. Expose that \
+                variable, and take it from `nodes`";
+            self.warn(slots, key, "forgetful judges", text);
+        }
+        if let Some(key) = chosen.get(MANY_JUDGES) {
+            let text = "is slow: it uses variables or functions of its own instance, so each instance evaluates it. Take these \
+                values from `nodes`, or declare it in one instance";
+            self.warn(slots, *key, "judges", text);
+        }
+        chosen
+    }
+
+    fn warn(&self, slots: &[InstanceSlot], (slot, index): Key, topic: &'static str, text: &str) {
+        let instance = self.instance(slots, slot);
+        let name = instance.name_of_condition(index);
+        instance.context().warn(topic, || format!("the global check `{name}` {text}"));
+    }
+
+    /// Evaluates each class once.
+    pub fn evaluate(&mut self, slots: &[InstanceSlot], states: &[(InstanceNumber, ExposedState)]) {
+        let chosen = self.chosen.take().unwrap_or_else(|| self.choose(slots));
+        for key @ &(slot, index) in &chosen {
+            // A condition may take it for granted that there is a node, or that its own node is there.
+            let lacks_own_node = self.retired.contains_key(&slot)
+                && (states.is_empty() || self.conditions[&self.declarations[key].present.code].varies);
+            self.instance(slots, slot).evaluate_condition(index, states, lacks_own_node);
+            self.declarations.get_mut(key).expect("a judge is declared").is_unsettled = true;
+        }
+        self.chosen = Some(chosen);
+    }
+
+    /// Evaluates the conditions of one name on states that the run never had. That may change what they remember, so it is
+    /// only for a copy of the process.
+    pub fn try_states(&self, slots: &[InstanceSlot], name: &str, states: &[(InstanceNumber, ExposedState)]) {
+        for (&(slot, index), declaration) in &self.declarations {
+            let instance = self.instance(slots, slot);
+            if declaration.is_judge && *instance.name_of_condition(index) == *name {
+                instance.prepare_look();
+                instance.evaluate_condition(index, states, false);
+            }
         }
     }
 }

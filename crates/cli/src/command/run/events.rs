@@ -7,6 +7,7 @@ use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
 use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
+use splay_report::checks::{CheckKind, CheckStage, from_word};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::run_state::{JobOutcome, first_line};
 use splay_report::{CheckReport, EndReason, OutputStream, ResourceUsage, Sample, SentTraffic};
@@ -141,8 +142,18 @@ impl Translator {
             ReportKind::Violated { name, message } => {
                 EventKind::Violated { instance: Some(instance), name, message }
             }
-            ReportKind::Declared { name } => checked(CheckReport::Declared { name }),
-            ReportKind::Reached { name } => checked(CheckReport::Reached { name }),
+            ReportKind::Declared { name } => checked(CheckReport::Stage {
+                name,
+                kind: CheckKind::Reachable,
+                stage: CheckStage::Registered,
+            }),
+            ReportKind::Reached { name } => {
+                checked(CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Exercised })
+            }
+            ReportKind::Check { name, kind, stage } => {
+                checked(CheckReport::Stage { name, kind: from_word(kind)?, stage: from_word(stage)? })
+            }
+            ReportKind::Verdict { wrong } => checked(CheckReport::VerdictGiven { wrong }),
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
             }

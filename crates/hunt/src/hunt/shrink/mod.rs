@@ -13,7 +13,8 @@
 //!
 //! Generated runs lack some rules, and have a fault of one node near the time of a removed one. Half of them
 //! have other seeds. Lost messages of one node become a partition if that breaks the same condition.
-//! Shrinking keeps the reason of a verdict, except for words that contain digits, and the line of an error.
+//! Shrinking keeps the reason that a verdict or a condition gives, except for words that contain digits, and the line of an error.
+//! It never goes to a number of instances with which a run fails without faults.
 
 mod drops;
 mod rules;
@@ -24,7 +25,7 @@ use std::time::Duration;
 use splay_engines::failure::Failure;
 use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::Purpose;
-use splay_runtime::host::{NO_FAILURE, VERDICT};
+use splay_runtime::host::{CheckKind, NO_FAILURE, VERDICT};
 
 use super::generate::{FaultGenerator, is_twin, listed_nodes, node_set};
 use super::messages::RunOutcome;
@@ -90,6 +91,8 @@ pub struct Shrinker<'a> {
     pub may_reduce_instances: bool,
     /// Runs so far, without those that started after the accepted one.
     pub runs: u32,
+    /// For each number of instances that was tried: whether a run without faults passes.
+    pub passing_sizes: BTreeMap<u32, bool>,
 }
 
 impl Shrinker<'_> {
@@ -187,12 +190,14 @@ impl Shrinker<'_> {
     }
 
     fn is_same(&self, found: &FoundViolation, script: &Script) -> bool {
-        // All verdicts have one name, and so have all errors. An error begins with its file and line.
+        // All verdicts have one name, and so have all errors. An error begins with its file and line. One condition can also fail
+        // for several reasons, which the program words differently.
         let (message, first) = (&found.message, &self.found.message);
         let has_same_reason = match found.name.as_str() {
             VERDICT => words(message).eq(words(first)),
             NO_FAILURE => message.split(": ").next() == first.split(": ").next(),
-            _ => true,
+            _ if found.kind == CheckKind::Other || found.difference.is_some() => true,
+            _ => words(message).eq(words(first)),
         };
         found.name == self.found.name
             && has_same_reason
@@ -334,8 +339,13 @@ impl Shrinker<'_> {
             Some(_) => smallest_cluster(self.pool.generator.nodes),
             None => 1,
         };
-        let smaller = (fewest..case.instances).filter(few);
-        let candidates = smaller.flat_map(|instances| {
+        let mut smaller = Vec::new();
+        for instances in (fewest..case.instances).filter(few) {
+            if self.passes_without_faults(&case, instances, max_limit)? {
+                smaller.push(instances);
+            }
+        }
+        let candidates = smaller.into_iter().flat_map(|instances| {
             let scripts = [without_nodes_above(&case.script, instances), folded(&case.script, instances)];
             let (case, seeds) = (&case, 0..SEEDS_PER_SIZE);
             seeds.map(move |more| TestCase {
@@ -351,6 +361,22 @@ impl Shrinker<'_> {
         let candidates = candidates.filter(is_allowed).collect();
         let (case, better) = self.try_cases(case, candidates)?;
         if better { self.shorten_run(case) } else { Ok(case) }
+    }
+
+    /// A size that fails without any fault may simply be too small for the program, such as one node for three copies.
+    fn passes_without_faults(
+        &mut self,
+        case: &TestCase,
+        instances: u32,
+        limit: Duration,
+    ) -> Result<bool, Failure> {
+        if let Some(passes) = self.passing_sizes.get(&instances) {
+            return Ok(*passes);
+        }
+        let calm = TestCase { instances, limit, script: Script::default(), latency: None, ..case.clone() };
+        let passes = self.run_detailed(&calm)?.is_some_and(|outcome| outcome.found.is_none());
+        self.passing_sizes.insert(instances, passes);
+        Ok(passes)
     }
 
     /// Merges rules with the same fault into one rule over the whole time, if that adds no fault events.
@@ -423,7 +449,7 @@ fn folded(script: &Script, instances: u32) -> Script {
 }
 
 /// The script without nodes above `instances`.
-fn without_nodes_above(script: &Script, instances: u32) -> Script {
+pub(super) fn without_nodes_above(script: &Script, instances: u32) -> Script {
     let keep = |set: &NodeSelector| match set {
         NodeSelector::Numbers(ranges) if ranges.iter().any(|(_, last)| *last > instances) => {
             let left: Vec<u32> = listed_nodes(set).into_iter().filter(|&node| node <= instances).collect();

@@ -1,18 +1,17 @@
 //! The conditions of `check.global` in one instance, and the nodes that they get. The worker decides when they run.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{call_installed, text};
 use crate::codec::benc;
 use crate::host::InstanceNumber;
 use crate::native;
-use crate::vm::raw::fingerprint::{Contents, inputs_of};
+use crate::vm::raw::fingerprint::{Contents, Fingerprint, fingerprint};
 use crate::vm::raw::layout::Slot;
 use crate::vm::{Instance, Return, Stack};
 
-/// The state that an instance exposes, in bencode; `None`: nothing.
+/// The state that an instance exposes, in bencode. Nil is empty; `None`: it has never called `check.expose`.
 pub type ExposedState = Option<Rc<[u8]>>;
 
 #[derive(Default)]
@@ -21,8 +20,6 @@ struct GlobalChecks {
     judge: Cell<i32>,
     /// Names and functions. The registry keeps the functions.
     conditions: RefCell<Vec<(Rc<str>, Slot)>>,
-    /// By index of a condition: the hash of its inputs, if that cannot change.
-    constant_inputs: RefCell<BTreeMap<usize, u64>>,
     /// Registry reference of a table that keeps the decoded nodes alive.
     anchors: Cell<i32>,
     /// The nodes of the last evaluation, in ascending order.
@@ -40,11 +37,13 @@ struct DecodedNode {
 impl DecodedNode {
     /// Decodes a node, and keeps it in the table at `anchors`.
     fn new(stack: Stack, anchors: i32, number: InstanceNumber, state: &ExposedState) -> DecodedNode {
-        stack.new_table(0, 2);
+        stack.new_table(0, 3);
         let node = stack.top();
         stack.push_int(number.into());
         stack.set_field(node, c"position");
-        if state.as_ref().is_some_and(|bytes| benc::decode(stack, bytes).is_ok()) {
+        stack.push_bool(state.is_some());
+        stack.set_field(node, c"exposes");
+        if state.as_ref().is_some_and(|bytes| !bytes.is_empty() && benc::decode(stack, bytes).is_ok()) {
             stack.set_field(node, c"state");
         }
         stack.set_top(node);
@@ -105,26 +104,19 @@ impl Instance {
         self.global_condition(index).0
     }
 
-    /// See [`inputs_of`].
-    pub(crate) fn inputs_of_condition(&self, index: usize) -> Option<u64> {
-        let checks = self.context().extension::<GlobalChecks>();
-        if let Some(hash) = checks.constant_inputs.borrow().get(&index) {
-            return Some(*hash);
-        }
+    pub(crate) fn fingerprint_of_condition(&self, index: usize) -> Fingerprint {
         let (name, function) = self.global_condition(index);
         let _running = self.context().enter();
         // SAFETY: the registry keeps the function.
-        let inputs = unsafe { inputs_of(self.context(), &name, function) }?;
-        checks.constant_inputs.borrow_mut().extend((!inputs.can_change).then_some((index, inputs.hash)));
-        Some(inputs.hash)
+        unsafe { fingerprint(self.context(), &name, function) }
     }
 
-    /// Evaluates a condition. `is_past`: its result does not count.
+    /// Evaluates a condition, with the simulation's true clock. `may_fail`: an error that it raises is no violation.
     pub(crate) fn evaluate_condition(
         &self,
         index: usize,
         states: &[(InstanceNumber, ExposedState)],
-        is_past: bool,
+        may_fail: bool,
     ) {
         let (cx, (name, function)) = (self.context(), self.global_condition(index));
         let (_running, checks) = (cx.enter(), cx.extension::<GlobalChecks>());
@@ -134,10 +126,12 @@ impl Instance {
             // SAFETY: the registry keeps the conditions and the decoded states.
             unsafe { stack.push_slot(function) };
             checks.push_nodes(stack, states);
-            stack.push_bool(is_past);
+            stack.push_bool(may_fail);
             4
         };
+        cx.totals.checks.is_judging.set(true);
         call_installed(cx, checks.judge.get(), push, |_| ());
+        cx.totals.checks.is_judging.set(false);
     }
 }
 

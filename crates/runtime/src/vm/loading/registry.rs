@@ -65,6 +65,8 @@ const PARTS: &[Part] = &[
     Part::functions("splay.rpc_common", &["splay.rpc", "splay.urpc", "splay.rpcq"]),
     Part::methods("splay.messages_links", &["splay.messages"]),
     Part::hidden("splay.check_agreement"),
+    Part::hidden("splay.check_global"),
+    Part::hidden("splay.check_updates"),
     Part::hidden("splay.layer_calls"),
     Part::hidden("splay.layer_view"),
     Part::functions("splay.misc_more", &["splay.misc"]),

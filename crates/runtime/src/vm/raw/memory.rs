@@ -12,7 +12,8 @@ use mlua::ffi;
 
 use super::addresses::layout;
 use super::arena::Arena;
-use super::stack::State;
+use super::layout::for_each_userdata;
+use super::stack::{Stack, State};
 use super::valgrind;
 use crate::memory::{caught, fallible, give_up, is_caught};
 use crate::vm::running::coroutines::Coroutine;
@@ -96,6 +97,35 @@ impl Heap {
             let pause = ffi::lua_gc(self.state, ffi::LUA_GCSETPAUSE, 200);
             ffi::lua_gc(self.state, ffi::LUA_GCCOLLECT, 0);
             ffi::lua_gc(self.state, ffi::LUA_GCSETPAUSE, pause);
+        }
+    }
+
+    /// Calls the finalisers of all userdata, the newest first, as closing the state would. The state stays open.
+    ///
+    /// # Safety
+    /// No code runs in the state.
+    pub unsafe fn finalise_userdata(&self) {
+        // Afterwards the list has no garbage, which could not be handed to Lua again.
+        self.collect();
+        // SAFETY: the collector frees nothing while it is stopped, so the values stay alive.
+        unsafe {
+            let (stack, mut due) = (Stack::from_raw(self.state()), Vec::new());
+            ffi::lua_gc(self.state(), ffi::LUA_GCSTOP, 0);
+            for_each_userdata(self.state(), |userdata| {
+                due.extend(userdata.unless_finalised());
+                userdata.cancel_finaliser();
+            });
+            let top = stack.top();
+            for value in due {
+                stack.push_slot(value);
+                if stack.meta_field(-1, c"__gc") {
+                    stack.insert(-2);
+                    // LuaJIT ignores the errors of finalisers too.
+                    stack.protected_call(1, 0, 0);
+                }
+                stack.set_top(top);
+            }
+            ffi::lua_gc(self.state(), ffi::LUA_GCRESTART, 0);
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use splay_model::NodeLists;
 
+use super::checks::CheckTotals;
 use super::traffic::TrafficTable;
 use crate::host::{Report, Sample};
 use crate::vm::WorkerActivity;
@@ -44,18 +45,11 @@ pub struct WorkerTotals {
     pub collects_states: Cell<bool>,
     /// The host stores no views, so their links need not be read.
     pub discards_views: Cell<bool>,
-    /// Some instance has checks (`splay.check`).
-    pub has_checks: Cell<bool>,
-    /// One of these checks has no deadline.
-    pub has_invariants: Cell<bool>,
-    /// Driver's time from which verdicts count, as checks; `None`: they count at once, and are no checks.
+    pub(crate) checks: CheckTotals,
+    /// Driver's time from which verdicts count; `None`: they count at once.
     pub judge_after: Cell<Option<Duration>>,
     /// `None`: all nodes have to keep their deadlines.
     pub core: RefCell<Option<splay_model::script::Core>>,
-    /// By name of `check.converges`: the driver's time from which the nodes have to agree.
-    pub agreement_due: RefCell<std::collections::BTreeMap<String, Duration>>,
-    /// One of these times has come since the last global checks.
-    pub is_agreement_due: Cell<bool>,
     /// Some instance has had work for its processor.
     pub spends: Cell<bool>,
     /// Instances announce their steps to the driver.

@@ -1,6 +1,6 @@
 //! Userdata in LuaJIT's memory: files, and objects with finalisers.
 
-use super::{Node, Slot, Table, Thread};
+use super::{Node, Slot, TAG_SHIFT, Table, Thread, USERDATA};
 use crate::vm::raw::stack::State;
 
 /// `GCudata`; its memory follows.
@@ -63,6 +63,13 @@ impl Userdata {
             self.marks & FINALISED == 0
                 && self.metatable.as_ref().is_some_and(|table| table.nodes().iter().any(is_lua_finaliser))
         }
+    }
+
+    /// The userdata as a value, unless it is finalised or a standard file.
+    pub fn unless_finalised(&self) -> Option<Slot> {
+        let is_due = self.marks & FINALISED == 0 && !self.file().is_some_and(LuaFile::is_standard);
+        let address = (&raw const *self).expose_provenance() as u64;
+        is_due.then_some(Slot(address | (USERDATA << TAG_SHIFT).cast_unsigned()))
     }
 
     pub fn cancel_finaliser(&mut self) {

@@ -1,0 +1,33 @@
+//! Decides whether a search without a violation has passed, or has checked too little to say.
+
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
+
+/// No run violated anything, but a check was never exercised, or there was none.
+pub const STATUS_UNCHECKED: u8 = 5;
+
+/// Why the absence of violations says nothing; `None`: the search has passed. `checks` are those of all runs together.
+pub fn reason(checks: &Checks) -> Option<String> {
+    if checks.is_empty() {
+        let help =
+            "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
+        return Some(format!("nothing was checked: {help}"));
+    }
+    if !checks.has(CheckState::Held) {
+        return Some("nothing was checked: no run has exercised any of the program's checks".to_owned());
+    }
+    let idle = checks.in_state(CheckState::NeverExercised).find(|check| !is_only_cut_off(check, checks))?;
+    Some(format!("this is no pass, because no run has exercised `{}`", idle.name))
+}
+
+/// Whether a deadline merely lay beyond the end of the runs, in a program that has shown progress otherwise. The last request of
+/// a client always does, and a judge ends a run as soon as it has its verdict.
+fn is_only_cut_off(check: &Check, all: &Checks) -> bool {
+    let has_progress = all.in_state(CheckState::Held).any(|other| other.kind.demands_progress());
+    let has_judge = all.iter().any(|other| other.kind == CheckKind::Verdict);
+    match check.kind {
+        CheckKind::Converges if has_judge => check.gap != Some(Gap::NoState),
+        CheckKind::Eventually if has_judge => has_progress,
+        CheckKind::Eventually => has_progress && matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)),
+        _ => false,
+    }
+}

@@ -1,0 +1,301 @@
+//! The four states in which a check can end, and the table of all checks of a run or of a search.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The terminal names this many checks of each state. The JSON files list all of them.
+const MAX_NAMED: usize = 5;
+
+/// The function that declared a check.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckKind {
+    Always,
+    Eventually,
+    Unreachable,
+    Reachable,
+    Global,
+    /// `check.converges`, `check.set` and `check.counter`.
+    Converges,
+    History,
+    /// `proof.judge`.
+    Verdict,
+    /// An error of the program, or a check of a splayd that doesn't report kinds.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl CheckKind {
+    /// Whether it demands that something happens, and not only that nothing goes wrong.
+    pub fn demands_progress(self) -> bool {
+        matches!(self, CheckKind::Eventually | CheckKind::Converges | CheckKind::Verdict)
+    }
+
+    /// Whether it looks at the states that instances expose.
+    pub fn reads_exposed_states(self) -> bool {
+        matches!(self, CheckKind::Global | CheckKind::Converges)
+    }
+}
+
+/// How far a check has come, as the runtime reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckStage {
+    /// The program has declared it. This never undoes another stage.
+    Registered,
+    /// It was put to the test, and held.
+    Exercised,
+    /// The same, but no exposed state has changed so far.
+    ExercisedOnConstantStates,
+    /// It was evaluated, but all exposed states have been nil.
+    Stateless,
+    /// It was evaluated, but no update of its set or counter was acknowledged.
+    WithoutSuccess,
+    /// A convergence check has a new deadline, or a fault has excused it.
+    Pending,
+    /// An instance has ended by itself without ever meeting this condition of `check.eventually`.
+    Abandoned,
+    /// The engine can't evaluate it.
+    Unsupported,
+}
+
+/// The word for a [`CheckKind`] or a [`CheckStage`] in a job's reports.
+pub fn word_of(value: impl Serialize) -> String {
+    let value = serde_json::to_value(value).expect("plain data has a JSON form");
+    value.as_str().expect("a variant without fields is a string").to_owned()
+}
+
+/// The reverse of [`word_of`]; `None`: it is a word of a later release.
+pub fn from_word<T: DeserializeOwned>(word: String) -> Option<T> {
+    serde_json::from_value(word.into()).ok()
+}
+
+/// The state in which a check ends. When runs are combined, a later variant outranks an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckState {
+    NotSupported,
+    NeverExercised,
+    Held,
+    Violated,
+}
+
+/// Why a check says nothing about the program, or less than it seems to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Gap {
+    TimeLimit,
+    InstancesEnded,
+    Abandoned,
+    Excused,
+    NoState,
+    ConstantStates,
+    NoSuccess,
+    TooLong,
+    Stopped,
+    NotReached,
+    MissingReports,
+    DuringFaults,
+    NeedsSimulation,
+    NeedsCommonClock,
+    NeedsTime,
+    Twins,
+}
+
+impl Gap {
+    fn state(self) -> CheckState {
+        match self {
+            Gap::ConstantStates => CheckState::Held,
+            Gap::NeedsSimulation | Gap::NeedsCommonClock | Gap::NeedsTime | Gap::Twins => {
+                CheckState::NotSupported
+            }
+            _ => CheckState::NeverExercised,
+        }
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Gap::TimeLimit => "the run reached its time limit first; try a longer --for",
+            Gap::InstancesEnded => "the instances ended first",
+            Gap::Abandoned => "an instance ended before the condition had ever become true",
+            Gap::Excused => "faults or churn never left it enough time",
+            Gap::NoState => "it has seen no state; give check.expose a function that returns one",
+            Gap::ConstantStates => "no exposed state ever changed",
+            Gap::NoSuccess => "none of its operations succeeded",
+            Gap::TooLong => "the history is too long to check; see --check-time",
+            Gap::Stopped => "the run was stopped first",
+            Gap::NotReached => "no instance reached it",
+            Gap::MissingReports => "some of the job's reports are missing",
+            Gap::DuringFaults => "the faults aren't over when the program gives it",
+            Gap::NeedsSimulation => "only a simulation sees all nodes at the same instant",
+            Gap::NeedsCommonClock => "a testbed does not check histories; `splay run` and `splay sim` do",
+            Gap::NeedsTime => "messages can take any time in an exploration; use `splay hunt`",
+            Gap::Twins => "the judge would query the Byzantine nodes too",
+        })
+    }
+}
+
+/// A check and the state in which it ended: an entry of `checks` in the JSON files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Check {
+    pub name: String,
+    pub kind: CheckKind,
+    pub state: CheckState,
+    pub gap: Option<Gap>,
+    /// The gap in words, or the message of the first violation.
+    pub reason: Option<String>,
+}
+
+impl Check {
+    pub fn held(name: &str, kind: CheckKind) -> Check {
+        Check { name: name.to_owned(), kind, state: CheckState::Held, gap: None, reason: None }
+    }
+
+    pub fn violated(name: &str, kind: CheckKind, message: &str) -> Check {
+        Check { state: CheckState::Violated, reason: Some(message.to_owned()), ..Check::held(name, kind) }
+    }
+
+    pub fn with_gap(name: &str, kind: CheckKind, gap: Gap) -> Check {
+        Check { state: gap.state(), gap: Some(gap), reason: Some(gap.to_string()), ..Check::held(name, kind) }
+    }
+
+    fn rank(&self) -> (CheckState, bool) {
+        (self.state, self.state == CheckState::Held && self.gap.is_none())
+    }
+
+    /// The warning about a check with a gap.
+    fn warning(&self) -> Option<String> {
+        let (name, gap) = (&self.name, self.gap?);
+        Some(match self.state {
+            CheckState::NotSupported => format!("not checked: `{name}`; not supported by this engine: {gap}"),
+            CheckState::NeverExercised => format!("not checked: `{name}`; never exercised: {gap}"),
+            CheckState::Held | CheckState::Violated => format!("warning: `{name}` held, but {gap}"),
+        })
+    }
+}
+
+/// Checks by name and kind. Its JSON form is an array.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<Check>", into = "Vec<Check>")]
+pub struct Checks(BTreeMap<(String, CheckKind), Check>);
+
+impl Checks {
+    /// Adds a check's state in one more run. Of two equal states, the earlier one keeps its reason.
+    pub fn add(&mut self, check: Check) {
+        let known = self.0.entry((check.name.clone(), check.kind)).or_insert_with(|| check.clone());
+        if check.rank() > known.rank() {
+            *known = check;
+        }
+    }
+
+    /// Sets a check's state, whatever it was.
+    pub fn replace(&mut self, check: Check) {
+        self.0.insert((check.name.clone(), check.kind), check);
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Check> {
+        self.0.values()
+    }
+
+    pub fn in_state(&self, state: CheckState) -> impl Iterator<Item = &Check> {
+        self.iter().filter(move |check| check.state == state)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn has(&self, state: CheckState) -> bool {
+        self.in_state(state).next().is_some()
+    }
+
+    /// One line that names the checks that held or were violated; `None`: there are none.
+    pub fn results_line(&self) -> Option<String> {
+        let mut parts = Vec::new();
+        for (state, word) in [(CheckState::Violated, "violated"), (CheckState::Held, "held")] {
+            let mut names: Vec<String> =
+                self.in_state(state).map(|check| format!("`{}`", check.name)).collect();
+            if names.len() > MAX_NAMED {
+                let more = names.split_off(MAX_NAMED).len();
+                names.push(format!("and {more} more"));
+            }
+            if !names.is_empty() {
+                parts.push(format!("{word}: {}", names.join(", ")));
+            }
+        }
+        (!parts.is_empty()).then(|| format!("checks {}", parts.join("; ")))
+    }
+
+    /// A line for each of the first checks with a gap. A violation ends a run early, so after one, gaps are no news.
+    pub fn warnings(&self) -> Vec<String> {
+        if self.has(CheckState::Violated) {
+            return Vec::new();
+        }
+        let mut lines: Vec<String> = self.iter().filter_map(Check::warning).collect();
+        if lines.len() > MAX_NAMED {
+            let more = lines.split_off(MAX_NAMED).len();
+            lines.push(format!("not checked: {more} more, listed under `checks` in the JSON results"));
+        }
+        lines
+    }
+
+    /// The brief form for the terminal.
+    pub fn lines(&self) -> Vec<String> {
+        self.results_line().into_iter().chain(self.warnings()).collect()
+    }
+}
+
+impl FromIterator<Check> for Checks {
+    fn from_iter<I: IntoIterator<Item = Check>>(all: I) -> Checks {
+        let mut checks = Checks::default();
+        for check in all {
+            checks.add(check);
+        }
+        checks
+    }
+}
+
+impl From<Vec<Check>> for Checks {
+    fn from(all: Vec<Check>) -> Checks {
+        all.into_iter().collect()
+    }
+}
+
+impl From<Checks> for Vec<Check> {
+    fn from(checks: Checks) -> Vec<Check> {
+        checks.0.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_run_that_exercises_a_check_outranks_the_others() {
+        let gap = |gap| Check::with_gap("a", CheckKind::Global, gap);
+        let state = |all: Vec<Check>| Vec::from(Checks::from(all)).remove(0);
+        assert_eq!(state(vec![gap(Gap::NoState), gap(Gap::Stopped)]), gap(Gap::NoState));
+        assert_eq!(state(vec![gap(Gap::NoState), gap(Gap::ConstantStates)]).state, CheckState::Held);
+        let held = Check::held("a", CheckKind::Global);
+        assert_eq!(state(vec![gap(Gap::ConstantStates), held.clone(), gap(Gap::NoState)]), held);
+    }
+
+    #[test]
+    fn the_json_form_is_stable() {
+        let checks = Checks::from(vec![Check::with_gap("a", CheckKind::History, Gap::NoSuccess)]);
+        assert_eq!(
+            serde_json::to_string(&checks).unwrap(),
+            concat!(
+                r#"[{"name":"a","kind":"history","state":"never_exercised","gap":"no_success","#,
+                r#""reason":"none of its operations succeeded"}]"#
+            )
+        );
+    }
+}

@@ -1,0 +1,67 @@
+//! What a worker knows about the checks of its instances. It belongs to no instance, so no crash erases it.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::host::{CheckKind, CheckReport, CheckStage, Report};
+use crate::vm::Ctx;
+
+/// The names are outside the instances' memory limits. The stages of further checks are reported every time.
+const MAX_REMEMBERED_CHECKS: usize = 1000;
+
+/// How much the instances have exposed so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Exposure {
+    #[default]
+    OnlyNil,
+    Constant,
+    Changing,
+}
+
+/// The timer of a convergence check.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Convergence {
+    /// The driver's time from which the condition has to hold.
+    pub due: Duration,
+    /// The longest time that a call has allowed.
+    pub within: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct CheckTotals {
+    /// The stage that was reported last.
+    stages: RefCell<BTreeMap<(CheckKind, String), CheckStage>>,
+    pub exposure: Cell<Exposure>,
+    /// A global condition is running, so the clock shows the simulation's true time.
+    pub is_judging: Cell<bool>,
+    /// By name of a convergence check.
+    pub convergences: RefCell<BTreeMap<String, Convergence>>,
+    /// One of their deadlines has come since the last global checks.
+    pub is_convergence_due: Cell<bool>,
+    /// By name of a `check.set` or `check.counter`: the steps of its updates in all instances, in bencode.
+    pub updates: RefCell<BTreeMap<String, Vec<Vec<u8>>>>,
+    /// The message of the last global violation.
+    pub violation: RefCell<Option<String>>,
+}
+
+impl Ctx {
+    pub(crate) fn report_check(&self, check: CheckReport) {
+        let (instance, at) = (self.number(), self.driver().wall());
+        self.report(Report::Check { instance, at, check: Box::new(check) });
+    }
+
+    /// Reports the stage of a check, unless that is no news.
+    pub(crate) fn report_stage(&self, name: String, kind: CheckKind, stage: CheckStage) {
+        let (mut stages, key) = (self.totals.checks.stages.borrow_mut(), (kind, name));
+        let has_room = stages.len() < MAX_REMEMBERED_CHECKS;
+        match stages.get_mut(&key) {
+            Some(known) if *known == stage || stage == CheckStage::Registered => return,
+            Some(known) => *known = stage,
+            None if has_room => drop(stages.insert(key.clone(), stage)),
+            None => {}
+        }
+        drop(stages);
+        self.report_check(CheckReport::Stage { name: key.1, kind, stage });
+    }
+}

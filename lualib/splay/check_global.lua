@@ -1,0 +1,190 @@
+--- Evaluates the checks of `splay.check` that look at all nodes. The runtime calls `judge` for one
+--- of the instances that have declared a condition, even after that instance has ended.
+local benc, core = require "splay.benc", require "splay.check_core"
+
+local M = {}
+
+---@type (fun(): any)[]
+local exposers = {}
+
+---@param fn (fun(): any)? nil removes all functions
+function M.expose(fn)
+  for i = #exposers, 1, -1 do
+    if fn == nil or exposers[i] == fn then table.remove(exposers, i) end
+  end
+  exposers[#exposers + 1] = fn
+end
+
+-- Returns the fields of two states together, or nil and the reason why they don't fit.
+---@param earlier any
+---@param later any
+---@return table? state
+---@return string? conflict
+local function merge(earlier, later)
+  if type(earlier) ~= "table" or type(later) ~= "table" then
+    return nil, "one of them doesn't return a table"
+  end
+  local state = {}
+  for key, value in pairs(later) do state[key] = value end
+  for key, value in pairs(earlier) do
+    if state[key] ~= nil and state[key] ~= value then
+      return nil, ("both return the field `%s`"):format(tostring(key))
+    end
+    state[key] = value
+  end
+  return state
+end
+
+-- Returns the state in bencode, "" for nil, and nothing if the instance exposes none.
+---@return string?
+function M.encoded_state()
+  if not exposers[1] then return nil end
+  local state = exposers[#exposers]()
+  for i = #exposers - 1, 1, -1 do
+    local earlier = exposers[i]()
+    if state == nil then
+      state = earlier
+    elseif earlier ~= nil then
+      local merged, conflict = merge(earlier, state)
+      if merged then
+        state = merged
+      else
+        table.remove(exposers, i)
+        core.warn("a later check.expose hides an earlier one from all checks, because " .. conflict)
+      end
+    end
+  end
+  if state == nil then return "" end
+  local ok, encoded = pcall(benc.encode, state)
+  if ok then return encoded end
+  error("the function given to check.expose must return plain data: " .. tostring(encoded), 0)
+end
+
+-- By the condition of a convergence check: the function that evaluates it.
+---@type table<function, fun(name: string, nodes: table[], may_fail: boolean)>
+local judges = {}
+local violated = {} ---@type table<string, true>
+
+---@param name string
+---@param condition fun(nodes: table[]): any, any?
+---@param nodes table[]
+---@param may_fail boolean an error of the condition is no violation
+local function judge(name, condition, nodes, may_fail)
+  if judges[condition] then return nodes[1] and judges[condition](name, nodes, may_fail) end
+  if violated[name] then return end
+  local ok, held, reason = pcall(condition, nodes)
+  if ok and held then return core.exercised("global", name) end
+  if not ok and may_fail then return end
+  if not ok then reason = held end
+  violated[name] = true
+  core.violated("global", name, reason == nil and "does not hold" or tostring(reason))
+end
+
+---@param name string
+---@param condition fun(nodes: table[]): any, any?
+function M.watch(name, condition) core.look(judge, name, condition) end
+
+-- Splits the nodes into those of the core and the others.
+---@param nodes table[]
+---@param needs_state boolean leave out the instances that don't expose a state
+---@return table[] members
+---@return table[] outsiders
+local function split(nodes, needs_state)
+  local members, outsiders = {}, {}
+  for _, node in ipairs(nodes) do
+    if node.exposes or not needs_state then
+      local list = core.is_in_core(node.position) and members or outsiders
+      list[#list + 1] = node
+    end
+  end
+  return members, outsiders
+end
+
+-- Reports what a convergence check has found. A hunt can excuse a violation, so each is reported.
+-- The last arguments are the path to the wrong value, and the nodes that have it.
+---@param name string
+---@param within number?
+---@param held any
+---@param reason any
+---@param ... string|integer
+local function report(name, within, held, reason, ...)
+  if held then return core.exercised("converges", name) end
+  reason = reason == nil and "does not hold" or tostring(reason)
+  core.violated("converges", name, reason, within, ...)
+end
+
+local announced = {} ---@type table<function, number>
+
+---@param name string
+---@param within number
+---@param condition function the runtime evaluates equal ones only once
+---@param evaluate fun(name: string, nodes: table[], may_fail: boolean)
+local function start(name, within, condition, evaluate)
+  core.converge_within(name, within)
+  if not judges[condition] then
+    judges[condition] = evaluate
+    core.look(judge, name, condition)
+  end
+  if announced[condition] ~= within then core.awaits(within) end
+  announced[condition] = within
+end
+
+-- Programs pass a new closure with each call. By name: one condition, which calls the latest.
+---@type table<string, { condition: function, replace: fun(goal: function) }>
+local goals = {}
+
+---@param name string
+---@param goal function
+---@return function condition
+local function condition_for(name, goal)
+  if goals[name] then goals[name].replace(goal) end
+  goals[name] = goals[name] or {
+    condition = function(members, outsiders) return goal(members, outsiders) end,
+    replace = function(new) goal = new end,
+  }
+  return goals[name].condition
+end
+
+---@param name string
+---@param within number
+---@param goal string|function|nil
+function M.converge(name, within, goal)
+  if type(goal) == "function" then
+    local condition = condition_for(name, goal)
+    return start(name, within, condition, function(_, nodes, may_fail)
+      local allowed = core.allowed_time(name)
+      if not allowed then return end
+      local ok, held, reason = pcall(condition, split(nodes, false))
+      if ok then return report(name, allowed, held, reason) end
+      if not may_fail then report(name, allowed, false, held) end
+    end)
+  end
+  local condition = require("splay.check_agreement").condition(name, goal)
+  start(name, within, condition, function(_, nodes)
+    local allowed = core.allowed_time(name)
+    if allowed then report(name, allowed, condition((split(nodes, true)))) end
+  end)
+end
+
+---@param name string
+---@param within number
+---@param sort "set"|"counter"
+---@param field string?
+function M.track(name, within, sort, field)
+  local condition, ledger = require("splay.check_updates").condition(name, sort, field)
+  start(name, within, condition, function(_, nodes)
+    while ledger:add(core.update(name, ledger.steps + 1)) do end
+    local members, outsiders = split(nodes, true)
+    local held, reason, path, node = condition(ledger, members, false)
+    if held then held, reason, path, node = condition(ledger, outsiders, false) end
+    if not held then return report(name, nil, false, reason, path, node) end
+    local allowed = core.allowed_time(name)
+    if not allowed then return end
+    held, reason, path, node = condition(ledger, members, true)
+    -- Without an acknowledged update, there was nothing to lose.
+    if held and not ledger.has_success then return core.lacks_success(name) end
+    report(name, allowed, held, reason, path, node)
+  end)
+end
+
+return M
