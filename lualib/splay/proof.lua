@@ -173,8 +173,8 @@ function M.announce() core.awaits_verdict() end
 --- ends the other instances and its own. The exit status is 0 if the property holds, else 1.
 ---
 --- If it is still too early to judge at the time limit, the verdict is `WHAT unfinished: reason`
---- and the status is 1. The verdict is a check like those of `splay.check`: if it isn't correct, the
---- command exits with status 1 even with `stay`, and a run that ends before it says so.
+--- and the status is 1. The verdict is a check like those of `splay.check`: if it isn't correct,
+--- the command exits with status 1 even with `stay`, and a run that ends before it says so.
 ---
 --- On the other instances the function waits until the first instance ends them. From 30 s after
 --- the limit they exit with status 1, unless the first instance is still judging.
