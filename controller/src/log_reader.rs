@@ -117,10 +117,7 @@ impl LogItem for OwnedLine {
 /// Reports are never filtered.
 impl LogItem for JobReport {
     fn of_block(data: &[u8], at_us: u64, _filter: &LogFilter) -> Vec<JobReport> {
-        uncompress_reports(data).unwrap_or_else(|error| {
-            let why = format!("a block of the log cannot be read: {error}");
-            vec![JobReport { at_us, position: 0, what: ReportKind::Lost { why } }]
-        })
+        uncompress_reports(data).unwrap_or_else(|error| vec![unreadable(at_us, &error)])
     }
 
     fn at_us(&self) -> u64 {
@@ -128,8 +125,31 @@ impl LogItem for JobReport {
     }
 }
 
+/// A report about a check, or about the loss of reports. Finding these doesn't uncompress the lines.
+pub struct CheckItem(pub JobReport);
+
+impl LogItem for CheckItem {
+    fn of_block(data: &[u8], at_us: u64, _filter: &LogFilter) -> Vec<CheckItem> {
+        let reports = reports_among(&[], data).unwrap_or_else(|error| vec![unreadable(at_us, &error)]);
+        reports.into_iter().filter(|report| report.what.concerns_checks()).map(CheckItem).collect()
+    }
+
+    fn at_us(&self) -> u64 {
+        self.0.at_us
+    }
+}
+
+fn unreadable(at_us: u64, error: &str) -> JobReport {
+    let why = format!("a block of the log cannot be read: {error}");
+    JobReport { at_us, position: 0, what: ReportKind::Lost { why } }
+}
+
 fn uncompress_reports(data: &[u8]) -> Result<Vec<JobReport>, String> {
-    let lines = uncompress(data).map_err(|error| error.to_string())?;
+    reports_among(&uncompress(data).map_err(|error| error.to_string())?, data)
+}
+
+/// Merges the reports of a compressed block with its uncompressed lines.
+fn reports_among(lines: &[u8], data: &[u8]) -> Result<Vec<JobReport>, String> {
     let end_of_lines =
         zstd::zstd_safe::find_frame_compressed_size(data).map_err(zstd::zstd_safe::get_error_name)?;
     let entries = match frame_content(&data[end_of_lines..]) {
@@ -137,7 +157,7 @@ fn uncompress_reports(data: &[u8]) -> Result<Vec<JobReport>, String> {
         Some(compressed) => Some(uncompress(compressed).map_err(|error| error.to_string())?),
         None => None,
     };
-    read_reports(&lines, entries.as_deref())
+    read_reports(lines, entries.as_deref())
 }
 
 fn uncompress(data: &[u8]) -> std::io::Result<Vec<u8>> {

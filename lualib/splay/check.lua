@@ -174,8 +174,7 @@ function M.unreachable(name, reason)
 end
 
 --- Requires that at least one instance reaches a point in the program. Call the returned function
---- at that point. If no instance calls it during the run, the run violates the property. On a
---- testbed, only `splay run --on` and `splay submit --runs` check it.
+--- at that point. If no instance calls it during the run, the run violates the property.
 ---
 --- ```lua
 --- local repaired = check.reachable("a successor was replaced")

@@ -16,7 +16,7 @@ use super::logs::{LogQuery, parse_query, to_log_line};
 use super::{ApiError, ApiResult, ApiState, Caller};
 use crate::clock::now_us;
 use crate::hub::JobFeed;
-use crate::log_reader::{LogFilter, LogItem, LogRange, LogReader, OwnedLine, last_lines};
+use crate::log_reader::{CheckItem, LogFilter, LogItem, LogRange, LogReader, OwnedLine, last_lines};
 use crate::store::{BlockInfo, StoreError};
 
 /// The data of a server-sent event.
@@ -27,6 +27,12 @@ trait StreamItem: LogItem {
 impl StreamItem for OwnedLine {
     fn into_json(self) -> String {
         serde_json::to_string(&to_log_line(self)).expect("lines are plain data")
+    }
+}
+
+impl StreamItem for CheckItem {
+    fn into_json(self) -> String {
+        self.0.into_json()
     }
 }
 
@@ -218,4 +224,19 @@ pub async fn reports(
     follower.read_stored(LogRange { until: place.map(|(start, _)| start), recent: None }).await?;
     let over = follower.over;
     send_events(follower, over, slot).await
+}
+
+/// Sends the reports about checks that have arrived so far.
+pub async fn checks(
+    State(app): State<Arc<ApiState>>,
+    caller: Caller,
+    Path(id): Path<String>,
+) -> ApiResult<Response> {
+    super::jobs::visible_spec(&app, &caller, &id).await?;
+    let slot = app.open_stream(&caller)?;
+    let mut follower = LogFollower::subscribe(app, id, LogFilter::default(), None).await?;
+    follower.closing = Some(CheckItem(JobReport { at_us: 0, position: 0, what: ReportKind::End }));
+    follower.read_stored(LogRange::default()).await?;
+    follower.over = true;
+    send_events(follower, true, slot).await
 }

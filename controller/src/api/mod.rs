@@ -314,6 +314,7 @@ pub fn router(app: ApiState, limit: Duration) -> Router {
         .route("/jobs/{id}/logs", get(logs::logs))
         .route("/jobs/{id}/logs/follow", get(log_stream::lines))
         .route("/jobs/{id}/reports", get(log_stream::reports))
+        .route("/jobs/{id}/checks", get(log_stream::checks))
         .route("/jobs/{id}/results", get(results::results))
         .route("/jobs/{id}/results.tar", get(results::archive))
         .route("/jobs/{id}/results/{position}/{*path}", get(results::result));

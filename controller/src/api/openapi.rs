@@ -73,6 +73,7 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
         "Its output, samples and violations, as server-sent events",
         "events",
     ),
+    ("/jobs/{id}/checks", "get", "user", "Its reports about checks so far, as server-sent events", "events"),
     ("/jobs/{id}/results", "get", "user", "Its result files", "[ResultFile]"),
     ("/jobs/{id}/results.tar", "get", "user", "All its whole result files, as a tar archive", "bytes"),
     ("/jobs/{id}/results/{position}/{path}", "get", "user", "A result file", "bytes"),
@@ -310,7 +311,9 @@ pub fn build() -> Value {
         if *method == "post" && (*path == "/jobs" || path.ends_with("/resubmit")) {
             refuse("429", "The user has too many queued jobs");
         }
-        if ["/events", "/logs", "/reports", "/results/", "/results.tar"].iter().any(|end| path.contains(end))
+        if ["/events", "/logs", "/reports", "/checks", "/results/", "/results.tar"]
+            .iter()
+            .any(|end| path.contains(end))
         {
             refuse("429", "The user has too many open streams");
         }

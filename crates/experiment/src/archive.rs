@@ -37,8 +37,9 @@ pub const INDEX: &str = "results/archive.json";
 const SHIPPED: &str = "results/shipped";
 
 /// Results that belong into the archive, if they are there.
-const TABLES: [&str; 7] = [
+const TABLES: [&str; 8] = [
     "runs.csv",
+    "checks.csv",
     "samples.csv.gz",
     "counters.csv.gz",
     "instances.csv.gz",

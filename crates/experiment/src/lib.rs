@@ -382,6 +382,9 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
             "{failed} runs failed and are excluded from the means; the report has their commands"
         ));
     }
+    if let Some(text) = report.check_summary() {
+        print_status(&text);
+    }
     for sentence in [report.notes(), report.verdicts(&comparisons), report.conclusions(&comparisons)].concat()
     {
         print_status(&sentence);

@@ -14,7 +14,9 @@ use splay_engines::input::program_files::{folder_of, read_file};
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
 use splay_engines::shipped;
 pub use splay_machines::ERRORS;
+use splay_report::checks::{CheckState, Checks};
 use splay_report::results::read_json;
+use splay_report::run_state::first_line;
 use splay_report::summary::first_error;
 
 use crate::engine::Engine;
@@ -72,7 +74,12 @@ pub fn store_run(
     let summary = read_json(&results.join("summary.json"));
     let texts = |key: &str| serde_json::from_value::<Vec<String>>(summary[key].clone()).unwrap_or_default();
     let flaw = texts("flaws").into_iter().next();
-    let message = || first_error(&results).or(flaw.clone()).unwrap_or_else(|| first_message(folder));
+    let checks: Option<Checks> = serde_json::from_value(summary["checks"].clone()).ok();
+    let violated = checks.as_ref().and_then(|checks| checks.in_state(CheckState::Violated).next());
+    let violation = violated.map(|check| format!("{}: {}", check.name, first_line(&check.outcome())));
+    let message = || {
+        first_error(&results).or(violation.clone()).or(flaw.clone()).unwrap_or_else(|| first_message(folder))
+    };
     let signal = exit.signal().unwrap_or_default();
     let (status, reason) = match exit.code().map(|code| code as u8) {
         Some(0) if flaw.is_some() => (STATUS_INSTANCE_FAILED, flaw.clone()),
@@ -95,6 +102,7 @@ pub fn store_run(
         variables: inputs.variables,
         hosts: if run.engine == Engine::Testbed { texts("machines") } else { vec![host.to_owned()] },
         warnings: texts("warnings").into_iter().map(shipped::without_folder).collect(),
+        checks,
         real_seconds: time.as_secs_f64(),
         ..new_record(loaded, run, status, reason)
     };

@@ -1,5 +1,6 @@
 //! The report of an experiment: a table for the terminal, plots, and one page that holds all of it.
 
+mod checks;
 mod headings;
 mod mistakes;
 mod page;
@@ -152,6 +153,13 @@ impl Report<'_> {
         }
         self.store.write(&folder.join(verdicts::FILE), &self.comparison_json(&comparisons))?;
         self.store.write(&folder.join("runs.csv"), &self.runs_csv())?;
+        match self.check_table() {
+            Some(table) => {
+                self.store.write(&folder.join(checks::FILE), table.print(Format::Csv).as_bytes())?
+            }
+            // An earlier version of the program may have had checks.
+            None => drop(std::fs::remove_file(folder.join(checks::FILE))),
+        }
         crate::tables::write_all(self.store, &self.records)?;
         let page = folder.join("report.html");
         self.store.write(&page, self.page(&pictures, &comparisons)?.as_bytes())?;

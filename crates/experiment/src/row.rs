@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use splay_engines::input::opened_files::Variables;
+use splay_report::checks::Checks;
 
 use crate::engine::Engine;
 use crate::read_files::ReadFiles;
@@ -59,6 +60,8 @@ pub struct RunRecord {
     pub variables: Variables,
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// The states of its checks; `None`: they weren't recorded.
+    pub checks: Option<Checks>,
     /// Its identifier implies it.
     #[serde(skip)]
     pub engine: Engine,

@@ -100,6 +100,17 @@ pub enum ReportKind {
     Unknown,
 }
 
+impl ReportKind {
+    /// Whether the states of the job's checks depend on it.
+    pub fn concerns_checks(&self) -> bool {
+        use ReportKind::{Check, Declared, Lost, Reached, Verdict, Violated};
+        matches!(
+            self,
+            Violated { .. } | Declared { .. } | Reached { .. } | Check { .. } | Verdict { .. } | Lost { .. }
+        )
+    }
+}
+
 /// The messages of one kind that the members of a group have sent. A link that breaks can make the counts negative.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentRow {

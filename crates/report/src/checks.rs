@@ -97,6 +97,7 @@ pub enum Gap {
     NoSuccess,
     TooLong,
     Stopped,
+    StillRunning,
     NotReached,
     MissingReports,
     DuringFaults,
@@ -130,6 +131,7 @@ impl fmt::Display for Gap {
             Gap::NoSuccess => "none of its operations succeeded",
             Gap::TooLong => "the history is too long to check; see --check-time",
             Gap::Stopped => "the run was stopped first",
+            Gap::StillRunning => "the job is still running",
             Gap::NotReached => "no instance reached it",
             Gap::MissingReports => "some of the job's reports are missing",
             Gap::DuringFaults => "the faults aren't over when the program gives it",
@@ -163,6 +165,12 @@ impl Check {
 
     pub fn with_gap(name: &str, kind: CheckKind, gap: Gap) -> Check {
         Check { state: gap.state(), gap: Some(gap), reason: Some(gap.to_string()), ..Check::held(name, kind) }
+    }
+
+    /// Its state and reason in words.
+    pub fn outcome(&self) -> String {
+        let state = word_of(self.state).replace('_', " ");
+        self.reason.as_ref().map_or(state.clone(), |reason| format!("{state}: {reason}"))
     }
 
     fn rank(&self) -> (CheckState, bool) {

@@ -367,10 +367,6 @@ impl ReportWriter {
                 }
             }
             CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Registered } => {
-                // Only a command that follows the reports checks it, so the warning is for the readers of the log.
-                if let Some(text) = self.first_unchecked("`check.reachable`") {
-                    self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
-                }
                 self.add_report(at_us, position, ReportKind::Declared { name: shortened(&name) });
             }
             CheckReport::Stage { name, kind: CheckKind::Reachable, .. } => {

@@ -16,6 +16,7 @@ use splay_protocol::api::{
     Spread, thread_deaths,
 };
 use splay_protocol::session::Ending;
+use splay_report::checks::Checks;
 use splay_report::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
@@ -146,6 +147,9 @@ pub struct JobArgs {
     /// Print live instances, traffic and CPU time per second, and per minute after the first hour.
     #[arg(long, conflicts_with_all = ["instances", "only", "code", "keys"])]
     counters: bool,
+    /// Print the state of each check: held, violated, never exercised, or not supported.
+    #[arg(long, conflicts_with_all = ["instances", "only", "code", "keys", "counters", "plot"])]
+    checks: bool,
     /// Print the current or final overlay as SVG; with --json, its data for `splay plot` [default: the first kind
     /// that the program declares fields for].
     #[arg(long, value_name = "KIND", num_args = 0..=1, conflicts_with_all = ["instances", "only", "code", "keys", "counters"])]
@@ -177,6 +181,12 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
         return draw(&args, kind);
     }
     let job = fetch_job(&args.target.client()?, &args.id)?;
+    if args.checks {
+        let checks = crate::testbed::checks::fetch(&args.target.client()?, &job.summary)?;
+        let too_old = || Failure::Testbed("--checks needs a controller of release 0.5.0 or later".to_owned());
+        args.target.show(&checks.ok_or_else(too_old)?, checks_table)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     args.target.show(&job, |job| about(job, args.only.as_ref(), args.instances))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -192,6 +202,13 @@ fn draw(args: &JobArgs, kind: Option<PictureKind>) -> Result<ExitCode, Failure> 
     let text = splay_overlay_svg::draw(kind, &overlay).map_err(|source| Failure::Plot { kind, source })?;
     io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn checks_table(checks: &Checks) -> String {
+    if checks.is_empty() {
+        return "the job has reported no check\n".to_owned();
+    }
+    checks.iter().map(|check| format!("{}: {}\n", check.name, check.outcome())).collect()
 }
 
 fn keys_table(keys: &[JobKey]) -> String {

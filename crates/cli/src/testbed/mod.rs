@@ -1,6 +1,7 @@
 //! Shared by the testbed commands: sessions with controllers, the HTTP client, formats for people. The
 //! commands themselves are in `command/`.
 
+pub mod checks;
 pub mod client;
 mod connector;
 pub mod follow;

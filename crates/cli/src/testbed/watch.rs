@@ -6,16 +6,17 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
+use splay_report::checks::{CheckState, Checks};
 
 use super::client::{Client, path_segment};
 use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
 use super::missing_results::{Missing, STATUS_MISSING_RESULTS};
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
-use super::{coloured, fetch_job, fetch_results, print};
+use super::{checks, coloured, fetch_job, fetch_results, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A job that is queued for longer will not start soon: the command returns.
@@ -208,10 +209,14 @@ impl JobWatch {
         if job.churn.is_some() && listed.is_empty() {
             missing.interrupted_splayds.clear();
         }
+        let checks = checks::fetch(&self.client, &job.summary)?;
         if self.options.json {
-            let end = serde_json::json!({ "job": job.summary, "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
+            let end = serde_json::json!({ "job": job.summary, "checks": checks, "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
+            for line in checks.iter().flat_map(Checks::lines) {
+                print_status(&line);
+            }
             print_status(&summary_text(&job.summary));
             if missing.count() > 0 {
                 print_status(&format!("{}: `splay results {}` says why", missing.summary(), self.id));
@@ -222,6 +227,7 @@ impl JobWatch {
         }
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
+            0 if checks.is_some_and(|checks| checks.has(CheckState::Violated)) => STATUS_INSTANCE_FAILED,
             0 if !missing.is_empty() => STATUS_MISSING_RESULTS,
             status => status,
         }))

@@ -60,6 +60,10 @@ impl Report<'_> {
         }
         page += &verdicts::paragraphs(self.notes());
         page += &self.html_tables()?;
+        if let Some(table) = self.check_table() {
+            let _ =
+                writeln!(page, "<h2>Checks</h2>\n<p>The number of runs in each state.</p>\n{}", table.html());
+        }
         page += "<h2>What ran</h2>\n<dl>\n";
         let versions: BTreeSet<&str> = self.records.iter().map(|record| record.version.as_str()).collect();
         let programs: BTreeSet<&str> = self.records.iter().map(|record| record.program.as_str()).collect();

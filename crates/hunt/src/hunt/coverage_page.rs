@@ -4,7 +4,6 @@ use std::fmt::Write;
 
 use splay_chart::{Chart, Point};
 use splay_overlay_svg::svg::escape;
-use splay_report::checks::{Check, word_of};
 
 use super::search::SearchStats;
 
@@ -47,11 +46,7 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
         }
         text.push_str("</table>\n");
     };
-    let state = |check: &Check| match (&check.reason, word_of(check.state).replace('_', " ")) {
-        (Some(reason), state) => format!("{state}: {reason}"),
-        (None, state) => state,
-    };
-    table("Checks", stats.checks.iter().map(|check| (check.name.clone(), state(check))).collect());
+    table("Checks", stats.checks.iter().map(|check| (check.name.clone(), check.outcome())).collect());
     for (kind, title) in [
         ("call", "Remote calls"),
         ("lost", "Remote calls that were lost"),

@@ -227,6 +227,7 @@ impl<'a> HuntReport<'a> {
             "unagreed_runs": self.stats.unagreed,
             "failed_runs": self.stats.failed,
             "permanent": self.args.permanent,
+            "permanent_progress": self.stats.permanent_progress,
             "never_reached": unreached,
             "checks": self.stats.checks,
             "violation": self.violation,

@@ -7,12 +7,12 @@ use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
 use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
-use splay_report::checks::{CheckKind, CheckStage, from_word};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::run_state::{JobOutcome, first_line};
-use splay_report::{CheckReport, EndReason, OutputStream, ResourceUsage, Sample, SentTraffic};
+use splay_report::{EndReason, OutputStream, ResourceUsage, Sample, SentTraffic};
 
 use super::untyped;
+use crate::testbed::checks::check_report;
 
 pub struct Translator {
     /// Start of the job, in seconds since 1970.
@@ -102,7 +102,6 @@ impl Translator {
     pub fn report(&mut self, report: JobReport) -> Option<Event> {
         let JobReport { at_us, position: instance, what } = report;
         let at = self.time(at_us as f64 / 1e6);
-        let checked = |check| EventKind::Checked { instance, check: Box::new(check) };
         let what = match what {
             ReportKind::UntypedLine { kind, text } => {
                 self.outcome.is_untyped = true;
@@ -142,18 +141,12 @@ impl Translator {
             ReportKind::Violated { name, message } => {
                 EventKind::Violated { instance: Some(instance), name, message }
             }
-            ReportKind::Declared { name } => checked(CheckReport::Stage {
-                name,
-                kind: CheckKind::Reachable,
-                stage: CheckStage::Registered,
-            }),
-            ReportKind::Reached { name } => {
-                checked(CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Exercised })
+            ReportKind::Declared { .. }
+            | ReportKind::Reached { .. }
+            | ReportKind::Check { .. }
+            | ReportKind::Verdict { .. } => {
+                EventKind::Checked { instance, check: Box::new(check_report(what)?) }
             }
-            ReportKind::Check { name, kind, stage } => {
-                checked(CheckReport::Stage { name, kind: from_word(kind)?, stage: from_word(stage)? })
-            }
-            ReportKind::Verdict { wrong } => checked(CheckReport::VerdictGiven { wrong }),
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
             }

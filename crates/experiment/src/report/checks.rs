@@ -1,0 +1,68 @@
+//! Counts the states in which the runs' checks ended, for each row of the summary.
+
+use std::collections::BTreeMap;
+
+use splay_report::checks::CheckState;
+
+use super::Report;
+use crate::table::{Format, Table};
+
+pub const FILE: &str = "checks.csv";
+
+/// A longer table is left to the report and the file.
+const MAX_PRINTED_ROWS: usize = 20;
+
+const COLUMNS: [(CheckState, &str); 4] = [
+    (CheckState::Held, "held"),
+    (CheckState::Violated, "violated"),
+    (CheckState::NeverExercised, "never_exercised"),
+    (CheckState::NotSupported, "not_supported"),
+];
+
+impl Report<'_> {
+    /// A row for each combination and check, with the number of runs in each state; `None`: no run has a check.
+    pub(super) fn check_table(&self) -> Option<Table> {
+        let factors = self.varied();
+        let mut counts: Vec<(Vec<&str>, BTreeMap<&str, [usize; 4]>)> = Vec::new();
+        for record in &self.records {
+            let levels: Vec<&str> = factors.iter().map(|factor| record.levels[*factor].as_str()).collect();
+            let row = counts.iter().rposition(|(known, _)| *known == levels).unwrap_or_else(|| {
+                counts.push((levels, BTreeMap::new()));
+                counts.len() - 1
+            });
+            for check in record.checks.iter().flat_map(|checks| checks.iter()) {
+                let column = COLUMNS.iter().position(|(state, _)| *state == check.state);
+                counts[row].1.entry(&check.name).or_default()[column.expect("each state has one")] += 1;
+            }
+        }
+        let mut header: Vec<String> = factors.iter().map(|factor| (*factor).to_owned()).collect();
+        for name in ["check"].into_iter().chain(COLUMNS.map(|(_, name)| name)) {
+            let is_taken = factors.iter().any(|factor| factor.eq_ignore_ascii_case(name));
+            header.push(if is_taken { format!("{name}_") } else { name.to_owned() });
+        }
+        let mut rows = vec![header];
+        for (levels, checks) in counts {
+            for (name, runs) in checks {
+                let texts = levels.iter().chain([&name]).map(|text| (*text).to_owned());
+                rows.push(texts.chain(runs.map(|count| count.to_string())).collect());
+            }
+        }
+        (rows.len() > 1).then(|| Table::from(rows))
+    }
+
+    /// What the terminal says about the checks: a line if all have held in every run, and otherwise their table.
+    pub fn check_summary(&self) -> Option<String> {
+        let table = self.check_table()?;
+        let has_held = |record: &&crate::row::RunRecord| {
+            let checks = record.checks.as_ref().filter(|checks| !checks.is_empty());
+            checks.is_some_and(|checks| checks.iter().all(|check| check.state == CheckState::Held))
+        };
+        let (held, all) = (self.records.iter().filter(has_held).count(), self.records.len());
+        let line = format!("all checks held in {held} of {all} runs");
+        Some(match table.rows.len() {
+            _ if held == all => line,
+            ..=MAX_PRINTED_ROWS => format!("{line}:\n{}", table.print(Format::Text).trim_end()),
+            _ => format!("{line}; {FILE} and the report count their states for each row"),
+        })
+    }
+}
