@@ -5,8 +5,10 @@
 
 mod applications;
 mod byzantine;
+mod churn;
 mod explanations;
 mod guide;
+mod lab;
 mod liveness;
 mod planted;
 mod published;

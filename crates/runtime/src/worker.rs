@@ -401,10 +401,8 @@ impl Worker {
             Some(Duration::ZERO)
         };
         self.account_cpu(None);
-        if !self.rounds.is_within_instant() {
-            self.check_changes();
-        }
-        let wait_until = wait_until.into_iter().chain(self.report_due_samples()).min();
+        let next_check = if self.rounds.is_within_instant() { None } else { self.check_changes() };
+        let wait_until = wait_until.into_iter().chain(next_check).chain(self.report_due_samples()).min();
         let mut wakes = std::mem::take(&mut self.wakes);
         // The driver's poll also returns when it has sent its pending data.
         let owed = wait_until.is_none() && self.driver.borrow().has_unsent_data();

@@ -53,13 +53,15 @@ impl Worker {
         }
     }
 
-    /// Runs the global checks if an exposed state has changed since the last call. Called before time moves on, so no
-    /// state that lasts is missed. Only virtual time has common instants.
+    /// Runs the global checks if an exposed state has changed since the last call, or a deadline has come. Called before time
+    /// moves on, so no state that lasts is missed. Only virtual time has common instants. Returns the next deadline.
     #[inline]
-    pub(super) fn check_changes(&mut self) {
-        if self.is_virtual && self.totals.collects_states.get() {
-            self.check_states(self.totals.checks.is_convergence_due.take());
+    pub(super) fn check_changes(&mut self) -> Option<Duration> {
+        if !self.is_virtual || !self.totals.collects_states.get() {
+            return None;
         }
+        self.check_states(self.totals.checks.take_deadlines(self.since));
+        self.totals.checks.next_deadline()
     }
 
     /// Collects the exposed states even if there is no global check.

@@ -16,13 +16,8 @@ native! {
         let convergence = all.entry(name.clone()).or_default();
         convergence.due = convergence.due.max(time);
         convergence.within = convergence.within.max(within);
+        convergence.has_come = false;
         cx.report_stage(name, CheckKind::Converges, CheckStage::Pending);
-        cx.run_at(time, false, Box::new(move |cx| {
-            let checks = &cx.totals.checks;
-            if checks.convergences.borrow().values().any(|convergence| convergence.due == time) {
-                checks.is_convergence_due.set(true);
-            }
-        }));
         Ok(Return::Values(0))
     }
 

@@ -26,6 +26,8 @@ pub(crate) struct Convergence {
     pub due: Duration,
     /// The longest time that a call has allowed.
     pub within: Duration,
+    /// The conditions have been evaluated since that time.
+    pub has_come: bool,
 }
 
 #[derive(Debug, Default)]
@@ -37,12 +39,27 @@ pub(crate) struct CheckTotals {
     pub is_judging: Cell<bool>,
     /// By name of a convergence check.
     pub convergences: RefCell<BTreeMap<String, Convergence>>,
-    /// One of their deadlines has come since the last global checks.
-    pub is_convergence_due: Cell<bool>,
     /// By name of a `check.set` or `check.counter`: the steps of its updates in all instances, in bencode.
     pub updates: RefCell<BTreeMap<String, Vec<Vec<u8>>>>,
     /// The message of the last global violation.
     pub violation: RefCell<Option<String>>,
+}
+
+impl CheckTotals {
+    /// The next time at which the conditions have to be evaluated, even if no state changes.
+    pub fn next_deadline(&self) -> Option<Duration> {
+        let convergences = self.convergences.borrow();
+        convergences.values().filter(|convergence| !convergence.has_come).map(|convergence| convergence.due).min()
+    }
+
+    /// Returns whether a deadline has come since the last call.
+    pub fn take_deadlines(&self, now: Duration) -> bool {
+        let mut is_due = false;
+        for convergence in self.convergences.borrow_mut().values_mut().filter(|convergence| convergence.due <= now) {
+            is_due |= !std::mem::replace(&mut convergence.has_come, true);
+        }
+        is_due
+    }
 }
 
 impl Ctx {

@@ -1,0 +1,276 @@
+//! Tests the four states in which a check can end, in every command that runs a program.
+
+use serde_json::Value;
+
+use crate::support::{Outcome, Workspace};
+
+const HEAD: &str = "require 'splay.base' local check, proof = require 'splay.check', require 'splay.proof'\n";
+
+/// One check for each state that a run without a violation can have.
+const MIXED: &str = "local round = 0
+    check.expose(function() return round end)
+    check.always('always', function() return true end)
+    check.eventually('late', function() return false end, 100)
+    check.global('global', function() return true end)
+    check.history('idle', 'register')
+    events.run(function() events.sleep(0.05) round = 1 events.sleep(100) end)";
+
+fn workspace(body: &str) -> Workspace {
+    Workspace::with(&format!("{HEAD}{body}"))
+}
+
+fn splay(workspace: &Workspace, line: &str) -> Outcome {
+    Outcome::of(workspace.splay(&line.split(' ').collect::<Vec<_>>()))
+}
+
+/// The checks in a JSON text, as `name: state (gap)`.
+fn states(json: &str) -> Vec<String> {
+    let json: Value = serde_json::from_str(json).expect(json);
+    let text = |check: &Value| {
+        let gap = check["gap"].as_str().map_or(String::new(), |gap| format!(" ({gap})"));
+        format!("{}: {}{gap}", check["name"].as_str().unwrap(), check["state"].as_str().unwrap())
+    };
+    json.get("checks").unwrap_or(&json).as_array().expect("a list of checks").iter().map(text).collect()
+}
+
+#[track_caller]
+fn simulated(body: &str, options: &str, status: i32) -> (Vec<String>, String) {
+    let workspace = workspace(body);
+    let outcome = splay(&workspace, &format!("sim app.lua {options}")).ended(status);
+    (states(&workspace.read("runs/app/latest/summary.json")), outcome.err)
+}
+
+#[track_caller]
+fn hunted(body: &str, options: &str, status: i32) -> (Vec<String>, String) {
+    let outcome = splay(&workspace(body), &format!("hunt app.lua --json -j1 {options}")).ended(status);
+    (states(&outcome.out), outcome.err)
+}
+
+#[test]
+fn each_engine_lists_the_states() {
+    let (idle, late) = ("idle: never_exercised (no_success)", "late: never_exercised (time_limit)");
+    let (all, err) = simulated(MIXED, "-n2 --for=1s", 0);
+    assert_eq!(all, ["always: held", "global: held", idle, late]);
+    assert!(err.contains("checks held: `always`, `global`") && err.contains("`late`; never exercised"), "{err}");
+
+    let workspace = workspace(MIXED);
+    let real = splay(&workspace, "run app.lua -n2 --for=200ms").ended(0);
+    let unsupported = "global: not_supported (needs_simulation)";
+    assert_eq!(states(&workspace.read("runs/app/latest/summary.json")), ["always: held", unsupported, idle, late]);
+    assert!(real.err.contains("`global`; not supported by this engine"), "{real:#?}");
+
+    assert_eq!(hunted(MIXED, "-n2 --for=5s --seeds=3", 5).0, ["always: held", "global: held", idle, late]);
+    let explored = splay(&workspace, "explore app.lua -n2 --for=1s --json").ended(5);
+    assert_eq!(states(&explored.out), ["always: held", "global: held", idle, "late: not_supported (needs_time)"]);
+}
+
+#[test]
+fn a_job_of_a_testbed_lists_the_states() {
+    let workspace = workspace(
+        "check.always('always', function() return true end)
+        check.global('global', function() return true end)
+        check.history('history', 'register')
+        events.run(function()
+          local function fails() return false, 'no' end
+          if job.position == 1 then proof.judge { what = 'it', property = fails, limit = 0, every = 0.1, stay = true } end
+        end)",
+    );
+    let script = "splay submit app.lua -n 2 --wait --json -q > end || echo $?
+        splay job $(grep -o 'j[0-9a-f]\\{8,\\}' end | head -1) --checks --json > checks";
+    assert_eq!(crate::support::testbed::inside(&workspace, 1, script).ended(0).out, "1\n");
+    let right = [
+        "always: held",
+        "global: not_supported (needs_simulation)",
+        "history: not_supported (needs_common_clock)",
+        "the verdict: violated",
+    ];
+    assert_eq!(states(workspace.read("end").lines().last().unwrap()), right);
+    assert_eq!(states(&workspace.read("checks")), right);
+}
+
+const JUDGED: &str = "local is_right = arg[1] ~= 'right=false'
+    proof.announce()
+    events.run(function()
+      require('splay.measure').record('x', is_right and 1 or 100)
+      events.sleep(5)
+      proof.judge { what = 'it', property = function() return is_right, 'why' end, limit = 1, stay = true }
+    end)";
+
+#[test]
+fn a_verdict_is_a_check() {
+    assert_eq!(simulated(JUDGED, "--for=20s", 0).0, ["the verdict: held"]);
+    assert_eq!(simulated(JUDGED, "--for=20s -- right=false", 1).0, ["the verdict: violated"]);
+    let (all, err) = simulated(JUDGED, "--for=2s", 0);
+    assert_eq!(all, ["the verdict: never_exercised (time_limit)"]);
+    assert!(err.contains("not checked: `the verdict`"), "{err}");
+}
+
+#[test]
+fn an_experiment_counts_the_states_and_averages_no_wrong_run() {
+    let workspace = workspace(JUDGED);
+    workspace.write("e.toml", "app = 'app.lua'\nseeds = 2\nfor = ['2s', '20s']\n[arguments]\nright = [true, false]\n");
+    let outcome = splay(&workspace, "experiment run e.toml").ended(1);
+    assert!(outcome.err.contains("2 runs failed and are excluded"), "{outcome:#?}");
+    assert!(outcome.err.contains("all checks held in 2 of 8 runs"), "{outcome:#?}");
+    let table = workspace.read("runs/experiments/e/checks.csv");
+    let mut counts: Vec<&str> = table.lines().skip(1).map(|row| row.split_once("the verdict,").unwrap().1).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, ["0,0,2,0", "0,0,2,0", "0,2,0,0", "2,0,0,0"], "{table}");
+    assert!(workspace.read("runs/experiments/e/runs.csv").contains("the verdict: violated: it wrong: why"));
+}
+
+#[test]
+fn only_a_call_of_unreachable_makes_a_program_checked() {
+    let idle = "events.run(function() events.sleep(1) end)";
+    for (text, status) in [
+        ("-- check.unreachable 'x'", 5),
+        ("local reason = 'check.unreachable'", 5),
+        ("local function never() check.unreachable 'x' end", 0),
+    ] {
+        hunted(&format!("{text}\n{idle}"), "-n2 --seeds=2", status);
+    }
+}
+
+#[test]
+fn the_last_request_of_a_client_may_be_open() {
+    let client = "events.run(function()
+      for request = 1, LAST do
+        local is_done = false
+        check.eventually('request ' .. NAME, function() return is_done end, 30)
+        events.sleep(1)
+        is_done = request < LAST
+      end
+    end)";
+    let program = |last, name| client.replace("LAST", last).replace("NAME", name);
+    hunted(&program("100", "request"), "-n2 --for=10s --seeds=3 --kinds=duplicate", 0);
+    hunted(&program("3", "''"), "-n2 --seeds=3 --kinds=duplicate", 0);
+    let (all, _) = hunted(&program("job.position", "''"), "-n2 --seeds=20", 5);
+    assert_eq!(all, ["request : never_exercised (abandoned)"]);
+}
+
+#[test]
+fn exposed_states_are_merged_and_nil_is_a_state() {
+    let parts = "check.expose(function() return { leads = true } end)
+        check.global('one leader', function(nodes) return not (nodes[1].state.leads and nodes[2].state.leads) end)
+        check.expose(function() return { SECOND } end)
+        events.run(function() events.sleep(2) end)";
+    simulated(&parts.replace("SECOND", "items = {}"), "-n2", 1);
+    let (_, err) = simulated(&parts.replace("SECOND", "leads = false"), "-n2", 0);
+    assert!(err.contains("hides an earlier one") && err.contains("`leads`"), "{err}");
+
+    let value = "local value
+        if job.position < 3 then check.expose(function() if value then return value end end) end
+        check.converges('same', 2)
+        events.run(function() events.sleep(1) value = VALUE events.sleep(3) end)";
+    assert_eq!(simulated(&value.replace("VALUE", "7"), "-n3", 0).0, ["same: held"]);
+    assert_eq!(simulated(&value.replace("VALUE", "nil"), "-n3", 0).0, ["same: never_exercised (no_state)"]);
+    let (_, err) = simulated(&value.replace("VALUE", "job.position == 1 and 7 or nil"), "-n3", 1);
+    assert!(err.contains("state is 7 at node 1, and nil at node 2"), "{err}");
+    let (_, err) = simulated(&value.replace("VALUE", "print"), "-n3", 1);
+    assert!(err.contains("check.expose must return plain data"), "{err}");
+}
+
+#[test]
+fn a_variable_with_a_standard_name_is_the_programs_own() {
+    for name in ["bit", "next", "table", "log", "load"] {
+        for states in ["shared", "separate"] {
+            let body = format!(
+                "{name} = {{ job.position == 3 and 1 or 0 }}
+                check.expose(function() return 0 end)
+                check.global('mine', function(nodes) return nodes[1].state == {name}[1] end)
+                require('splay.events').run(function() require('splay.events').sleep(2) end)"
+            );
+            simulated(&body, &format!("-n4 --lua-states={states}"), 1);
+        }
+    }
+}
+
+#[test]
+fn a_condition_about_its_own_node_ends_with_it() {
+    for condition in [
+        "for _, node in ipairs(nodes) do if node.position == job.position then return true end end",
+        "return nodes[1].state <= round + 1",
+    ] {
+        let body = format!(
+            "local round = 0
+            check.expose(function() return round end)
+            check.global('own', function(nodes) {condition} end)
+            events.run(function() for _ = 1, 9 do events.sleep(1) round = round + 1 end events.sleep(9) end)"
+        );
+        for at in ["0.5s", "3.5s"] {
+            let workspace = workspace(&body);
+            workspace.write("f", &format!("at {at} crash {{1}}"));
+            splay(&workspace, "sim app.lua -n3 --for=12s --faults=f").ended(0);
+        }
+    }
+}
+
+#[test]
+fn a_condition_that_loses_its_memory_says_so() {
+    let workspace = workspace(
+        "local round, looks = 0, 0
+        check.expose(function() return round end)
+        check.global('mixed', function() looks = looks + 1 return round >= 0 end)
+        events.run(function() events.sleep(1.5) round = 1 events.sleep(3) end)",
+    );
+    let outcome = splay(&workspace, "sim app.lua -n3").ended(0);
+    assert!(outcome.err.contains("`mixed` has lost what it remembered"), "{outcome:#?}");
+}
+
+#[test]
+fn an_instance_whose_condition_goes_on_still_closes_its_files() {
+    let workspace = workspace(
+        "check.expose(function() return 1 end)
+        check.global('fine', function() return true end)
+        proxy = newproxy(true)
+        getmetatable(proxy).__gc = function() print('finalised') end
+        events.run(function() events.sleep(job.position) print('ends') end)",
+    );
+    for states in ["shared", "separate"] {
+        let outcome = splay(&workspace, &format!("sim app.lua -n2 --lua-states={states}")).ended(0);
+        assert_eq!(outcome.lines(), ["ends", "finalised", "ends", "finalised"]);
+    }
+}
+
+/// Node 1 makes the updates. Then all nodes expose the value.
+fn replicated(sort: &str, updates: &str, value: &str, status: i32) -> (Vec<String>, String) {
+    let body = format!(
+        "local value
+        check.expose(function() return {{ value = value }} end)
+        local it = check.{sort}('it', 2, 'value')
+        events.run(function()
+          if job.position == 1 then {updates} end
+          events.sleep(1) value = {value} events.sleep(3)
+        end)"
+    );
+    simulated(&body, "-n2", status)
+}
+
+#[test]
+fn a_set_keeps_what_was_acknowledged_and_invents_nothing() {
+    let updates = "it:add 'ok':ok() it:add(7) it:add 'failed':fail()
+        it:add 'gone':ok() it:remove 'gone':ok() it:remove 'back':ok() it:add 'back':ok()";
+    for value in ["{ 'ok', 'back' }", "{ 'back', 7, 'gone', 'ok' }", "{ ok = true, back = 1, [7] = true, failed = false }"] {
+        assert_eq!(replicated("set", updates, value, 0).0, ["it: held"]);
+    }
+    for (value, reason) in [
+        ("{ 'back' }", "node 1 lacks \"ok\""),
+        ("{ 'ok', job.position == 1 and 'back' or nil }", "node 2 lacks \"back\""),
+        ("{ 'ok', 'back', 8 }", "has 8, which nobody added"),
+        ("{ 'ok', 'back', 'failed' }", "has \"failed\", although"),
+        ("nil", "lacks"),
+    ] {
+        let (_, err) = replicated("set", updates, value, 1);
+        assert!(err.contains(reason), "{err}");
+    }
+    assert_eq!(replicated("set", "it:add(1)", "{}", 0).0, ["it: never_exercised (no_success)"]);
+}
+
+#[test]
+fn a_counter_ends_between_its_acknowledged_and_its_attempted_sum() {
+    let updates = "it:add(10):ok() it:add(-3):ok() it:add(5) it:add(-1) it:add(100):fail()";
+    for (value, status) in [("5", 1), ("6", 0), ("12", 0), ("13", 1), ("nil", 1)] {
+        let (_, err) = replicated("counter", updates, value, status);
+        assert!(status == 0 || err.contains("the updates add up to 6 to 12"), "{err}");
+    }
+}

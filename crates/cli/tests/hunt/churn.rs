@@ -1,0 +1,118 @@
+//! Tests hunts with `--churn`, generated joins and leaves, and the limits of shrinking.
+
+use serde_json::Value;
+
+use crate::support::{Outcome, Workspace};
+
+/// Each node follows the next live one, which it learns from heartbeats.
+const RING: &str = r#"require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local bug, heard = arg[1], {}
+check.tolerates "join leave"
+function messages.on.beat(from)
+  if bug ~= "closed" or misc.time() < job.started + 2 or heard[from.position] then heard[from.position] = 0 end
+end
+check.expose(function()
+  for step = 1, job.total do
+    local node = (job.position + step - 1) % job.total + 1
+    if heard[node] and (heard[node] < 4 or bug == "trusting") then return node end
+  end
+end)
+check.converges("the ring is closed", 8, function(nodes)
+  for i, node in ipairs(nodes) do
+    if node.state ~= nodes[i % #nodes + 1].position then return false, "wrong at " .. node.position end
+  end
+  return true
+end)
+events.run(function()
+  messages.every(1, function()
+    messages.broadcast(messages.nodes(), "beat")
+    for node in pairs(heard) do heard[node] = heard[node] + 1 end
+    heard[job.position] = 0
+  end)
+end)"#;
+
+fn hunt(program: &str, words: &[&str], status: i32) -> (Workspace, Value) {
+    let workspace = Workspace::with(program);
+    let outcome = Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--json"], words].concat())).ended(status);
+    let report = serde_json::from_str(&outcome.out).unwrap();
+    (workspace, report)
+}
+
+fn repeat(workspace: &Workspace, command: &Value) -> Outcome {
+    let words: Vec<&str> = command.as_array().unwrap().iter().flat_map(Value::as_str).collect();
+    Outcome::of(workspace.splay(&words[1..]))
+}
+
+#[test]
+fn joins_and_leaves_are_generated_and_shrunk() {
+    hunt(RING, &["-n5", "--seeds=60"], 0);
+    for (bug, kinds, rule) in [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")] {
+        let (workspace, report) = hunt(RING, &[&["-n5", "--seeds=60"], kinds, &["--", bug]].concat(), 1);
+        let found = &report["violation"];
+        let faults = found["faults"].as_str().unwrap();
+        assert!(faults.lines().count() == 1 && faults.contains(rule), "{found:#}");
+        assert!(found["messages"].to_string().contains(rule), "{found:#}");
+        for command in ["command_line", "original_command_line"] {
+            assert!(repeat(&workspace, &found[command]).ended(1).err.contains("the ring is closed"));
+        }
+    }
+}
+
+#[test]
+fn a_program_gets_no_churn_unless_it_says_so() {
+    hunt(&RING.replace("check.tolerates \"join leave\"", ""), &["-n5", "--seeds=60", "--", "trusting"], 0);
+}
+
+#[test]
+fn a_hunt_has_the_nodes_of_its_churn() {
+    // The number of nodes differs from seed to seed.
+    let random = "at 0s set replacement ratio 50%\nfrom 1s to 15s const churn 100%";
+    for churn in [&["-n3", "--churn=at 1s join 2"][..], &["-n4", "--churn", random], &["--churn=four.trace"]] {
+        let workspace = Workspace::with(RING);
+        workspace.write("four.trace", "0\n0\n0 4\n2\n");
+        let splay = |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
+        splay(&["hunt", "app.lua", "--seeds=30"], "none").ended(0);
+        let found = splay(&["hunt", "app.lua", "--seeds=30", "--json"], "trusting");
+        let report: Value = serde_json::from_str(&found.out).unwrap();
+        if churn[1..] == ["--churn=at 1s join 2"] {
+            assert_eq!(found.status, Some(0), "{found:#?}");
+        } else {
+            assert_eq!(report["violation"]["confirmed"], true, "{found:#?}");
+        }
+    }
+}
+
+#[test]
+fn shrinking_keeps_a_size_that_passes_without_faults() {
+    let copies = r#"require "splay.base"
+    local messages, check = require "splay.messages", require "splay.check"
+    check.assume_no("crash restart", "blocks are in memory")
+    local has = false
+    function messages.on.block() has = true end
+    check.expose(function() return has end)
+    check.global("three copies", function(nodes)
+      local copies = 0
+      for _, node in ipairs(nodes) do copies = copies + (node.state and 1 or 0) end
+      return misc.time() < job.started + 10 or copies >= 3, copies .. " copies"
+    end)
+    events.run(function()
+      events.sleep(5)
+      for i = 1, job.position == 1 and math.min(3, #job.nodes) or 0 do messages.send(job.nodes[i], "block") end
+    end)"#;
+    let (_, report) = hunt(copies, &["-n5", "--seeds=40"], 1);
+    let after = &report["violation"]["after"];
+    assert!(after["instances"].as_u64() >= Some(3) && after["rules"].as_u64() >= Some(1), "{report:#}");
+}
+
+#[test]
+fn a_node_starts_under_a_clock_that_is_far_behind() {
+    let boots = r#"require "splay.base"
+    local check = require "splay.check"
+    local start = misc.time()
+    check.always("the start is not in the past", function() return start > job.started - 10 end)
+    events.run(function() events.sleep(100) end)"#;
+    let (_, report) = hunt(boots, &["-n3", "--seeds=300"], 1);
+    let faults = report["violation"]["faults"].as_str().unwrap();
+    assert!(faults.lines().count() == 2 && faults.contains("behind"), "{report:#}");
+}
