@@ -248,10 +248,10 @@ function M.expose(fn)
   globally().expose(fn)
 end
 
---- Checks a condition over all live instances at the same instant: whenever an exposed state has
---- changed, and once per second of virtual time. The function given to `check.expose` runs each
---- time that its instance has run, so keep it short. Only a simulation supports this check, because
---- real machines have no common instant.
+--- Checks a condition over all live instances at the same instant: whenever an instance starts or
+--- ends or an exposed state changes, and once per second of virtual time. The function given to
+--- `check.expose` runs each time that its instance has run, so keep it short. Only a simulation
+--- supports this check, because real machines have no common instant.
 ---
 --- The condition lives outside the nodes. It sees the simulation's true clock, and it goes on after
 --- the instance that declared it has crashed, so it can remember things such as the leader of each
@@ -300,9 +300,9 @@ end
 --- argument the live nodes outside the core. A later call with a condition replaces this one.
 ---
 --- The time counts from the last call with this name in any instance, so call it at the start, and
---- again with each update. In a hunt, the time also restarts after every fault, join or leave. If
---- the run ends before the time is up, the check counts as never exercised. Only a simulation
---- supports it.
+--- again with each update. A hunt also restarts the time after every fault, join or leave, unless
+--- you give it your own `--faults`. If the run ends before the time is up, the check counts as
+--- never exercised. Only a simulation supports it.
 ---
 --- ```lua
 --- local items, successor = {}, 1

@@ -51,17 +51,26 @@ fn each_engine_lists_the_states() {
     let (idle, late) = ("idle: never_exercised (no_success)", "late: never_exercised (time_limit)");
     let (all, err) = simulated(MIXED, "-n2 --for=1s", 0);
     assert_eq!(all, ["always: held", "global: held", idle, late]);
-    assert!(err.contains("checks held: `always`, `global`") && err.contains("`late`; never exercised"), "{err}");
+    assert!(
+        err.contains("checks held: `always`, `global`") && err.contains("`late`; never exercised"),
+        "{err}"
+    );
 
     let workspace = workspace(MIXED);
     let real = splay(&workspace, "run app.lua -n2 --for=200ms").ended(0);
     let unsupported = "global: not_supported (needs_simulation)";
-    assert_eq!(states(&workspace.read("runs/app/latest/summary.json")), ["always: held", unsupported, idle, late]);
+    assert_eq!(
+        states(&workspace.read("runs/app/latest/summary.json")),
+        ["always: held", unsupported, idle, late]
+    );
     assert!(real.err.contains("`global`; not supported by this engine"), "{real:#?}");
 
     assert_eq!(hunted(MIXED, "-n2 --for=5s --seeds=3", 5).0, ["always: held", "global: held", idle, late]);
     let explored = splay(&workspace, "explore app.lua -n2 --for=1s --json").ended(5);
-    assert_eq!(states(&explored.out), ["always: held", "global: held", idle, "late: not_supported (needs_time)"]);
+    assert_eq!(
+        states(&explored.out),
+        ["always: held", "global: held", idle, "late: not_supported (needs_time)"]
+    );
 }
 
 #[test]
@@ -100,6 +109,8 @@ const JUDGED: &str = "local is_right = arg[1] ~= 'right=false'
 fn a_verdict_is_a_check() {
     assert_eq!(simulated(JUDGED, "--for=20s", 0).0, ["the verdict: held"]);
     assert_eq!(simulated(JUDGED, "--for=20s -- right=false", 1).0, ["the verdict: violated"]);
+    let seeds = splay(&workspace(JUDGED), "sim app.lua --for=2s --seeds=1-2").ended(0);
+    assert!(seeds.err.contains("not checked: `the verdict`"), "{seeds:#?}");
     let (all, err) = simulated(JUDGED, "--for=2s", 0);
     assert_eq!(all, ["the verdict: never_exercised (time_limit)"]);
     assert!(err.contains("not checked: `the verdict`"), "{err}");
@@ -108,12 +119,16 @@ fn a_verdict_is_a_check() {
 #[test]
 fn an_experiment_counts_the_states_and_averages_no_wrong_run() {
     let workspace = workspace(JUDGED);
-    workspace.write("e.toml", "app = 'app.lua'\nseeds = 2\nfor = ['2s', '20s']\n[arguments]\nright = [true, false]\n");
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\nseeds = [1, 2]\nfor = ['2s', '20s']\n[arguments]\nright = [true, false]\n",
+    );
     let outcome = splay(&workspace, "experiment run e.toml").ended(1);
     assert!(outcome.err.contains("2 runs failed and are excluded"), "{outcome:#?}");
     assert!(outcome.err.contains("all checks held in 2 of 8 runs"), "{outcome:#?}");
     let table = workspace.read("runs/experiments/e/checks.csv");
-    let mut counts: Vec<&str> = table.lines().skip(1).map(|row| row.split_once("the verdict,").unwrap().1).collect();
+    let mut counts: Vec<&str> =
+        table.lines().skip(1).map(|row| row.split_once("the verdict,").unwrap().1).collect();
     counts.sort_unstable();
     assert_eq!(counts, ["0,0,2,0", "0,0,2,0", "0,2,0,0", "2,0,0,0"], "{table}");
     assert!(workspace.read("runs/experiments/e/runs.csv").contains("the verdict: violated: it wrong: why"));
@@ -250,7 +265,11 @@ fn replicated(sort: &str, updates: &str, value: &str, status: i32) -> (Vec<Strin
 fn a_set_keeps_what_was_acknowledged_and_invents_nothing() {
     let updates = "it:add 'ok':ok() it:add(7) it:add 'failed':fail()
         it:add 'gone':ok() it:remove 'gone':ok() it:remove 'back':ok() it:add 'back':ok()";
-    for value in ["{ 'ok', 'back' }", "{ 'back', 7, 'gone', 'ok' }", "{ ok = true, back = 1, [7] = true, failed = false }"] {
+    for value in [
+        "{ 'ok', 'back' }",
+        "{ 'back', 7, 'gone', 'ok' }",
+        "{ ok = true, back = 1, [7] = true, failed = false }",
+    ] {
         assert_eq!(replicated("set", updates, value, 0).0, ["it: held"]);
     }
     for (value, reason) in [

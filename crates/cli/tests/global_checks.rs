@@ -93,10 +93,12 @@ impl Scenario {
         Scenario { values, script, moments }
     }
 
-    /// The moments at which the manual promises an evaluation: each change, and each second.
+    /// The moments at which the manual promises an evaluation: each change, each start, and each second.
     fn looks(&self) -> impl Iterator<Item = &Moment> {
         let is_new = |moment: &&Moment| {
-            moment.at % TICKS == 0 || moment.states != self.moments[moment.at as usize - 1].states
+            moment.at % TICKS == 0
+                || moment.at == moment.last_start
+                || moment.states != self.moments[moment.at as usize - 1].states
         };
         self.moments.iter().filter(is_new)
     }
@@ -137,7 +139,11 @@ fn compare(check: &str, brute_force: impl Fn(&Scenario) -> Option<u32>) {
         let scenario = Scenario::random(&mut SplitMix64::new(seed));
         let (right, lua_states) = (brute_force(&scenario), ["separate", "shared"][seed as usize % 2]);
         let (values, script) = (&scenario.values, &scenario.script);
-        assert_eq!(scenario.simulate(check, lua_states), right, "SPLAY_CHECK_SEED={seed}: {values:?}\n{script}");
+        assert_eq!(
+            scenario.simulate(check, lua_states),
+            right,
+            "SPLAY_CHECK_SEED={seed}: {values:?}\n{script}"
+        );
         violated.push(right.is_some());
     }
     assert!(chosen.is_some() || violated.contains(&true) && violated.contains(&false), "{violated:?}");
@@ -154,7 +160,10 @@ fn a_condition_that_remembers_sees_every_state_once() {
         end)";
     compare(check, |scenario| {
         let mut seen = std::collections::BTreeSet::new();
-        scenario.looks().find(|moment| seen.insert(&moment.states) && seen.len() == 16).map(|moment| moment.at)
+        scenario
+            .looks()
+            .find(|moment| seen.insert(&moment.states) && seen.len() == 16)
+            .map(|moment| moment.at)
     });
 }
 
@@ -180,18 +189,24 @@ fn a_condition_of_one_node_outlives_it() {
     let check = "if job.position == 1 then
         check.global('not both', function(nodes) return count(nodes, 2) < 2 end)
     end";
-    compare(check, |scenario| scenario.looks().find(|moment| count(&moment.states, 2) >= 2).map(|moment| moment.at));
+    compare(check, |scenario| {
+        scenario.looks().find(|moment| count(&moment.states, 2) >= 2).map(|moment| moment.at)
+    });
 }
 
 #[test]
 fn nodes_agree_from_their_deadline_on() {
     let differs = |states: &States| states.values().min() != states.values().max();
     let check = format!("check.converges('equal', {WITHIN})");
-    compare(&check, |scenario| scenario.late().find(|moment| differs(&moment.states)).map(|moment| moment.at));
+    compare(&check, |scenario| {
+        scenario.late().find(|moment| differs(&moment.states)).map(|moment| moment.at)
+    });
 }
 
 #[test]
 fn a_goal_holds_from_its_deadline_on() {
     let check = format!("check.converges('a 1', {WITHIN}, function(nodes) return count(nodes, 1) > 0 end)");
-    compare(&check, |scenario| scenario.late().find(|moment| count(&moment.states, 1) == 0).map(|moment| moment.at));
+    compare(&check, |scenario| {
+        scenario.late().find(|moment| count(&moment.states, 1) == 0).map(|moment| moment.at)
+    });
 }

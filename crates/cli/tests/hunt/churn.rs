@@ -34,7 +34,8 @@ end)"#;
 
 fn hunt(program: &str, words: &[&str], status: i32) -> (Workspace, Value) {
     let workspace = Workspace::with(program);
-    let outcome = Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--json"], words].concat())).ended(status);
+    let outcome =
+        Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--json"], words].concat())).ended(status);
     let report = serde_json::from_str(&outcome.out).unwrap();
     (workspace, report)
 }
@@ -47,7 +48,9 @@ fn repeat(workspace: &Workspace, command: &Value) -> Outcome {
 #[test]
 fn joins_and_leaves_are_generated_and_shrunk() {
     hunt(RING, &["-n5", "--seeds=60"], 0);
-    for (bug, kinds, rule) in [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")] {
+    for (bug, kinds, rule) in
+        [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")]
+    {
         let (workspace, report) = hunt(RING, &[&["-n5", "--seeds=60"], kinds, &["--", bug]].concat(), 1);
         let found = &report["violation"];
         let faults = found["faults"].as_str().unwrap();
@@ -68,10 +71,12 @@ fn a_program_gets_no_churn_unless_it_says_so() {
 fn a_hunt_has_the_nodes_of_its_churn() {
     // The number of nodes differs from seed to seed.
     let random = "at 0s set replacement ratio 50%\nfrom 1s to 15s const churn 100%";
-    for churn in [&["-n3", "--churn=at 1s join 2"][..], &["-n4", "--churn", random], &["--churn=four.trace"]] {
+    for churn in [&["-n3", "--churn=at 1s join 2"][..], &["-n4", "--churn", random], &["--churn=four.trace"]]
+    {
         let workspace = Workspace::with(RING);
         workspace.write("four.trace", "0\n0\n0 4\n2\n");
-        let splay = |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
+        let splay =
+            |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
         splay(&["hunt", "app.lua", "--seeds=30"], "none").ended(0);
         let found = splay(&["hunt", "app.lua", "--seeds=30", "--json"], "trusting");
         let report: Value = serde_json::from_str(&found.out).unwrap();

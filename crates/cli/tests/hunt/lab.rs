@@ -39,26 +39,42 @@ const STORE: &str = "  seen[text] = true\n";
 
 /// The mistake, the text that it replaces, and its replacement.
 const MISTAKES: [(&str, &str, &str); 20] = [
-    ("a crash before any check", "local seen, nodes = {}, job.nodes", "local seen, nodes = {}, job.node.list"),
+    (
+        "a crash before any check",
+        "local seen, nodes = {}, job.nodes",
+        "local seen, nodes = {}, job.node.list",
+    ),
     ("a crash at startup", START, "  math.randon()\n"),
     ("a crash on one node", "  is_sent = true\n", "  is_sent = true\n  assert(job.position < 3)\n"),
     ("a crash in a handler", "pairs(texts)", "pairs(text)"),
     ("a syntax error", "local function gossip()", "local function gossip("),
     ("an exit before the checks", "local seen,", "os.exit(0) local seen,"),
     ("an early exit", START, "  os.exit(0)\n"),
-    ("an early exit of one node", START, "  if job.position == 3 then os.exit(0) end\n  messages.every(1, gossip)\n"),
+    (
+        "an early exit of one node",
+        START,
+        "  if job.position == 3 then os.exit(0) end\n  messages.every(1, gossip)\n",
+    ),
     ("an exit after sending", "  is_sent = true\n", "  is_sent = true\n  events.sleep(1)\n  os.exit(0)\n"),
     ("blocking forever", STORE, "  events.wait 'never'\n"),
     ("sleeping forever", "events.sleep(job.position / 2)", "events.sleep(1e6)"),
     ("no call of events.run", "events.run(function()", "local main = (function()"),
     ("exposing nothing", EXPOSE, ""),
     ("exposing nil", EXPOSE, "check.expose(function() local _ = seen end)"),
-    ("exposing a stale copy", EXPOSE, "local copy = misc.dup(seen) check.expose(function() return { seen = copy } end)"),
+    (
+        "exposing a stale copy",
+        EXPOSE,
+        "local copy = misc.dup(seen) check.expose(function() return { seen = copy } end)",
+    ),
     ("never acknowledging", "  update:ok()\n", ""),
     ("never gossiping", START, ""),
     ("a misspelt kind", "\"gossip\", seen", "\"gosip\", seen"),
     ("an invented message", "do seen[text] = true end", "do seen[text], seen[text .. '!'] = true, true end"),
-    ("no repetition after a loss", START, "  events.thread(function() for _ = 1, 4 do events.sleep(1) gossip() end end)\n"),
+    (
+        "no repetition after a loss",
+        START,
+        "  events.thread(function() for _ = 1, 4 do events.sleep(1) gossip() end end)\n",
+    ),
 ];
 
 fn hunt(program: &str) -> Outcome {

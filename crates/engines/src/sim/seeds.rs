@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use indicatif::ProgressBar;
 use serde::Serialize;
 use serde_json::Value;
+use splay_report::checks::{CheckState, Checks};
 use splay_report::progress;
 use splay_report::results::{Results, read_json};
 use splay_runtime::program::Program;
@@ -32,6 +33,7 @@ struct SeedResult {
     failed: u64,
     threads_died: u64,
     last_line: String,
+    checks: Checks,
 }
 
 impl SeedResult {
@@ -57,6 +59,7 @@ impl SeedResult {
             failed: count(&summary["failed"]),
             threads_died: count(&summary["usage"]["thread_errors"]),
             last_line: last_line.to_owned(),
+            checks: serde_json::from_value(summary["checks"].clone()).unwrap_or_default(),
         }
     }
 }
@@ -88,6 +91,17 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     let text = table(&rows);
     results.write("seeds.txt", text.as_bytes())?;
     io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
+    let all: Checks = rows.iter().flat_map(|row| row.checks.iter().cloned()).collect();
+    for line in all.lines() {
+        print_status(&line);
+    }
+    let idle =
+        rows.iter().filter(|row| row.status == 0 && row.checks.has(CheckState::NeverExercised)).count();
+    if idle > 0 && !all.has(CheckState::NeverExercised) {
+        print_status(&format!(
+            "not checked: {idle} of the seeds never exercised one of the checks; see seeds.json"
+        ));
+    }
     let well = rows.iter().filter(|row| row.status == 0).count();
     print_status(&format!(
         "{well} of {} seeds ended well, results in {}",

@@ -165,7 +165,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     } else {
         verdict::judge_after(&start, pool.generator.until)
     };
-    (pool.judge_after, pool.excuse_deadlines) = (Some(judge_after), !user_faults);
+    (pool.judge_after, pool.own_faults) = (Some(judge_after), user_faults.then(|| start.script.clone()));
     pool.failures = args.failures;
     pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
     let first = run_once(&start, &mut pool, &interrupt)?;

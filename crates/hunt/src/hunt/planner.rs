@@ -103,8 +103,10 @@ impl RunSpace<'_> {
         let mut calm = case.clone();
         calm.script.faults.retain(|rule| rule.when.start() < since);
         let has_cause = calm.script.faults.iter().any(|rule| excuses(rule, found));
-        (has_cause && calm != *case && counts_as_violation(found, &calm.script, self.user_faults))
-            .then_some(calm)
+        (has_cause
+            && calm != *case
+            && counts_as_violation(found, &calm.script, self.user_faults.then_some(&self.start.script)))
+        .then_some(calm)
     }
 }
 
@@ -230,11 +232,15 @@ fn excuses(rule: &FaultRule, found: &FoundViolation) -> bool {
 }
 
 /// Whether a violation counts: a state that must be reached within a time needs that time without faults.
-/// `user_faults`: the user gave the faults.
-pub fn counts_as_violation(found: &FoundViolation, script: &Script, user_faults: bool) -> bool {
-    let Some(within) = found.within.filter(|_| !user_faults && script.core().is_none()) else { return true };
+/// `own` is the script of `--faults`. The program has to keep its deadlines under those faults, but a delay that the hunt has
+/// added to them still restarts a convergence check.
+pub fn counts_as_violation(found: &FoundViolation, script: &Script, own: Option<&Script>) -> bool {
+    let Some(within) = found.within.filter(|_| script.core().is_none()) else { return true };
     let since = found.at.saturating_sub(within);
-    let faults = script.faults.iter().filter(|rule| excuses(rule, found));
+    let can_excuse = |rule: &FaultRule| {
+        own.is_none_or(|own| !rule.fault.excuses_deadlines() && !own.faults.contains(rule))
+    };
+    let faults = script.faults.iter().filter(|rule| can_excuse(rule) && excuses(rule, found));
     let mut times = faults.flat_map(active_periods);
     !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
 }
@@ -254,10 +260,10 @@ mod tests {
             within: within.map(Duration::from_secs),
             ..FoundViolation::default()
         };
-        assert!(counts_as_violation(&found(15, None), &script, false));
-        assert!(counts_as_violation(&found(9, Some(9)), &script, false));
-        assert!(!counts_as_violation(&found(25, Some(9)), &script, false));
-        assert!(counts_as_violation(&found(30, Some(9)), &script, false));
-        assert!(counts_as_violation(&found(25, Some(9)), &script, true));
+        assert!(counts_as_violation(&found(15, None), &script, None));
+        assert!(counts_as_violation(&found(9, Some(9)), &script, None));
+        assert!(!counts_as_violation(&found(25, Some(9)), &script, None));
+        assert!(counts_as_violation(&found(30, Some(9)), &script, None));
+        assert!(counts_as_violation(&found(25, Some(9)), &script, Some(&script)));
     }
 }

@@ -35,8 +35,8 @@ pub struct RunnerPool {
     pub judge_after: Option<Duration>,
     /// See [`RunRequest`].
     pub needs_verdict: bool,
-    /// See `splay sim --excuse-deadlines`.
-    pub excuse_deadlines: bool,
+    /// The script of `--faults`. Without one, faults excuse missed deadlines, as with `splay sim --excuse-deadlines`.
+    pub own_faults: Option<Script>,
     /// See [`RunRequest`].
     pub failures: bool,
     /// The arguments of a run with `--churn`, whose script creates a different number of nodes with each seed.
@@ -65,7 +65,7 @@ impl RunnerPool {
             last_run_id: 0,
             judge_after: None,
             needs_verdict: false,
-            excuse_deadlines: false,
+            own_faults: None,
             failures: false,
             with_churn: None,
             generator,
@@ -74,7 +74,7 @@ impl RunnerPool {
 
     /// Whether the hunt has given a run permanent faults.
     fn has_core(&self, case: &TestCase) -> bool {
-        self.excuse_deadlines && case.script.core().is_some()
+        self.own_faults.is_none() && case.script.core().is_some()
     }
 
     /// The value of `splay sim --judge-after` for a run.
@@ -104,7 +104,7 @@ impl RunnerPool {
             limit: case.limit,
             judge_after: self.judge_after_in(&case),
             needs_verdict: self.needs_verdict && !self.has_core(&case),
-            excuse_deadlines: self.excuse_deadlines,
+            excuse_deadlines: self.own_faults.is_none(),
             failures: self.failures,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),

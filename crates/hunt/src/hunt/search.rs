@@ -111,7 +111,7 @@ impl Search<'_> {
                 && let Some(number) = in_progress.remove(&id).filter(|number| *number < last)
             {
                 let counts = |found: &&FoundViolation| {
-                    counts_as_violation(found, &case.script, !pool.excuse_deadlines)
+                    counts_as_violation(found, &case.script, pool.own_faults.as_ref())
                 };
                 if let Some(found) = outcome.found.as_ref().filter(counts) {
                     last = number + 1;

@@ -62,8 +62,9 @@ impl Excuses {
     pub fn follow(&self, at: Duration, change: &ScenarioChange) {
         self.of_eventually.follow(at, change, Fault::excuses_deadlines);
         self.of_convergence.follow(at, change, Fault::restarts_convergence);
-        if let ScenarioChange::Churn { .. } = change {
-            self.of_convergence.last_until(at);
+        // The nodes of the start don't join anything.
+        if matches!(change, ScenarioChange::Churn { .. }) && !at.is_zero() {
+            self.of_convergence.last_until(at + RESTART_INTERVAL);
         }
     }
 

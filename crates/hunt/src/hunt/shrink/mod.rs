@@ -85,7 +85,7 @@ pub struct Shrinker<'a> {
     pub most_rules: usize,
     pub longest: Duration,
     pub generator: &'a FaultGenerator,
-    /// Whether the user gave the faults; see [`counts_as_violation`].
+    /// Whether the user gave the faults.
     pub user_faults: bool,
     /// Whether the number of instances may change. Churn, groups and twins fix it.
     pub may_reduce_instances: bool,
@@ -201,7 +201,7 @@ impl Shrinker<'_> {
         };
         found.name == self.found.name
             && has_same_reason
-            && counts_as_violation(found, script, self.user_faults)
+            && counts_as_violation(found, script, self.pool.own_faults.as_ref())
     }
 
     /// Returns the first of `candidates` that violates the same check with no more fault events, else `case`.

@@ -49,13 +49,19 @@ impl CheckTotals {
     /// The next time at which the conditions have to be evaluated, even if no state changes.
     pub fn next_deadline(&self) -> Option<Duration> {
         let convergences = self.convergences.borrow();
-        convergences.values().filter(|convergence| !convergence.has_come).map(|convergence| convergence.due).min()
+        convergences
+            .values()
+            .filter(|convergence| !convergence.has_come)
+            .map(|convergence| convergence.due)
+            .min()
     }
 
     /// Returns whether a deadline has come since the last call.
     pub fn take_deadlines(&self, now: Duration) -> bool {
         let mut is_due = false;
-        for convergence in self.convergences.borrow_mut().values_mut().filter(|convergence| convergence.due <= now) {
+        for convergence in
+            self.convergences.borrow_mut().values_mut().filter(|convergence| convergence.due <= now)
+        {
             is_due |= !std::mem::replace(&mut convergence.has_come, true);
         }
         is_due
