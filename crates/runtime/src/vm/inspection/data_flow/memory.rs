@@ -10,15 +10,13 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use splay_drivers::driver::Cause;
 use splay_scheduler::threads::ThreadId;
 
-use super::{Call, DataFlow, FailedCall, Point, Read, ReadKind, ResultRead, Trigger, Value, Write};
+use super::source::{SourceLine, line_number};
+use super::texts::{contents_of, field_name, text, value_of};
+use super::{Call, DataFlow, FailedCall, Point, Read, ReadKind, ResultRead, Trigger, Write};
 use crate::vm::instance::open_heap;
 use crate::vm::loading::libraries::is_library;
 use crate::vm::raw::layout::{Access, Frame, Function, Slot, Table, Upvalue};
-use crate::vm::raw::stack::{LuaType, Stack, State};
-
-/// Longer strings lose their middle in names and values. Identifiers often differ only at their ends.
-const MAX_TEXT_BYTES: usize = 24;
-const END_BYTES: usize = 8;
+use crate::vm::raw::stack::{Stack, State};
 
 /// Reads of results that are kept.
 const RESULT_READS: usize = 6;
@@ -56,6 +54,7 @@ pub(super) enum Code {
 #[derive(Debug, Clone, Copy)]
 struct Writer {
     point: Point,
+    line: Option<SourceLine>,
     /// The [identity](Slot::identity) of the value. Registers need none, because all their writes are seen.
     value: u64,
     /// Its index in [`DataFlow::writes`], after the first read by another activation.
@@ -92,6 +91,10 @@ pub(super) struct Memory {
     /// The first start of an instance explains nothing: it sets constants and initial values.
     ignored: Option<u32>,
     last_instruction: usize,
+    /// The last line of the program's code. A library writes on behalf of it.
+    line: Option<SourceLine>,
+    /// By the address of a chunk's name: its index in [`DataFlow::files`].
+    files: FxHashMap<usize, u32>,
     codes: FxHashMap<usize, Code>,
     /// By coroutine, and by position in its stack.
     registers: FxHashMap<usize, Vec<Option<Writer>>>,
@@ -107,12 +110,13 @@ pub(super) struct Memory {
 struct Reader<'a> {
     flow: &'a mut DataFlow,
     point: Point,
+    line: Option<SourceLine>,
     ignored: Option<u32>,
 }
 
 impl Reader<'_> {
     fn writer(&self, value: Slot) -> Writer {
-        Writer { point: self.point, value: value.identity(), write: None }
+        Writer { point: self.point, line: self.line, value: value.identity(), write: None }
     }
 
     fn is_check(&self) -> bool {
@@ -127,18 +131,28 @@ impl Reader<'_> {
         is_state: bool,
         name: impl FnOnce() -> Option<String>,
     ) {
-        let (point, activation) = (writer.point, writer.point.activation);
+        let activation = writer.point.activation;
         if activation == self.point.activation
             || Some(activation) == self.ignored
             || value.function().is_some()
         {
             return;
         }
-        let write = *writer.write.get_or_insert_with(|| {
-            self.flow.writes.push(Write { point, variable: name(), value: value_of(value), is_state });
-            self.flow.writes.len() as u32 - 1
-        });
-        self.flow.add_read(self.point.activation, Read { write, instruction: self.point.instruction, kind });
+        let write = writer.write.unwrap_or_else(|| self.add_write(writer, value, is_state, name()));
+        let read = Read { write, instruction: self.point.instruction, line: self.line, kind };
+        self.flow.add_read(self.point.activation, read);
+    }
+
+    fn add_write(
+        &mut self,
+        writer: &mut Writer,
+        value: Slot,
+        is_state: bool,
+        variable: Option<String>,
+    ) -> u32 {
+        let (Writer { point, line, .. }, contents) = (*writer, contents_of(value));
+        self.flow.writes.push(Write { point, line, variable, value: value_of(value), contents, is_state });
+        *writer.write.insert(self.flow.writes.len() as u32 - 1)
     }
 }
 
@@ -172,7 +186,11 @@ impl Memory {
     /// Follows one instruction. Of a library, only its uses of the program's tables count.
     pub fn follow(&mut self, flow: &mut DataFlow, point: Point, at: (State, Frame<'_>), code: Code) {
         let ((state, frame), is_program) = (at, code == Code::Program);
-        let reader = &mut Reader { flow, point, ignored: self.ignored };
+        if is_program {
+            self.line = self.line_of(flow, frame);
+            flow.activations[point.activation as usize].last_line = self.line;
+        }
+        let reader = &mut Reader { flow, point, line: self.line, ignored: self.ignored };
         let follows_last = std::mem::replace(&mut self.last_instruction, frame.address()) + size_of::<u32>();
         if let Some(made) = frame.made().filter(|_| follows_last == frame.address()) {
             self.add_object(reader, made, is_program);
@@ -215,6 +233,15 @@ impl Memory {
             }
             _ => {}
         }
+    }
+
+    fn line_of(&mut self, flow: &mut DataFlow, frame: Frame<'_>) -> Option<SourceLine> {
+        let chunk = frame.function().chunk_name();
+        let file = *self.files.entry(chunk.as_ptr().addr()).or_insert_with(|| {
+            flow.files.push(String::from_utf8_lossy(chunk.strip_prefix(b"@").unwrap_or(chunk)).into_owned());
+            flow.files.len() as u32 - 1
+        });
+        Some(SourceLine { file, number: line_number(frame)? })
     }
 
     /// A new table has no writers. The variables that a new function captures come from its maker.
@@ -343,7 +370,13 @@ impl Memory {
             .push_back((point.activation, ResultRead { origin, variable, value: value_of(value) }));
     }
 
-    fn write_field(&mut self, reader: &Reader<'_>, frame: Frame<'_>, operands: [Slot; 3], is_program: bool) {
+    fn write_field(
+        &mut self,
+        reader: &mut Reader<'_>,
+        frame: Frame<'_>,
+        operands: [Slot; 3],
+        is_program: bool,
+    ) {
         let [table, key, value] = operands;
         let Some(contents) = table.table().filter(|_| is_program || self.recorded(table).is_some()) else {
             return;
@@ -356,7 +389,12 @@ impl Memory {
         if table == frame.function().globals_table() {
             (record.name, record.has_lasting_name) = (Some("".into()), true);
         }
-        record.fields.insert(key.identity(), reader.writer(value));
+        let mut writer = reader.writer(value);
+        // A reader of the whole table never sees the key of a removed entry, so it can only be named now.
+        if value.is_nil() && record.has_lasting_name {
+            reader.add_write(&mut writer, value, true, field_name(record.name.as_deref(), key));
+        }
+        record.fields.insert(key.identity(), writer);
         self.name_inner(table, key, value);
     }
 
@@ -427,43 +465,4 @@ impl Memory {
                 .read(writer, ReadKind::Table, value, *has_lasting_name, || field_name(name.as_deref(), key));
         }
     }
-}
-
-fn text(bytes: &[u8]) -> String {
-    if bytes.len() <= MAX_TEXT_BYTES {
-        return bytes.escape_ascii().to_string();
-    }
-    let (start, end) = (&bytes[..MAX_TEXT_BYTES - END_BYTES], &bytes[bytes.len() - END_BYTES..]);
-    format!("{}...{}", start.escape_ascii(), end.escape_ascii())
-}
-
-/// Describes a value that is alive.
-fn value_of(value: Slot) -> Value {
-    // SAFETY: the value is an operand, or in a table that is one.
-    match (value.number(), value.boolean(), unsafe { value.bytes() }) {
-        (Some(number), ..) => Value::Number(number),
-        (_, Some(truth), _) => Value::Text(truth.to_string()),
-        (.., Some(bytes)) => {
-            Value::Text(crate::text::opaque_text(bytes).unwrap_or_else(|| format!("\"{}\"", text(bytes))))
-        }
-        _ if value.kind() == LuaType::Nil => Value::Text("nil".to_owned()),
-        _ => Value::Object,
-    }
-}
-
-/// `table` is empty for the globals.
-fn field_name(table: Option<&str>, key: Slot) -> Option<String> {
-    let table = table?;
-    let is_word = |name: &&[u8]| {
-        name.first().is_some_and(u8::is_ascii_alphabetic)
-            && name.iter().all(|letter| letter.is_ascii_alphanumeric() || *letter == b'_')
-    };
-    // SAFETY: as in `value_of`.
-    Some(match (unsafe { key.bytes() }.filter(is_word), value_of(key)) {
-        (Some(word), _) if table.is_empty() => text(word),
-        (Some(word), _) => format!("{table}.{}", text(word)),
-        (None, Value::Number(number)) => format!("{table}[{number}]"),
-        (None, Value::Text(key)) => format!("{table}[{key}]"),
-        (None, Value::Object) => format!("{table}[...]"),
-    })
 }

@@ -3,6 +3,8 @@
 //! It is many times slower, and serves to explain one short run.
 
 mod memory;
+mod source;
+mod texts;
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -19,6 +21,7 @@ use crate::vm::ctx::Ctx;
 use crate::vm::raw::layout::Frame;
 use crate::vm::raw::stack::State;
 use memory::{Code, Memory};
+pub use source::SourceLine;
 
 unsafe extern "C" {
     /// See `instruction_hook.h` of `splay-luajit`.
@@ -55,6 +58,8 @@ pub struct Activation {
     pub reads: Vec<Read>,
     /// It begins where this call has ended without an answer. The trigger is then that of the code before.
     pub failed_call: Option<FailedCall>,
+    /// The last line of the program that it has run.
+    pub last_line: Option<SourceLine>,
 }
 
 /// A remote call.
@@ -77,7 +82,15 @@ pub struct FailedCall {
 
 impl Activation {
     pub fn new(instance: InstanceNumber, at: Duration, trigger: Trigger) -> Activation {
-        Activation { instance, at, continued: Vec::new(), trigger, reads: Vec::new(), failed_call: None }
+        Activation {
+            instance,
+            at,
+            continued: Vec::new(),
+            trigger,
+            reads: Vec::new(),
+            failed_call: None,
+            last_line: None,
+        }
     }
 
     fn continue_at(&mut self, now: Duration) {
@@ -107,6 +120,7 @@ pub struct Read {
     pub write: u32,
     /// The first one that has read it.
     pub instruction: u32,
+    pub line: Option<SourceLine>,
     pub kind: ReadKind,
 }
 
@@ -120,13 +134,16 @@ pub enum ReadKind {
     Table,
 }
 
-/// A change of a variable or field that another activation has read.
+/// A change of a variable or field that another activation has read, or the removal of an entry from the state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Write {
     pub point: Point,
+    pub line: Option<SourceLine>,
     /// Such as `votes` or `log[4].value`; `None`: it has no name.
     pub variable: Option<String>,
     pub value: Value,
+    /// For a small table, its entries as its first reader has found them, such as `{term = 2}`.
+    pub contents: Option<String>,
     /// The name begins with a global or with a local variable of a file: it is state, and no temporary.
     pub is_state: bool,
 }
@@ -181,6 +198,8 @@ pub struct DataFlow {
     pub violations: Vec<Violation>,
     /// The points at which operations of histories have begun or ended.
     pub operations: Vec<Point>,
+    /// The names of the program's files, for [`SourceLine`].
+    pub files: Vec<String>,
 }
 
 #[derive(Default)]
