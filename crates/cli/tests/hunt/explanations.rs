@@ -53,7 +53,7 @@ fn a_call_that_fails_has_a_line_of_its_own() {
         let lines = explain(CALLS, "at 0.5s pause {3}", &[transport]);
         assert_has(&lines, r#"1 > 3  ask(7) fails with "timeout""#, ": missing = 3");
         let lines = explain(CALLS, "", &[transport, "raise"]);
-        assert_has(&lines, "3 > 1  ask", r#" -> error "full": missing = 3"#);
+        assert_has(&lines, "3 > 1  ask", r#" -> error "full" (app.lua:13): missing = 3"#);
     }
     // No message or timer comes between the answer of node 2 and the refusal.
     let lines = explain(CALLS, "at 0.5s refuse connections from {1} to {3}", &["rpc"]);
@@ -137,7 +137,7 @@ end)"#;
 fn an_answer_belongs_to_its_call_while_others_are_open() {
     for transport in ["rpc", "urpc", "rpcq"] {
         let lines = explain(OPEN_CALLS, "", &[transport]);
-        assert_has(&lines, "2 > 1  lock", " -> true: granted = true");
+        assert_has(&lines, "2 > 1  lock", " -> true (app.lua:13): granted = true");
         assert!(!lines.concat().contains("probe"), "{lines:#?}");
     }
 }
@@ -338,7 +338,7 @@ fn a_deadline_within_the_backoff_of_tcp_has_a_hint() {
 fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
     let words = ["hunt", "app.lua", "-n4", "--for=3s", "--seeds=3"];
     let outcome = Outcome::of(Workspace::with(ITEMS).splay(&words)).ended(5);
-    assert!(outcome.err.contains("each run ends before a check is due"), "{outcome:?}");
+    assert!(outcome.err.contains("the run reached its time limit first"), "{outcome:?}");
     let with_invariant =
         ITEMS.replace("events.run", "check.always('true', function() return true end) events.run");
     Outcome::of(Workspace::with(&with_invariant).splay(&words)).ended(0);
@@ -425,4 +425,44 @@ fn an_error_keeps_its_line_and_follows_from_its_own_message() {
         err.contains("close(): is_open = false") && err.contains("1 > 2  use()") && !err.contains("harmless"),
         "{err}"
     );
+}
+
+#[test]
+fn a_failed_convergence_has_the_restart_and_the_ignored_message() {
+    let lines = explain(include_str!("explanations/forgotten_sequence.lua"), "at 1.5s restart {1}", &[]);
+    assert_has(&lines, r#"1 starts again: value = "since 1""#, "");
+    assert_has(
+        &lines,
+        r#"1 > 2  publish(3, "since 1") leaves value = "since 0""#,
+        "(it reads newest = 3 and ends at app.lua:8)",
+    );
+    assert_has(&lines, r#"1 > 2  publish(1, "since 0") (app.lua:11): value = "since 0""#, "");
+    assert!(!lines.concat().contains("heartbeat"), "{lines:#?}");
+}
+
+#[test]
+fn a_long_message_keeps_the_field_that_differs() {
+    let lines = explain(include_str!("explanations/long_state.lua"), "", &[]);
+    assert_has(&lines, "timer of 1 (app.lua:24): pears = 4", "");
+    assert_has(&lines, "1 > 2  gossip({…}, {pears = 4}) leaves pears = 9", "");
+}
+
+#[test]
+fn a_failed_condition_has_the_last_message_of_the_node_that_changed() {
+    let lines = explain(include_str!("explanations/long_state.lua"), "", &["condition"]);
+    assert_has(&lines, "1 > 2  gossip({…}, {pears = 4}) repairs nothing", "");
+}
+
+#[test]
+fn nodes_that_differ_and_never_talk_have_a_line() {
+    let lines = explain(include_str!("explanations/long_state.lua"), "", &["silent"]);
+    assert_has(&lines, "no message between 1 and 2 since 1.000 s", "");
+}
+
+#[test]
+fn a_timer_that_only_counts_has_no_line() {
+    let lines = explain(include_str!("explanations/counting_timer.lua"), "", &[]);
+    assert_has(&lines, "1 > 2  beat(): silence = 0", "");
+    let timers: Vec<&String> = lines.iter().filter(|line| line.starts_with("timer")).collect();
+    assert_eq!(timers, ["timer of 2 (app.lua:15): has_given_up = true"], "{lines:#?}");
 }

@@ -7,17 +7,14 @@ use splay_engines::failure::Failure;
 use splay_model::faults::Fault;
 use splay_overlay_svg::svg::shortened;
 
-use super::lines::message_text;
+use super::group::ROUND;
+use super::lines::{MAX_MESSAGE_CHARS, message_text};
 use super::trace::{Message, Rerun, Trace};
 
 /// Runs that are tried, each without another rule. A run without a late fault has most in common with the failing one.
 const MAX_RUNS: usize = 8;
 
-/// A message of the passing run stands for one of the failing run if it is sent within this time of it.
-const NEAR: Duration = Duration::from_millis(500);
-
-/// Longer rules and messages are cut. A message keeps its start, and the text before its difference.
-const MAX_TEXT_CHARS: usize = 100;
+/// A message that is cut keeps its start, and the text before its difference.
 const CONTEXT_CHARS: usize = 20;
 
 /// Returns sentences about the passing run; none if the run fails without each single fault.
@@ -34,7 +31,7 @@ pub fn from_passing_run<'a>(
     rules.sort_by_key(begin);
     for index in rules.into_iter().rev().take(MAX_RUNS) {
         let mut fewer = script.clone();
-        let rule = shortened(&fewer.faults.remove(index).to_string(), MAX_TEXT_CHARS);
+        let rule = shortened(&fewer.faults.remove(index).to_string(), MAX_MESSAGE_CHARS);
         let (config, _files) = rerun.configure(Some(fewer))?;
         let passing = rerun.follow(config)?;
         if passing.found.is_none() {
@@ -54,7 +51,7 @@ fn first_difference<'a>(
     let seconds = |time: Duration| format!("{:.3} s", time.as_secs_f64());
     let mut later = None;
     for message in messages {
-        let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message));
+        let (way, text) = (format!("{} > {}", message.from, message.to), message_text(message, &[]));
         let candidates = candidates(message, failing, passing);
         let Some(other) = counterpart(message, failing, passing, &candidates) else {
             let equal = candidates.iter().filter(|other| is_equal(message, other));
@@ -97,10 +94,11 @@ fn around_difference(texts: [String; 2]) -> [String; 2] {
     texts.map(|text| {
         let part = |from, count| text.chars().skip(from).take(count).collect::<String>();
         match common.checked_sub(CONTEXT_CHARS).filter(|from| *from > 2 * CONTEXT_CHARS) {
-            Some(from) => {
-                shortened(&format!("{}…{}", part(0, CONTEXT_CHARS), part(from, usize::MAX)), MAX_TEXT_CHARS)
-            }
-            None => shortened(&text, MAX_TEXT_CHARS),
+            Some(from) => shortened(
+                &format!("{}…{}", part(0, CONTEXT_CHARS), part(from, usize::MAX)),
+                MAX_MESSAGE_CHARS,
+            ),
+            None => shortened(&text, MAX_MESSAGE_CHARS),
         }
     })
 }
@@ -136,7 +134,7 @@ fn counterpart<'a>(
         |other: &&Message| message.call.is_some() && call(message, failing) == call(other, passing);
     let is_related =
         |other: &&Message| is_same(other) || distance(other).as_micros() == 0 || answers_same(other);
-    let near = candidates.iter().copied().filter(|other| distance(other) <= NEAR && is_related(other));
+    let near = candidates.iter().copied().filter(|other| distance(other) <= ROUND && is_related(other));
     near.min_by_key(|other| (!is_equal(message, other), distance(other), other.sent.abs_diff(message.sent)))
 }
 

@@ -8,9 +8,13 @@ use std::time::Duration;
 use splay_report::checks::CheckKind;
 use splay_runtime::vm::inspection::data_flow::{Point, Read, ReadKind, Trigger};
 
+use super::aftermath::Aftermath;
+use super::checked::Checked;
 use super::landmarks::Past;
-use super::lines::{Item, is_single_drop, is_telling};
+use super::lines::{Item, is_single_drop};
+use super::routine::Routine;
 use super::slice::Objection;
+use super::subject::{Subject, keys_in, table_in};
 use super::trace::{EventId, Message, Trace, end_of};
 use super::verdict::{Landmarks, Verdict};
 use crate::monitor::FoundViolation;
@@ -40,26 +44,21 @@ const TO_VARIABLE: u32 = 3;
 const TO_SAME_KEY: u32 = 1;
 const TO_OTHER_KEY: u32 = 5;
 
-/// From the violation to the event that a crash or pause has interrupted, to one lost message of each kind, and to the
-/// first message of each kind that carries one of its values.
-const TO_VICTIM: u32 = 2;
-const TO_ORIGIN: u32 = 2;
-
-/// From the violation to a duplicate, and to the messages of `landmarks.rs`.
+/// From the violation to an event that is suspicious in itself: a duplicate, a message of `landmarks.rs`, a suspect of a
+/// verdict, or the first messages that carry one of its values, because the conflict begins there.
 const TO_LANDMARK: u32 = 1;
-
-/// The earliest kinds that carry a value are nearer still, because the conflict begins there.
 const FIRST_KINDS: usize = 2;
-const TO_FIRST_ORIGIN: u32 = 1;
+
+/// From the violation to an event that sets the scene: one that a crash or pause has interrupted, a lost message, the
+/// beginning of a phase, or the first message of a later kind that carries one of its values.
+const TO_CONTEXT: u32 = 2;
 
 /// From a missed deadline to the last message that its instance has received.
 const TO_LAST_RECEIPT: u32 = 5;
 
-/// From a verdict to its own event, to the answer that the judge has read before the last one, and to the landmarks.
+/// From a verdict to its own event, and to the answer that the judge has read before the last one.
 const TO_JUDGE: u32 = 1;
 const TO_EARLIER_ANSWER: u32 = 1;
-const TO_SUSPECT: u32 = 1;
-const TO_PHASE: u32 = 2;
 
 /// From an answer to a part of it that the judge has not read, and further for a temporary variable.
 const TO_UNREAD: u32 = 7;
@@ -81,78 +80,11 @@ pub struct Candidate {
     pub is_mentioned: bool,
 }
 
-/// The words of the fields and operations to which a check objects. For `log[4] = "a1"` these are `log`, `4` and `a1`.
-#[derive(Default)]
-struct Subject {
-    tables: BTreeSet<String>,
-    keys: BTreeSet<String>,
-    values: BTreeSet<String>,
-    /// The events that have changed only other entries of these tables, such as other slots of a log.
-    strangers: BTreeSet<EventId>,
-}
-
-/// The keys in the brackets of a name such as `log[4].votes[2]`.
-fn keys_in(name: &str) -> impl Iterator<Item = &str> {
-    name.split('[').skip(1).filter_map(|rest| Some(rest.split_once(']')?.0))
-}
-
-/// The part of a name before its first bracket.
-fn table_in(name: &str) -> &str {
-    name.split('[').next().unwrap_or_default()
-}
-
-/// The strings and numbers in a text of values.
-fn values_in(text: &str) -> impl Iterator<Item = &str> {
-    let strings = text.split('"').skip(1).step_by(2).filter(|string| !string.is_empty());
-    let parts = text.split('"').step_by(2).flat_map(|between| between.split([',', '(', ')', '{', '}']));
-    let others = parts.map(|part| part.rsplit(['=', '>']).next().unwrap_or(part).trim());
-    strings.chain(others.filter(|value| is_telling(value)))
-}
-
-impl Subject {
-    fn of(trace: &Trace, objections: &[Objection]) -> Subject {
-        let mut subject = Subject::default();
-        for text in objections.iter().flat_map(|objection| &objection.texts) {
-            let (name, values) = text.split_once(" = ").or_else(|| text.split_once('(')).unwrap_or_default();
-            subject.tables.insert(table_in(name).to_owned());
-            subject.keys.extend(keys_in(name).map(str::to_owned));
-            subject.values.extend(values_in(values).map(str::to_owned));
-            // Messages carry the key of `seen.m1` as a string.
-            subject.values.extend(name.split('.').skip(1).map(str::to_owned));
-        }
-        let has_key = |name: &str| keys_in(name).next().map(|key| subject.keys.contains(key));
-        // `executed[4]` was made from `log[4]`, so the log has the same slots.
-        let points = objections.iter().flat_map(|objection| &objection.points);
-        let read = points
-            .flat_map(|point| &trace.event(point.activation as usize).reads)
-            .map(|read| trace.variable(read));
-        subject
-            .tables
-            .extend(read.filter(|name| has_key(name) == Some(true)).map(|name| table_in(name).to_owned()));
-        let mut has_own_entry = BTreeMap::<EventId, bool>::new();
-        for write in trace.flow.writes.iter().filter(|_| !subject.keys.is_empty()) {
-            let name = write.variable.as_deref().filter(|name| subject.tables.contains(table_in(name)));
-            if let Some(is_own) = name.and_then(has_key) {
-                *has_own_entry.entry(write.point.activation as usize).or_default() |= is_own;
-            }
-        }
-        subject.strangers =
-            has_own_entry.into_iter().filter(|(_, is_own)| !is_own).map(|(event, _)| event).collect();
-        subject
-    }
-
-    fn is_stranger(&self, item: Item) -> bool {
-        matches!(item, Item::Event(event) if self.strangers.contains(&event))
-    }
-
-    fn values_of<'a>(&self, message: &'a Message) -> impl Iterator<Item = &'a str> {
-        values_in(&message.content.text).filter(|value| self.values.contains(*value))
-    }
-}
-
 struct Walk<'a> {
     trace: &'a Trace,
     subject: &'a Subject,
+    checked: &'a Checked,
+    routine: Routine<'a>,
     verdict: Option<&'a Verdict<'a>>,
     /// The events that have answered the judge, and its own.
     reporters: BTreeSet<EventId>,
@@ -175,11 +107,15 @@ pub fn candidates(
     found: &FoundViolation,
     objections: &[Objection],
     verdict: Option<&Verdict<'_>>,
+    checked: &Checked,
+    aftermath: &Aftermath,
 ) -> Vec<Candidate> {
     let subject = &Subject::of(trace, objections);
     let mut walk = Walk {
         trace,
         subject,
+        checked,
+        routine: Routine::of(trace),
         verdict,
         reporters: BTreeSet::new(),
         queue: BinaryHeap::new(),
@@ -194,6 +130,7 @@ pub fn candidates(
             .flat_map(|objection| &objection.points)
             .for_each(|&point| walk.add_point(0, point)),
     }
+    walk.add_aftermath(aftermath);
     walk.add_interrupted(found.at);
     walk.add_lost(found);
     if let Some(node) = found.instance.filter(|_| is_missed_deadline(found)) {
@@ -247,9 +184,9 @@ fn origins(trace: &Trace, subject: &Subject, mut items: Vec<Item>) -> BTreeMap<I
             let kinds = kinds.entry(value).or_default();
             if kinds.insert(message.kind()) {
                 origins.entry(item).or_insert(if kinds.len() <= FIRST_KINDS {
-                    TO_FIRST_ORIGIN
+                    TO_LANDMARK
                 } else {
-                    TO_ORIGIN
+                    TO_CONTEXT
                 });
             }
         }
@@ -286,6 +223,25 @@ impl Walk<'_> {
         );
     }
 
+    fn add_aftermath(&mut self, aftermath: &Aftermath) {
+        for attempt in &aftermath.attempts {
+            let Item::Event(event) = attempt.item else {
+                self.add(attempt.rank, attempt.item, 0);
+                continue;
+            };
+            // Its line is as important as the change itself, but most of its causes have nothing to do with the field.
+            self.landmarks.push((event, attempt.rank));
+            self.add_point(attempt.rank + TO_LANDMARK, end_of(event));
+            if let Some(write) = attempt.obstacle.and_then(|write| self.routine.origin(write)) {
+                self.add_write(write);
+                self.add_point(attempt.rank + TO_LANDMARK, self.trace.write(write).point);
+            }
+        }
+        for &(event, _) in &aftermath.restarts {
+            self.add_point(0, end_of(event));
+        }
+    }
+
     fn add_verdict(&mut self, verdict: &Verdict<'_>) {
         let trace = self.trace;
         for (&answer, earlier) in verdict.answers.iter().zip(0..) {
@@ -301,8 +257,8 @@ impl Walk<'_> {
             self.add_point(TO_JUDGE, verdict.point);
         }
         let Landmarks { suspects, phases } = verdict.landmarks();
-        let suspects = suspects.into_iter().map(|event| (event, TO_SUSPECT));
-        for (event, distance) in suspects.chain(phases.into_iter().map(|event| (event, TO_PHASE))) {
+        let suspects = suspects.into_iter().map(|event| (event, TO_LANDMARK));
+        for (event, distance) in suspects.chain(phases.into_iter().map(|event| (event, TO_CONTEXT))) {
             self.mentioned.insert(event);
             let is_own = |write: &u32| trace.flow.writes[*write as usize].point.activation as usize == event;
             (0..trace.flow.writes.len() as u32).filter(is_own).for_each(|write| self.add_write(write));
@@ -323,7 +279,7 @@ impl Walk<'_> {
             });
             for event in last.filter(|&event| fault.from - trace.event(event).at <= INTERRUPTION) {
                 self.mentioned.insert(event);
-                self.add_point(TO_VICTIM, end_of(event));
+                self.add_point(TO_CONTEXT, end_of(event));
             }
         }
     }
@@ -350,7 +306,7 @@ impl Walk<'_> {
         let mut kinds = BTreeSet::new();
         for message in lost {
             if kinds.len() < MAX_LOST_KINDS && kinds.insert(message.kind()) {
-                self.add(TO_VICTIM, Item::Lost(message.packet), 0);
+                self.add(TO_CONTEXT, Item::Lost(message.packet), 0);
             }
         }
     }
@@ -372,7 +328,11 @@ impl Walk<'_> {
                     point.activation == sender.activation && point.instruction <= sender.instruction
                 };
                 let writes = trace.flow.writes.iter().zip(0..).filter(|(write, _)| is_before(write.point));
-                writes.for_each(|(_, write)| self.add_write(write));
+                for (write, index) in writes {
+                    if !self.routine.only_counts(write) {
+                        self.add_write(index);
+                    }
+                }
             }
         }
         if let Item::Event(reader) = item {
@@ -401,10 +361,13 @@ impl Walk<'_> {
             }
             false => self.distance(reader, read),
         };
+        // A value that a check or a judge has seen matters, even if it is only a count.
+        let is_checking = is_report || trace.event(reader).trigger == Trigger::Check;
         for (read, further) in reads.map(|read| (read, further(read))).collect::<Vec<_>>() {
-            if let Some(further) = further {
-                self.add_write(read.write);
-                self.add_point(distance + further, trace.writer(read));
+            let origin = if is_checking { Some(read.write) } else { self.routine.origin(read.write) };
+            if let (Some(further), Some(origin)) = (further, origin) {
+                self.add_write(origin);
+                self.add_point(distance + further, trace.write(origin).point);
             }
         }
     }
@@ -436,6 +399,7 @@ impl Walk<'_> {
             (Some(true), _) => TO_SAME_KEY,
             _ if is_carrier && self.verdict.is_some() => TO_JUDGED_CARRIER,
             _ if is_carrier => TO_CARRIER,
+            _ if self.checked.is_changed_by(trace.write(read.write)) => TO_SAME_KEY,
             (Some(false), _) if trace.event(reader).reads.iter().any(is_of_table) => return None,
             (Some(false), _) => TO_OTHER_KEY,
             (None, ReadKind::Field) => TO_FIELD,

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use splay_dissect::payload::show_value;
 use splay_runtime::codec::benc::{Items, Value, read_node, write_integer};
 
+use super::paths::field_name;
+
 /// Keys in bencode. A shorter number is a smaller one, so the length comes first.
 type Key = (usize, Vec<u8>);
 
@@ -33,6 +35,11 @@ fn shown(bytes: &[u8]) -> String {
     let mut text = String::new();
     with_value(bytes, |value| show_value(value, &mut text));
     text
+}
+
+fn plain_key((_, key): &Key) -> String {
+    let text = shown(key);
+    text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(&text).to_owned()
 }
 
 impl Tree {
@@ -82,6 +89,17 @@ impl Tree {
         found
     }
 
+    /// The value at the end of a path whose keys are written as in [`super::paths::keys_of`].
+    pub fn field(&self, path: &[String]) -> Option<&Tree> {
+        match (self, path) {
+            (_, []) => Some(self),
+            (Tree::Table(fields), [first, rest @ ..]) => {
+                fields.iter().find(|(key, _)| plain_key(key) == *first)?.1.field(rest)
+            }
+            (Tree::Plain(_), _) => None,
+        }
+    }
+
     /// This state without a change.
     pub fn without(&self, change: &FieldChange) -> Tree {
         fn undo(tree: Option<Tree>, path: &[Key], old: Option<&Tree>) -> Option<Tree> {
@@ -110,7 +128,7 @@ fn add_changes(path: &mut Vec<Key>, old: Option<&Tree>, new: Option<&Tree>, foun
 
 impl FieldChange {
     /// The keys of its path as Lua writes them: `.log`, `[4]`.
-    pub fn keys(&self) -> Vec<String> {
+    fn written_keys(&self) -> Vec<String> {
         let key = |(_, key): &Key| {
             let text = shown(key);
             let is_word = |name: &&str| {
@@ -121,6 +139,11 @@ impl FieldChange {
             word.map_or_else(|| format!("[{text}]"), |word| format!(".{word}"))
         };
         self.path.iter().map(key).collect()
+    }
+
+    /// The keys of its path as [`super::paths::keys_of`] writes them.
+    pub fn keys(&self) -> Vec<String> {
+        self.path.iter().map(plain_key).collect()
     }
 
     pub fn value(&self) -> String {
@@ -141,9 +164,7 @@ impl FieldChange {
 
 impl std::fmt::Display for FieldChange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let path = self.keys().concat();
-        let name = path.strip_prefix('.').map_or_else(|| format!("state{path}"), str::to_owned);
-        write!(f, "{name} = {}", self.value())
+        write!(f, "{} = {}", field_name(&self.written_keys().concat()), self.value())
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_overlay_svg::svg::shortened;
+use splay_runtime::vm::inspection::data_flow::SourceLine;
 use splay_viewer::explanation::{ExplanationLine, LineKind};
 
 use super::lines::{Item, MAX_CHANGE_CHARS, READ, message_text};
@@ -11,7 +12,7 @@ use super::rounds::{is_equal, other_votes, round_of};
 use super::trace::{Message, Trace, whole_microseconds};
 
 /// Equal messages to one node belong to one round if they arrive within this time. A message that takes longer is late.
-const ROUND: Duration = Duration::from_millis(500);
+pub const ROUND: Duration = Duration::from_millis(500);
 
 /// The receipt of a message, or its loss.
 #[derive(Clone, Copy)]
@@ -42,6 +43,10 @@ pub struct Group<'a> {
     pub line: ExplanationLine,
     /// In the order of time.
     pub arrivals: Vec<Arrival<'a>>,
+    /// The line of the program that has made its first change.
+    pub source: Option<SourceLine>,
+    /// Why its message has repaired nothing. Such a message shares its line with no other.
+    pub note: Option<String>,
 }
 
 impl<'a> Group<'a> {
@@ -49,7 +54,7 @@ impl<'a> Group<'a> {
         // A replay up to a later time would have passed the event.
         let at = whole_microseconds(at);
         let line = ExplanationLine { at, kind, nodes, text, changes: Vec::new(), packets: Vec::new() };
-        Group { line, arrivals: Vec::new() }
+        Group { line, arrivals: Vec::new(), source: None, note: None }
     }
 
     pub fn of_arrival(arrival: Arrival<'a>) -> Group<'a> {
@@ -66,7 +71,7 @@ impl<'a> Group<'a> {
     /// Adds the earlier votes that its receiver has read with the last one.
     pub fn complete_round(&mut self, trace: &'a Trace) {
         let Some(&Arrival { item: Item::Event(last), .. }) = self.arrivals.last() else { return };
-        if self.line.nodes.len() == 1 && !self.is_read() {
+        if self.line.nodes.len() == 1 && !self.is_read() && self.note.is_none() {
             let mut items: BTreeSet<Item> = round_of(trace, last).into_iter().map(Item::Event).collect();
             items.extend(self.arrivals.iter().map(|arrival| arrival.item));
             self.arrivals = items.into_iter().filter_map(|item| Arrival::of(item, trace)).collect();
@@ -93,6 +98,8 @@ impl<'a> Group<'a> {
             later.line.changes.is_empty() && !self.line.changes.is_empty() && arrival.at > self.line.at;
         let is_round = others.all(is_of_round) && arrival.at - first.at <= ROUND && !would_move_changes;
         if !is_equal
+            || self.note.is_some()
+            || later.note.is_some()
             || self.is_read() && self.line.changes != later.line.changes
             || !(is_broadcast || is_round)
         {
@@ -108,14 +115,24 @@ impl<'a> Group<'a> {
             // The later values replace the earlier ones. An operation of a history has no variable, and stays.
             self.line.changes.retain(|change| !change.contains(" = "));
             self.line.changes.extend(later.line.changes.iter().cloned());
+            self.source = later.source;
         }
         true
     }
 
-    /// `has_call`: whether a line has this call.
-    pub fn finish(self, trace: &Trace, has_call: impl Fn(Option<u32>) -> bool) -> ExplanationLine {
-        let Group { mut line, arrivals } = self;
-        let (Some(first), Some(last)) = (arrivals.first(), arrivals.last()) else { return line };
+    /// `has_call`: whether a line has this call. `paths`: see [`message_text`].
+    pub fn finish(
+        self,
+        trace: &Trace,
+        paths: &[Vec<String>],
+        has_call: impl Fn(Option<u32>) -> bool,
+    ) -> ExplanationLine {
+        let Group { mut line, arrivals, source, note } = self;
+        let place = source.map_or(String::new(), |source| format!(" ({})", trace.place(source)));
+        let (Some(first), Some(last)) = (arrivals.first(), arrivals.last()) else {
+            line.text.push_str(&place);
+            return line;
+        };
         // By node: the number of copies of its message.
         let ends = |end: fn(&Message) -> u32, counts_copies: bool| {
             let mut copies = BTreeMap::<u32, usize>::new();
@@ -147,7 +164,7 @@ impl<'a> Group<'a> {
         };
         let is_round = line.nodes.len() == 1 && (arrivals.len() > 1 || !line.changes.is_empty());
         let others = match last.item {
-            Item::Event(event) if is_round => other_votes(trace, event),
+            Item::Event(event) if is_round && note.is_none() => other_votes(trace, event),
             _ => BTreeSet::new(),
         };
         let is_unnamed = |node: &&u32| arrivals.iter().all(|arrival| arrival.message.from != **node);
@@ -158,22 +175,26 @@ impl<'a> Group<'a> {
             format!(", other values from {}", others.join(", "))
         };
         let message = first.message;
-        let text =
-            if has_call(message.content.call) { message_text(message) } else { whole_text(message, trace) };
-        line.text = format!("{from} > {to}  {text}{fate}{until}{others}");
+        let text = if has_call(message.content.call) {
+            message_text(message, paths)
+        } else {
+            whole_text(message, trace, paths)
+        };
+        let ending = note.unwrap_or(place);
+        line.text = format!("{from} > {to}  {text}{fate}{until}{others}{ending}");
         line.packets = arrivals.iter().map(|arrival| arrival.message.packet).collect();
         line
     }
 }
 
 /// As [`message_text`], but an answer has the arguments of its call.
-fn whole_text(message: &Message, trace: &Trace) -> String {
+fn whole_text(message: &Message, trace: &Trace, paths: &[Vec<String>]) -> String {
     let Some(call) =
         message.call.map(|call| trace.message(call)).filter(|call| !call.content.text.is_empty())
     else {
-        return message_text(message);
+        return message_text(message, paths);
     };
-    let answer = message_text(message);
+    let answer = message_text(message, paths);
     format!(
         "{}{}",
         shortened(&call.content.to_string(), MAX_CHANGE_CHARS),

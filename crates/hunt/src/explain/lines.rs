@@ -2,10 +2,10 @@
 //!
 //! The line of a broadcast has the time of its first arrival, and that of a round the time of its last.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_dissect::calls::call_text;
+use splay_dissect::calls::{Content, call_text};
 use splay_overlay_svg::svg::shortened;
 use splay_runtime::vm::inspection::data_flow::{FailedCall, Trigger, Value, Write};
 use splay_simulator::EPOCH;
@@ -13,6 +13,8 @@ use splay_simulator::causes::PacketNumber;
 use splay_simulator::simulation::position;
 use splay_viewer::explanation::{ExplanationLine, LineKind};
 
+use super::changes::Changes;
+use super::excerpt::Outline;
 use super::group::{Arrival, Group};
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::{FaultPeriod, FoundViolation};
@@ -24,11 +26,8 @@ pub const READ: &str = "read ";
 const MAX_FAULTS: usize = 5;
 const FIRST_FAULTS: usize = 2;
 
-/// Further changes of an event are left out: the nearest readers have named theirs first.
-const MAX_CHANGES: usize = 3;
-
 /// Longer messages and values are cut.
-const MAX_MESSAGE_CHARS: usize = 100;
+pub const MAX_MESSAGE_CHARS: usize = 100;
 pub const MAX_CHANGE_CHARS: usize = 60;
 
 /// A rule that is not longer drops one message, whose line says all.
@@ -71,50 +70,10 @@ impl Item {
     }
 }
 
-/// For each event, the values that it has set and that others have read.
-#[derive(Debug, Clone)]
-pub struct Changes {
-    texts: BTreeMap<EventId, Vec<String>>,
-    /// The events to which the check objects.
-    objected: BTreeSet<EventId>,
-    /// A judge collects the states of all nodes with messages that explain nothing. So only changes of state have lines, also
-    /// of tables.
-    is_of_verdict: bool,
-}
-
-impl Changes {
-    pub fn new(is_of_verdict: bool) -> Changes {
-        Changes { texts: BTreeMap::new(), objected: BTreeSet::new(), is_of_verdict }
-    }
-
-    /// Gives an event a line, even without changes.
-    pub fn mention(&mut self, event: EventId) {
-        self.texts.entry(event).or_default();
-    }
-
-    pub fn add_objection(&mut self, event: EventId, texts: &[String]) {
-        self.objected.insert(event);
-        texts.iter().for_each(|text| self.add(event, text));
-    }
-
-    pub fn add_write(&mut self, write: &Write) {
-        let event = write.point.activation as usize;
-        if self.is_of_verdict && !write.is_state {
-            return;
-        }
-        let value = value_text(&write.value).or_else(|| self.is_of_verdict.then(|| "{...}".to_owned()));
-        if let (Some(variable), Some(value)) = (&write.variable, value) {
-            self.add(event, &format!("{variable} = {value}"));
-        }
-    }
-
-    fn add(&mut self, event: EventId, change: &str) {
-        let (changes, change) = (self.texts.entry(event).or_default(), shortened(change, MAX_CHANGE_CHARS));
-        let is_new = changes.iter().all(|other| other.split(" = ").next() != change.split(" = ").next());
-        if changes.len() < MAX_CHANGES && is_new {
-            changes.push(change);
-        }
-    }
+/// Such as `votes = 2`; `None`: the variable has no name, or its value is a table that isn't wanted or is too large.
+pub fn assignment_text(write: &Write, shows_table: bool) -> Option<String> {
+    let value = value_text(&write.value).or_else(|| write.contents.clone().filter(|_| shows_table))?;
+    Some(shortened(&format!("{} = {value}", write.variable.as_ref()?), MAX_CHANGE_CHARS))
 }
 
 /// `None`: a table.
@@ -140,17 +99,27 @@ fn number_text(number: f64) -> String {
     }
 }
 
-/// A message as lines and sentences have it.
-pub fn message_text(message: &Message) -> String {
-    shortened(&message.content.to_string(), MAX_MESSAGE_CHARS)
+/// A message as lines and sentences have it. A long one keeps the fields with these paths, or else its beginning.
+pub fn message_text(message: &Message, paths: &[Vec<String>]) -> String {
+    let (content, whole) = (&message.content, message.content.to_string());
+    if content.is_known && !paths.is_empty() && whole.chars().count() > MAX_MESSAGE_CHARS {
+        let outline = Outline::of(&content.text);
+        if let Some(text) = outline.excerpt(paths, MAX_MESSAGE_CHARS) {
+            let excerpt = Content { text, further: Vec::new(), ..content.clone() };
+            let further = if content.further.is_empty() { "" } else { " and …" };
+            return format!("{excerpt}{further}");
+        }
+    }
+    shortened(&whole, MAX_MESSAGE_CHARS)
 }
 
-/// The lines in the order of time.
+/// The lines in the order of time. `paths`: see [`message_text`].
 pub fn lines(
     trace: &Trace,
     found: &FoundViolation,
     items: &[Item],
     changes: &Changes,
+    paths: &[Vec<String>],
 ) -> Vec<ExplanationLine> {
     let mut items = items.to_vec();
     items.sort_by_key(|item| item.order(trace));
@@ -161,7 +130,9 @@ pub fn lines(
     let is_plain = |item: &Item| matches!(*item, Item::Event(event) if !trace.has_sent(event) && !changes.objected.contains(&event));
     let votes: BTreeSet<Item> = earlier.map(|arrival| arrival.item).filter(is_plain).collect();
     single.retain(|group| group.arrivals.last().is_none_or(|last| !votes.contains(&last.item)));
-    single.extend(fault_groups(trace, found.at));
+    let ends = single.iter().flat_map(|group| &group.arrivals).map(|arrival| arrival.message.from);
+    let nodes: BTreeSet<u32> = ends.chain(single.iter().flat_map(|group| group.line.nodes.clone())).collect();
+    single.extend(fault_groups(trace, found.at, &nodes));
     // At one instant, a fault follows the event that it interrupts, and a start or a loss follows its fault.
     single.sort_by_key(|Group { line, .. }| {
         (
@@ -187,7 +158,10 @@ pub fn lines(
     let messages = groups.iter().flat_map(|group| &group.arrivals).map(|arrival| arrival.message);
     let calls = messages.filter(|message| !message.content.is_answer);
     let calls: BTreeSet<Option<u32>> = calls.map(|message| message.content.call).collect();
-    groups.into_iter().map(|group| group.finish(trace, |call| calls.contains(&call))).collect()
+    if let Some((nodes, text)) = changes.silence.clone() {
+        groups.push(Group::new(found.at, LineKind::Timer, nodes, text));
+    }
+    groups.into_iter().map(|group| group.finish(trace, paths, |call| calls.contains(&call))).collect()
 }
 
 /// A timer has a line only if it has changed something, or found the violation.
@@ -213,6 +187,9 @@ fn group_of<'a>(
     // A start sets all variables of the program.
     let is_all = changes.is_of_verdict && group.line.kind == LineKind::Start;
     group.line.changes = texts.filter(|_| !is_all).cloned().unwrap_or_default();
+    group.note = changes.notes.get(&event).cloned();
+    // A start runs the whole file, so a line number would say nothing.
+    group.source = changes.sources.get(&event).copied().filter(|_| group.line.kind != LineKind::Start);
     // Without changes, a message may as well be a part of a broadcast.
     if !group.line.changes.is_empty() {
         group.complete_round(trace);
@@ -227,9 +204,16 @@ fn failure_text(node: u32, FailedCall { call, error, .. }: &FailedCall) -> Strin
     format!("{node}{to}  {} fails with {error:?}", shortened(&text, MAX_CHANGE_CHARS))
 }
 
-fn fault_groups(trace: &Trace, until: Duration) -> Vec<Group<'_>> {
-    let (drops, others): (Vec<&FaultPeriod>, _) =
-        trace.faults.iter().filter(|fault| fault.from <= until).partition(|fault| is_single_drop(fault));
+/// `nodes`: those that have other lines.
+fn fault_groups<'a>(trace: &'a Trace, until: Duration, nodes: &BTreeSet<u32>) -> Vec<Group<'a>> {
+    let mut faults: Vec<&FaultPeriod> = trace.faults.iter().filter(|fault| fault.from <= until).collect();
+    // Shrinking doesn't remove the events of --churn, so most of a long script has no part in the violation.
+    let is_bystander =
+        |fault: &FaultPeriod| fault.is_churn && !fault.nodes.iter().any(|node| nodes.contains(node));
+    if faults.len() > MAX_FAULTS && !faults.iter().all(|fault| is_bystander(fault)) {
+        faults.retain(|fault| !is_bystander(fault));
+    }
+    let (drops, others): (Vec<&FaultPeriod>, _) = faults.into_iter().partition(|fault| is_single_drop(fault));
     let of_fault = |fault: &FaultPeriod| {
         let end = fault.to.filter(|to| *to > fault.from && *to <= until);
         let end = end.map_or(String::new(), |to| format!(" until {:.3} s", to.as_secs_f64()));

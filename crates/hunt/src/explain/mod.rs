@@ -1,18 +1,26 @@
 //! Explains a violation. `trace.rs` repeats the run and follows its data. `states.rs` finds the changes that a global check
-//! objects to, and `verdict.rs` the answers that a judge objects to. `slice.rs` finds the messages and timers behind them, and
-//! `lines.rs` their words. `group.rs` makes one line of a broadcast, or of a round that `rounds.rs` finds. `difference.rs` compares
-//! the lines with the nearest run that passes, and `diagram.rs` draws them.
+//! objects to, and `verdict.rs` the answers that a judge objects to. `slice.rs` finds the messages and timers behind them,
+//! `aftermath.rs` the messages that failed to repair a difference, and `lines.rs` their words. `group.rs` makes one line of a
+//! broadcast, or of a round that `rounds.rs` finds. `difference.rs` compares the lines with the nearest run that passes, and
+//! `diagram.rs` draws them.
 
+mod aftermath;
+mod changes;
+mod checked;
 mod diagram;
 mod difference;
 mod distances;
+mod excerpt;
 mod exposed;
 mod group;
 mod landmarks;
 mod lines;
+mod paths;
 mod rounds;
+mod routine;
 mod slice;
 mod states;
+mod subject;
 mod trace;
 mod verdict;
 

@@ -12,12 +12,17 @@
 
 use std::time::Duration;
 
+use splay_report::checks::CheckKind;
 use splay_runtime::vm::inspection::data_flow::Point;
+use splay_simulator::causes::PacketNumber;
 use splay_viewer::explanation::ExplanationLine;
 
+use super::aftermath::Aftermath;
+use super::changes::Changes;
+use super::checked::Checked;
 use super::distances::{Candidate, candidates};
-use super::lines::{Changes, Item, lines};
-use super::trace::{Trace, end_of, whole_microseconds};
+use super::lines::{Item, lines};
+use super::trace::{EventId, Message, Trace, end_of, whole_microseconds};
 use super::verdict::Verdict;
 use crate::monitor::FoundViolation;
 
@@ -31,11 +36,26 @@ const TO_REPETITION: u32 = 2;
 const MAX_DISTANCE: u32 = 8;
 
 /// A part of a run to which a check objects.
+#[derive(Default)]
 pub struct Objection {
     /// The points that have made it, the latest first.
     pub points: Vec<Point>,
     /// Such as `log[4] = "a"` or `get(x) -> 1`.
     pub texts: Vec<String>,
+    /// For a change of an exposed state: the keys of its field, and the write behind it if that is known.
+    pub field: Vec<String>,
+    pub write: Option<u32>,
+}
+
+impl Objection {
+    fn new(points: impl IntoIterator<Item = Point>, texts: Vec<String>) -> Objection {
+        Objection { points: points.into_iter().collect(), texts, ..Objection::default() }
+    }
+
+    /// The latest event that has made it.
+    pub fn event(&self) -> Option<EventId> {
+        Some(self.points.first()?.activation as usize)
+    }
 }
 
 /// Returns the lines of the explanation. `objections`: those of a global check.
@@ -46,54 +66,78 @@ pub fn select(
     verdict: Option<&Verdict<'_>>,
 ) -> Vec<ExplanationLine> {
     if let Some(verdict) = verdict {
-        let objection = |&answer| Objection { points: vec![answer], texts: verdict.texts(answer) };
+        let objection = |&answer| Objection::new([answer], verdict.texts(answer));
         objections = verdict.answers.iter().map(objection).collect();
     } else if objections.is_empty() {
         objections = other_objections(trace, found);
     }
+    let checked = Checked::of(trace, found, &objections);
+    // A set or counter can also be wrong at once, before any message could repair it.
+    let is_convergence = found.kind == CheckKind::Converges && found.within.is_some();
+    let aftermath = if is_convergence {
+        Aftermath::of(trace, found, &objections, &checked)
+    } else {
+        Aftermath::default()
+    };
     let mut changes = Changes::new(verdict.is_some());
-    for Objection { points, texts } in &objections {
-        points
-            .first()
-            .into_iter()
-            .for_each(|latest| changes.add_objection(latest.activation as usize, texts));
+    for objection in &objections {
+        changes.add_objection(trace, objection);
     }
-    let mut open = candidates(trace, found, &objections, verdict);
-    let (mut chosen, mut shown) = (Vec::new(), Vec::new());
+    changes.add_aftermath(&aftermath);
+    let mut open = candidates(trace, found, &objections, verdict, &checked, &aftermath);
+    let (mut chosen, mut line_count, mut shown) = (Vec::new(), 0, Vec::new());
     while let Some(candidate) = take_nearest(trace, &mut open, &shown) {
         let mut more = changes.clone();
-        candidate.writes.iter().for_each(|&write| more.add_write(&trace.flow.writes[write as usize]));
-        if let (true, Item::Event(event)) = (candidate.is_mentioned, candidate.item) {
-            more.mention(event);
+        if let Item::Event(event) = candidate.item {
+            more.add_writes(trace, &checked, event, &candidate.writes);
+            if candidate.is_mentioned {
+                more.mention(event);
+            }
         }
         chosen.push(candidate.item);
-        let longer = lines(trace, found, &chosen, &more);
+        // Excerpts take time, and don't change the number of lines.
+        let longer = lines(trace, found, &chosen, &more, &[]);
         // A message that joins a line costs nothing, and completes a quorum.
         let is_near = distance(trace, &candidate, &shown) <= MAX_DISTANCE;
-        if longer.len() <= shown.len() || is_near && longer.len() <= MAX_LINES {
-            (changes, shown) = (more, longer);
+        if longer.len() <= line_count || is_near && longer.len() <= MAX_LINES {
+            (changes, line_count, shown) = (more, longer.len(), causing_messages(trace, &longer, &aftermath));
         } else {
             chosen.pop();
         }
     }
-    lines(trace, found, &chosen, &changes)
+    lines(trace, found, &chosen, &changes, &checked.paths)
+}
+
+/// One message of each line that tells how the violation arose, as opposed to why it stayed.
+fn causing_messages<'a>(
+    trace: &'a Trace,
+    lines: &[ExplanationLine],
+    aftermath: &Aftermath,
+) -> Vec<&'a Message> {
+    let attempts = aftermath.attempts.iter().filter_map(|attempt| attempt.item.message(trace));
+    let is_cause = |packet: &&PacketNumber| attempts.clone().all(|attempt| attempt.packet != **packet);
+    lines
+        .iter()
+        .filter_map(|line| line.packets.first())
+        .filter(is_cause)
+        .map(|&packet| trace.message(packet))
+        .collect()
 }
 
 /// Of equally near candidates, the first one is taken.
-fn take_nearest(trace: &Trace, open: &mut Vec<Candidate>, shown: &[ExplanationLine]) -> Option<Candidate> {
+fn take_nearest(trace: &Trace, open: &mut Vec<Candidate>, shown: &[&Message]) -> Option<Candidate> {
     let nearest = (0..open.len()).min_by_key(|&index| distance(trace, &open[index], shown))?;
     Some(open.remove(nearest))
 }
 
-fn distance(trace: &Trace, candidate: &Candidate, shown: &[ExplanationLine]) -> u32 {
+fn distance(trace: &Trace, candidate: &Candidate, shown: &[&Message]) -> u32 {
     let Some(message) =
         candidate.item.message(trace).filter(|message| candidate.distance > 1 && message.arrives.is_some())
     else {
         return candidate.distance;
     };
-    let kinds = shown.iter().filter_map(|line| Some(trace.message(*line.packets.first()?).kind()));
-    candidate.distance
-        + TO_REPETITION * kinds.filter(|kind| *kind == message.kind()).count().saturating_sub(1) as u32
+    let repetitions = shown.iter().filter(|other| other.kind() == message.kind()).count().saturating_sub(1);
+    candidate.distance + TO_REPETITION * repetitions as u32
 }
 
 /// The operations of a history, the point at which a check of one instance has failed, or the last event of a failed instance.
@@ -105,11 +149,11 @@ fn other_objections(trace: &Trace, found: &FoundViolation) -> Vec<Objection> {
             (event.instance, event.at) == (*node, whole_microseconds(*at))
         };
         let point = trace.flow.operations.iter().find(is_it).copied().or_else(|| last_of(*node, *at));
-        Objection { points: point.into_iter().collect(), texts: vec![text.clone()] }
+        Objection::new(point, vec![text.clone()])
     };
     if !found.operations.is_empty() {
         return found.operations.iter().map(operation).collect();
     }
     let point = trace.check_of(found).map(|check| check.point).or_else(|| last_of(found.instance?, found.at));
-    vec![Objection { points: point.into_iter().collect(), texts: Vec::new() }]
+    vec![Objection::new(point, Vec::new())]
 }

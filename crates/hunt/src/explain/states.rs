@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splay_engines::failure::Failure;
-use splay_runtime::vm::inspection::data_flow::{Exposure, Trigger, Write};
+use splay_report::Difference;
+use splay_runtime::vm::inspection::data_flow::{Exposure, Trigger};
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 
+use super::checked::variable_of;
 use super::exposed::{FieldChange, Tree};
 use super::lines::value_text;
+use super::paths::{keys_of, overlap};
 use super::slice::Objection;
 use super::trace::{Rerun, Trace, end_of};
 use crate::monitor::FoundViolation;
@@ -41,8 +44,8 @@ pub fn objected_changes(
     trace: &Trace,
     found: &FoundViolation,
 ) -> Result<Vec<Objection>, Failure> {
-    if let Some(objections) = disagreement(trace, found).filter(|objections| !objections.is_empty()) {
-        return Ok(objections);
+    if let Some(difference) = &found.difference {
+        return Ok(last_changes(trace, difference, found.at));
     }
     let (config, _files) = rerun.configure(None)?;
     let mut simulation = Simulation::new(config, Recorder::new(), |_| ())?;
@@ -73,26 +76,43 @@ pub fn objected_changes(
         .collect())
 }
 
-/// The message of `check.converges` names a field and two nodes. Returns the last change of that field at each of them. Trials
-/// cannot find these, because any earlier state of a node disagrees too.
-fn disagreement(trace: &Trace, found: &FoundViolation) -> Option<Vec<Objection>> {
-    let (field, values) = found.within.and(found.message.split_once(" is "))?;
-    let nodes = values.split(" at node ").skip(1).filter_map(|rest| rest.split(',').next()?.parse().ok());
-    let contains = |outer: &str, inner: &str| {
-        inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-    };
-    let is_of_field = |change: &FieldChange| {
-        let path = change.keys().concat();
-        contains(&format!("state{path}"), field) || contains(&path, &format!(".{field}"))
-    };
-    let histories = histories(trace, found.at);
-    let last_change = |node: u32| {
-        histories.get(&node)?.states.iter().rev().find_map(|exposure| {
-            let change = changes_of(trace, exposure).into_iter().find(is_of_field)?;
-            Some(objections(trace, exposure, &[change]))
-        })
-    };
-    Some(nodes.filter_map(last_change).flatten().collect())
+/// Returns the last change of the differing field at each node. Trials cannot find these, because any earlier state of a node
+/// differs too.
+fn last_changes(trace: &Trace, difference: &Difference, until: Duration) -> Vec<Objection> {
+    let (field, histories) = (keys_of(&difference.path), histories(trace, until));
+    let mut found = Vec::new();
+    for history in difference.nodes.iter().filter_map(|node| histories.get(node)) {
+        let Some(mut state) = history.states.last().copied().map(tree_of) else { continue };
+        for exposure in history.states.iter().rev() {
+            let before = state_before(trace, exposure);
+            if before.field(&field) != state.field(&field) {
+                let change =
+                    state.changes(&before).into_iter().find(|change| overlap(&change.keys(), &field));
+                found.extend(objections(trace, exposure, change.as_slice()));
+                break;
+            }
+            state = before;
+        }
+    }
+    // If a whole set is wrong, the element that it has gained last is as innocent as the others.
+    for objection in &mut found {
+        if objection.field.len() > field.len() {
+            objection.field.truncate(field.len());
+            objection.texts.clear();
+        }
+    }
+    found
+}
+
+/// The changes of a node's exposed state at an instant, in words.
+pub fn changes_at(trace: &Trace, node: u32, at: Duration) -> Vec<String> {
+    let exposure =
+        trace.flow.exposures.iter().rfind(|exposure| (exposure.instance, exposure.at) == (node, at));
+    exposure
+        .iter()
+        .flat_map(|exposure| changes_of(trace, exposure))
+        .map(|change| change.to_string())
+        .collect()
 }
 
 fn histories(trace: &Trace, until: Duration) -> BTreeMap<u32, History<'_>> {
@@ -201,34 +221,55 @@ fn remembered_changes<'a>(trace: &'a Trace, found: &FoundViolation) -> impl Iter
 
 /// The changes that lead to an exposed state from the one before.
 fn changes_of(trace: &Trace, exposure: &Exposure) -> Vec<FieldChange> {
+    tree_of(exposure).changes(&state_before(trace, exposure))
+}
+
+fn state_before(trace: &Trace, exposure: &Exposure) -> Tree {
     let is_earlier = |other: &&Exposure| other.instance == exposure.instance && other.at < exposure.at;
-    let before = trace.flow.exposures.iter().rfind(is_earlier).map_or(Tree::Table(BTreeMap::new()), tree_of);
-    tree_of(exposure).changes(&before)
+    trace.flow.exposures.iter().rfind(is_earlier).map_or(Tree::Table(BTreeMap::new()), tree_of)
 }
 
 fn tree_of(exposure: &Exposure) -> Tree {
-    exposure.state.as_deref().map_or(Tree::Table(BTreeMap::new()), Tree::read)
+    // An exposed nil has no bytes.
+    exposure
+        .state
+        .as_deref()
+        .filter(|state| !state.is_empty())
+        .map_or(Tree::Table(BTreeMap::new()), Tree::read)
 }
 
 /// Finds the writes behind changes of an exposed state. Several messages can arrive at one instant, and one can write much.
 fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Vec<Objection> {
     let events = trace.last_events(exposure.instance, exposure.at);
     let reads = exposure.point.map_or(&[][..], |end| &trace.event(end.activation as usize).reads);
-    let writes = reads.iter().map(|read| &trace.flow.writes[read.write as usize]);
-    let writes: Vec<&Write> =
-        writes.filter(|write| events.contains(&(write.point.activation as usize))).collect();
-    // The program may expose a value under another name than that of its variable.
-    let likeness = |write: &&&Write, change: &FieldChange| {
-        let name = format!(".{}", write.variable.as_deref().unwrap_or_default());
-        let keys = change.keys().into_iter().filter(|key| name.contains(key)).count();
-        let is_same_value = value_text(&write.value).is_some_and(|value| value == change.value());
-        (keys + usize::from(is_same_value), write.point.instruction)
-    };
-    let of_change = |change: &FieldChange| {
-        let best = writes.iter().max_by_key(|write| likeness(write, change));
-        let points =
-            best.map_or_else(|| events.iter().copied().map(end_of).collect(), |write| vec![write.point]);
-        Objection { points, texts: vec![change.to_string()] }
-    };
-    changes.iter().map(of_change).collect()
+    let is_of_instant = |write: &u32| events.contains(&(trace.write(*write).point.activation as usize));
+    let of_instant: Vec<u32> = (0..trace.flow.writes.len() as u32).filter(is_of_instant).collect();
+    let mut objections = Vec::new();
+    for change in changes {
+        let (field, value) = (change.keys(), change.value());
+        // The exposed state shows no trace of an entry that was removed, so nothing has read that write.
+        let is_candidate = |write: &&u32| {
+            reads.iter().any(|read| read.write == **write)
+                || value == "nil" && variable_of(trace.write(**write)).ends_with(&field)
+        };
+        // The program may expose a value under another name than that of its variable.
+        let likeness = |write: u32| {
+            let (write, variable) = (trace.write(write), variable_of(trace.write(write)));
+            let keys = field.iter().filter(|key| variable.contains(key)).count();
+            keys + usize::from(value_text(&write.value).is_some_and(|text| text == value))
+        };
+        let candidates: Vec<u32> = of_instant.iter().filter(is_candidate).copied().collect();
+        let best = candidates
+            .iter()
+            .copied()
+            .max_by_key(|&write| (likeness(write), trace.write(write).point.instruction));
+        let points = match best {
+            Some(write) => vec![trace.write(write).point],
+            None => events.iter().copied().map(end_of).collect(),
+        };
+        // A mere guess would name the wrong line of the program.
+        let write = best.filter(|&write| likeness(write) > 0 || candidates.len() == 1);
+        objections.push(Objection { points, texts: vec![change.to_string()], field, write });
+    }
+    objections
 }

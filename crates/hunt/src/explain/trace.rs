@@ -16,7 +16,7 @@ use splay_engines::sim::options;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
 use splay_runtime::vm::inspection::data_flow::{
-    self, Activation, DataFlow, FailedCall, Point, Read, Trigger, Violation,
+    self, Activation, DataFlow, FailedCall, Point, Read, SourceLine, Trigger, Violation, Write,
 };
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::observer::{ConnectionId, Observation, Packet};
@@ -299,6 +299,15 @@ impl Trace {
     /// The message whose receipt the event is.
     pub fn received(&self, id: EventId) -> Option<&Message> {
         Some(self.message(self.step(id)?.message?))
+    }
+
+    pub fn write(&self, index: u32) -> &Write {
+        &self.flow.writes[index as usize]
+    }
+
+    /// Such as `raft.lua:17`.
+    pub fn place(&self, line: SourceLine) -> String {
+        format!("{}:{}", self.flow.files[line.file as usize], line.number)
     }
 
     /// The point that wrote the value of a read.

@@ -1,0 +1,110 @@
+//! What the lines of an explanation say about their events: mostly the values that these have set and others have read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splay_overlay_svg::svg::shortened;
+use splay_runtime::vm::inspection::data_flow::{SourceLine, Value};
+
+use super::aftermath::Aftermath;
+use super::checked::{Checked, variable_of};
+use super::lines::{Item, MAX_CHANGE_CHARS, assignment_text};
+use super::slice::Objection;
+use super::trace::{EventId, Trace};
+
+/// Further changes of an event are left out: the nearest readers have named theirs first.
+const MAX_CHANGES: usize = 3;
+
+#[derive(Debug, Clone, Default)]
+pub struct Changes {
+    pub texts: BTreeMap<EventId, Vec<String>>,
+    /// The line of the program at which an event has changed a checked variable.
+    pub sources: BTreeMap<EventId, SourceLine>,
+    /// See [`super::aftermath::Attempt::note`].
+    pub notes: BTreeMap<EventId, String>,
+    /// See [`Aftermath::silence`].
+    pub silence: Option<(Vec<u32>, String)>,
+    /// The events to which the check objects.
+    pub objected: BTreeSet<EventId>,
+    /// The variables that a text of an event shows, with all their fields.
+    covered: Vec<(EventId, Vec<String>)>,
+    /// A judge collects the states of all nodes with messages that explain nothing. So only changes of state have lines, also
+    /// of tables.
+    pub is_of_verdict: bool,
+}
+
+impl Changes {
+    pub fn new(is_of_verdict: bool) -> Changes {
+        Changes { is_of_verdict, ..Changes::default() }
+    }
+
+    /// Gives an event a line, even without changes.
+    pub fn mention(&mut self, event: EventId) {
+        self.texts.entry(event).or_default();
+    }
+
+    pub fn add_objection(&mut self, trace: &Trace, objection: &Objection) {
+        let Some(event) = objection.event() else { return };
+        self.objected.insert(event);
+        for text in &objection.texts {
+            self.add(event, text);
+        }
+        let Some(write) = objection.write.map(|write| trace.write(write)) else { return };
+        if let Some(line) = write.line {
+            self.sources.entry(event).or_insert(line);
+        }
+        // The exposed field stands for the variable of the same name.
+        let variable = variable_of(write);
+        if variable.ends_with(&objection.field) && !variable.is_empty() {
+            self.covered.push((event, variable));
+        }
+    }
+
+    pub fn add_aftermath(&mut self, aftermath: &Aftermath) {
+        self.silence = aftermath.silence.clone();
+        for attempt in &aftermath.attempts {
+            if let (Item::Event(event), Some(note)) = (attempt.item, &attempt.note) {
+                self.notes.insert(event, note.clone());
+            }
+        }
+        for (event, texts) in &aftermath.restarts {
+            for text in texts {
+                self.add(*event, text);
+            }
+        }
+    }
+
+    /// Adds an event's changes of checked variables, and then the writes that others have read.
+    pub fn add_writes(&mut self, trace: &Trace, checked: &Checked, event: EventId, read: &[u32]) {
+        let own = checked.writes_of(event);
+        for index in own.iter().chain(read) {
+            let (write, is_checked) = (trace.write(*index), own.contains(index));
+            let keys = variable_of(write);
+            let is_covered =
+                self.covered.iter().any(|(other, outer)| *other == event && keys.starts_with(outer));
+            // Beside a checked variable, a temporary one only repeats a part of it.
+            let is_temporary = !write.is_state && !is_checked;
+            if is_covered || is_temporary && (self.is_of_verdict || !own.is_empty()) {
+                continue;
+            }
+            if let Some(text) = assignment_text(write, is_checked) {
+                self.add(event, &text);
+                if write.value == Value::Object && !text.ends_with('…') {
+                    self.covered.push((event, keys));
+                }
+                if let Some(line) = write.line.filter(|_| is_checked) {
+                    self.sources.entry(event).or_insert(line);
+                }
+            } else if let Some(variable) = write.variable.as_ref().filter(|_| self.is_of_verdict) {
+                self.add(event, &format!("{variable} = {{...}}"));
+            }
+        }
+    }
+
+    fn add(&mut self, event: EventId, change: &str) {
+        let (changes, change) = (self.texts.entry(event).or_default(), shortened(change, MAX_CHANGE_CHARS));
+        let is_new = changes.iter().all(|other| other.split(" = ").next() != change.split(" = ").next());
+        if changes.len() < MAX_CHANGES && is_new {
+            changes.push(change);
+        }
+    }
+}
