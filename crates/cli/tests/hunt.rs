@@ -228,7 +228,7 @@ fn states_that_a_check_remembers_are_explained() {
     let messages = lines.iter().filter(|line| line["kind"] == "message");
     let texts: Vec<&str> =
         messages.map(|line| line["text"].as_str().unwrap().split("  ").nth(1).unwrap()).collect();
-    assert_eq!(texts, ["lead(7)", "lead(7)"], "{report:#}");
+    assert_eq!(texts, ["lead(7) (app.lua:5)"; 2], "{report:#}");
 }
 
 /// Reads ask a majority for the newest value and do not write it back: a later read can find an older one.

@@ -341,7 +341,8 @@ fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
     assert!(outcome.err.contains("the run reached its time limit first"), "{outcome:?}");
     let with_invariant =
         ITEMS.replace("events.run", "check.always('true', function() return true end) events.run");
-    Outcome::of(Workspace::with(&with_invariant).splay(&words)).ended(0);
+    let outcome = Outcome::of(Workspace::with(&with_invariant).splay(&words)).ended(5);
+    assert!(outcome.err.contains("checks held: `true`"), "{outcome:?}");
 }
 
 #[test]

@@ -169,7 +169,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     pool.failures = args.failures;
     pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
     let first = run_once(&start, &mut pool, &interrupt)?;
-    if !pool.failures && fails_without_faults(&start, &first, &mut pool, &interrupt)? {
+    if !pool.failures && first.found.is_none() && fails_without_faults(&start, &first, &mut pool, &interrupt)? {
         note("the program fails even without faults, so this hunt counts errors as violations");
         pool.failures = true;
     }

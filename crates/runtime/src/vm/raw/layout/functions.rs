@@ -51,7 +51,7 @@ pub(super) struct Prototype {
     pub chunk_name: u64,
     /// The first line, and the number of lines.
     pub lines: [u32; 2],
-    line_numbers: u64,
+    line_numbers: *const u8,
     pub upvalue_names: *const u8,
     pub local_names: *const u8,
 }
@@ -96,6 +96,25 @@ impl Function {
     /// The instructions of a function in Lua.
     pub(in crate::vm) fn instructions(&self) -> &[[u8; 4]] {
         self.prototype().code()
+    }
+
+    /// The source line of the instruction at an address in its code, as LuaJIT's `lj_debug_line` finds it.
+    pub(in crate::vm) fn line_at(&self, address: usize) -> Option<u32> {
+        let Prototype { lines: [first, count], line_numbers: offsets, instructions, .. } = *self.prototype();
+        let index = address.checked_sub(self.code())? / size_of::<u32>();
+        if offsets.is_null() || !(1..instructions as usize).contains(&index) {
+            return None;
+        }
+        // SAFETY: the function keeps its prototype alive. Each instruction but the header has an entry, which is just wide
+        // enough for the number of lines.
+        let offset = unsafe {
+            match count {
+                0..0x100 => u32::from(*offsets.add(index - 1)),
+                0x100..0x1_0000 => u32::from(offsets.cast::<u16>().add(index - 1).read_unaligned()),
+                _ => offsets.cast::<u32>().add(index - 1).read_unaligned(),
+            }
+        };
+        Some(first + offset)
     }
 
     /// Tells functions in Lua apart that have the same chunk name and lines.
