@@ -24,6 +24,9 @@ local MAX_BACKOFF = 120
 -- Seconds that a hunt adds for an unfinished property: its networks are up to 15 times as slow.
 local MAX_OVERTIME = 600
 
+-- A hunt that takes no verdict from a run puts it off for at least this many seconds.
+local NEVER = 24 * 3600
+
 --- Returns the nodes that answer, in the order of the list. If `crash` is above 0, silent nodes
 --- count as crashed. Otherwise a single silent node makes the function fail.
 ---
@@ -84,6 +87,20 @@ function M.explore(rpc, first, call, timeout)
     level = next_level
   end
   return found
+end
+
+--- Returns whether the run belongs to a hunt, or has `splay sim --judge-after`. Unlike
+--- `proof.after_faults`, it doesn't wait. Use it to declare checks that would slow other runs down.
+---
+--- `proof.is_hunted()  --> false, true`
+---
+--- Errors: none.
+--- Since: 0.5
+---@return boolean hunted
+---@return boolean judged false if a verdict doesn't count, as under permanent faults or with twins
+function M.is_hunted()
+  local _, whole = core.judge_after()
+  return whole ~= nil, (whole or 0) < NEVER
 end
 
 --- Waits until the faults of a hunt have ended, and returns whether the run belongs to a hunt.
@@ -193,7 +210,9 @@ function M.announce() core.awaits_verdict() end
 ---@async
 ---@param settings splay.proof.settings
 function M.judge(settings)
-  local job, now = _G.job, require("splay.misc").time
+  local job = _G.job
+  -- A hunt sets clocks wrong, which must neither use up the limit nor lengthen a pause.
+  local now = M.is_hunted() and require("splay.misc_core").now or require("splay.misc").time
   local sleep = require("splay.events").sleep
   local limit = recovery_time() + (settings.limit or 60 + (job.total or #job.nodes) / 10)
   core.awaits_verdict()
