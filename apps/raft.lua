@@ -59,7 +59,9 @@ local function start_server(self, rpc, disk, harness)
   end
 
   function serve.request_vote(term, candidate, index, index_term)
-    local hears_leader = role == "leader" or misc.time() < leader_heard_at + p.timeout
+    local now = misc.time() -- it is before `leader_heard_at` if the clock was set back
+    local hears_leader = role == "leader"
+      or leader_heard_at <= now and now < leader_heard_at + p.timeout
     if term < disk.term or hears_leader then return disk.term, false end
     if term > disk.term then follow(term) end
     local vote_is_free = disk.vote == storage.NO_VOTE or disk.vote == candidate
@@ -229,6 +231,8 @@ local function start_server(self, rpc, disk, harness)
     while true do
       -- A reset can move the deadline forward, but not to less than `timeout` from now.
       events.sleep(role == "down" and p.timeout or math.min(p.timeout, deadline - misc.time()))
+      -- Only a clock that was set back is this far from the deadline.
+      if deadline > misc.time() + p.timeout + p.spread then reset_timer() end
       if role == "leader" then
         deadline = misc.time() + p.timeout / 2
         if not cluster.majority_answers() then follow(disk.term) end

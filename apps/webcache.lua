@@ -49,6 +49,7 @@ http.TIMEOUT = 10
 local function fresh(url)
   local copy = cache[url]
   if not copy or copy.expires < misc.time() then return nil end
+  if copy.expires > misc.time() + settings.ttl then return nil end -- the clock was set back
   used = used + 1
   copy.used = used
   return copy
@@ -188,7 +189,10 @@ local function origin(path, headers)
 end
 
 local function property()
-  if misc.time() < started + start_time then return nil, "nodes are still joining", "unfinished" end
+  local now = misc.time() -- it is before the start if the clock was set back
+  if started <= now and now < started + start_time then
+    return nil, "nodes are still joining", "unfinished"
+  end
   local sum, all, nodes, reason = {}, 0, nil, nil
   sent = {}
   for _ = 1, 2 do -- instances crash while the first is in progress

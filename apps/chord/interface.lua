@@ -9,6 +9,11 @@ return function(self, rpc, n, finger, bits)
   self.open, self.close = rpc.open, rpc.close
   self.join_time = 7 * self.p.period * math.log(job.position) -- the ring doubles every five rounds
 
+  -- A node whose clock is behind must not wait for longer than the others.
+  function self.await_turn()
+    events.sleep(self.started + self.join_time - math.max(misc.time(), self.started))
+  end
+
   function self:lookup(key)
     if type(key) ~= "string" then error("a key is a string, not a " .. type(key), 2) end
     if not self:wait_ready() then return nil, "stopped" end
@@ -43,7 +48,7 @@ return function(self, rpc, n, finger, bits)
 
   function self:run()
     self:thread(function()
-      events.sleep(self.started + self.join_time - misc.time())
+      self.await_turn()
       self.join()
       self.maintain()
       self:every(self.p.period, report_successors)
