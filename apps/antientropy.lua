@@ -209,6 +209,7 @@ end
 events.run(function()
   assert(rpc.server(job.me.port))
   if p.known > 0 then return sample_rounds() end
+  proof.announce()
   events.sleep(1)
   messages.every(p.period, exchange)
   if job.position <= p.writers then events.thread(write_all) end

@@ -136,6 +136,7 @@ assert(total > 1, "etcd_registry needs two nodes: the first one serves the other
 
 events.run(function()
   assert(rpc.server(job.me.port))
+  proof.announce()
   if me == 1 then
     if store_address then assert(etcd.serve(store_address)) end
     watch()

@@ -246,6 +246,7 @@ local length = p.rounds * p.pause
 
 events.run(function()
   assert(rpc.server(job.me.port))
+  proof.announce()
   events.sleep(1)
   events.thread(client)
   cli.crash(p.crash, length)

@@ -361,6 +361,7 @@ events.run(function()
   me = ("%s:%d:%d"):format(job.me.ip, job.me.port, number)
   copies = objstore.replica(store, { name = "copies_" .. number, timeout = p.timeout })
   assert(rpc.server(job.me.port))
+  if not p.serve then proof.announce() end
   while not registry:join(me) do events.sleep(0.2) end
   events.thread(function()
     while true do

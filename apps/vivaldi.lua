@@ -143,6 +143,7 @@ assert(total > 1, "vivaldi needs two nodes: there is no distance to predict")
 
 events.run(function()
   assert(rpc.server(job.me.port))
+  proof.announce()
   events.sleep(1 + p.period * math.random())
   events.periodic(p.period, sample, true)
   cli.crash(p.crash, crash_time)

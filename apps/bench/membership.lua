@@ -91,6 +91,7 @@ function M.run(default_protocol)
   end
 
   events.run(function()
+    proof.announce()
     events.sleep(p.settle)
     proof.after_faults()
     proof.judge { what = "membership", rpc = rpc, limit = p.limit + p.watch, property = property }

@@ -131,6 +131,7 @@ function M.run(default_protocol)
   end
 
   events.run(function()
+    proof.announce()
     events.sleep(p.settle)
     if job.position == 1 then measure_lookups(p) else events.sleep(p.during) end
     proof.after_faults()

@@ -99,6 +99,7 @@ end
 
 local function main()
   assert(rpc.server(job.me.port))
+  proof.announce()
   channel:wait_ready()
   if p.rounds then events.sleep(p.period / 2) end -- rumors start between two rounds
   cli.crash(p.crash, crash_time)
