@@ -22,7 +22,8 @@
 -- Prints: `file correct: 50 nodes, 524288 bytes, digest 1f0c..., 12 blocks repaired, nodes are
 --    inside 0.9 of 16 trees, at most 4` or `file wrong: reason`, once, on the first node.
 -- Proves: The file that each live node has written has the digest of the original when read back. A
---    node is an inner node of at most 2 trees on average.
+--    node is an inner node of at most 2 trees on average. `splay hunt --permanent` checks that the
+--    whole core gets the file if one of its nodes has it.
 require "splay.base"
 local crypto = require "crypto"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"
@@ -210,7 +211,26 @@ local function property()
   return inside <= math.max(2, 2 * stripes / #nodes), text .. shape, nodes
 end
 
+-- Under permanent faults. The first node may be cut off before it has sent all blocks, but once a
+-- node of the core has the file, the others get it from their neighbours.
+local function is_shared(core)
+  local by_outcome = {}
+  for _, node in ipairs(core) do by_outcome[node.has_file] = node.position end
+  local has_source = by_outcome[true] or core[1] and core[1].position == 1
+  local lacking = has_source and by_outcome[false]
+  return not lacking, lacking and ("node %d lacks blocks"):format(lacking)
+end
+
+local function demand_recovery()
+  local function state() return { has_joined = pastry.has_joined(), has_file = M.finished() } end
+  local within = 20 + start_time + p.size / p.rate
+  require("bench.recovery").demand("all have the file", within, is_shared, function()
+    return state
+  end)
+end
+
 events.run(function()
+  if proof.is_hunted() and p.crash == 0 then demand_recovery() end
   cli.crash(p.crash, crash_time)
   events.thread(function()
     proof.judge { what = "file", rpc = rpc, property = property, limit = p.limit, stay = p.stay }

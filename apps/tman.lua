@@ -26,6 +26,7 @@
 --    node. Then all nodes end.
 -- Proves: In a ring, every live node knows the next and the previous live node in the order of
 --    identifiers. In a torus, it knows all its neighbours in the grid. It ranks these nodes best.
+--    `splay hunt --permanent` checks that the shape becomes right again without the dead nodes.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, partial_view = require "splay.parallel", require "splay.partial_view"
@@ -195,6 +196,23 @@ local function property()
   return true, ("%d nodes, after %d rounds"):format(#alive, round)
 end
 
+-- Under permanent faults. A live node outside the core is known to some nodes only, so while there
+-- is one, T-Man only promises that no node ranks a dead one best.
+local function knows_neighbours(core, outsiders)
+  if outsiders[1] then return true end
+  local _, node = missing_links(core)
+  return not node, node and node.ip .. ":" .. node.port .. " does not know its neighbours"
+end
+
+local function demand_recovery()
+  local recovery = require "bench.recovery"
+  local function state()
+    return misc.merge(report(), { links = recovery.positions(_G.view.links()) })
+  end
+  local within = 4 * p.age * p.period
+  recovery.demand("the shape is right", within, knows_neighbours, function() return state end)
+end
+
 -- Experiments ---------------------------------------------------------------------------------
 
 -- An observed node does not run until its next event, so it sends itself one.
@@ -223,6 +241,8 @@ events.run(function()
   assert(rpc.server(me.port))
   start()
   if p.sample > 0 then return job.position == 1 and sample_rounds() end
+  proof.announce()
+  if proof.is_hunted() and p.crash == 0 then demand_recovery() end
   cli.crash(p.crash, crash_time)
   events.sleep(crash_time)
   proof.judge {

@@ -22,7 +22,8 @@
 --    end.
 -- Proves: The successors from the first node onwards visit every live node exactly once, in the
 --    order of their identifiers. Each node is the predecessor of its successor. Lookups of random
---    keys return the node that is responsible in this ring.
+--    keys return the node that is responsible in this ring. Hunts include joins and leaves, and
+--    `splay hunt --permanent` checks that the ring closes again without the dead nodes.
 require "splay.base"
 local dht, parallel, proof = require "splay.dht", require "splay.parallel", require "splay.proof"
 local nodes, rpc = require "splay.nodes", require "splay.urpc"
@@ -69,9 +70,19 @@ local function lookup_agrees(ring)
   return found and found.id == owner.id
 end
 
+-- Under churn, not all nodes are live. A short list that has never changed is due to --list-size,
+-- unless a hunt has restarted this node after others have left.
+local function count_live()
+  local live = job.get_live_nodes()
+  if live ~= job.nodes then return #live end
+  if #live == total or not proof.is_hunted() then return total end
+  local answers = parallel.times(total, function(i) return rpc.ping(nodes.in_job(i)) end)
+  return math.max(#live, misc.size(answers))
+end
+
 local function property()
-  local ring, live = proof.explore(rpc, n, "state", p.timeout), job.get_live_nodes()
-  local there = live == job.nodes and total or #live -- under churn, not all nodes are live
+  local ring = proof.explore(rpc, n, "state", p.timeout)
+  local there = count_live()
   if #ring ~= there then return nil, ("%d of %d nodes"):format(#ring, there) end
   table.sort(ring, function(a, b) return a.id < b.id end)
   local ok, reason = closed(ring)
@@ -88,12 +99,16 @@ return function(chord)
   m, n, finger, node.id_of, view = chord.bits, node.n, node.finger, chord.id_of, node.view
   events.run(function()
     if p.lookups > 0 then return require("chord.experiment").run(p, node) end
+    local has_joined = false
+    proof.announce()
+    if proof.is_hunted() then require "chord.recovery"(node, function() return has_joined end) end
     events.thread(function()
       events.sleep(p.after)
       proof.judge { what = "ring", rpc = rpc, property = property, stay = p.stay }
     end)
-    events.sleep(node.started + node.join_time - misc.time())
+    node.await_turn()
     node.join()
+    has_joined = true
     node.maintain()
   end)
 end

@@ -28,7 +28,8 @@
 -- Proves: A walk along the views from the first node reaches every live node, so each is in at
 --    least one view. At most one entry of a view is missing. A view contains no node twice, no dead
 --    node and not its owner. The number of views that contain a node is at most four times the size
---    of a view.
+--    of a view. Hunts include joins and leaves, and `splay hunt --permanent` checks that the views
+--    lose their dead nodes and stay connected.
 require "splay.base"
 local messages = require "splay.messages"
 
@@ -39,6 +40,7 @@ view = nil -- set at the start
 
 local MIXING_ROUNDS = 20 -- erase the initial topology
 local WAIT_SECONDS = 60 -- until the other nodes begin to watch whether the first one still judges
+local MAX_HUNTED_NODES = 1000 -- larger runs save the memory of the checks until they need them
 
 local function chain()
   if job.position == 1 then return {} end
@@ -48,6 +50,11 @@ end
 
 -- The other nodes need only a server for it, so they load the check late.
 local function check(overlay, crash, stay)
+  if job.position == 1 then require("splay.proof").announce() end
+  local may_be_hunted = crash == 0 and (job.total or #job.nodes) <= MAX_HUNTED_NODES
+  if may_be_hunted and require("splay.proof").is_hunted() then
+    require "bench.membership_recovery"(overlay)
+  end
   local mixing_seconds = MIXING_ROUNDS * overlay.p.period
   overlay:after(mixing_seconds, function()
     assert(require("splay.urpc").server(messages.me().port))

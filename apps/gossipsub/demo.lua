@@ -26,6 +26,7 @@
 --    mutual, and connect live subscribers. A mesh has at most `d_high` peers, and at least `d_low`
 --    unless no peer can be grafted. Random nodes publish after the crashes, also outside their
 --    topics. Each live subscriber delivers each message once, and no other node delivers it.
+--    `splay hunt --permanent` checks that messages keep reaching the whole core.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local measure, parallel = require "splay.measure", require "splay.parallel"
@@ -195,7 +196,11 @@ end
 
 local function main()
   assert(rpc.server(me.port))
-  if not p.sample then join(VOTES) end
+  if not p.sample then
+    proof.announce()
+    if proof.is_hunted() and p.crash == 0 then require "gossipsub.recovery"(channel) end
+    join(VOTES)
+  end
   channel:wait_ready()
   events.sleep(2 * p.heartbeat) -- the meshes settle
   if p.sample then return sample() end

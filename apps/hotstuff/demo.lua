@@ -21,6 +21,8 @@
 --    nodes end.
 -- Proves: Correct replicas commit the same blocks with requests, in the same order. Each request is
 --    executed once and has its own result. All replicas end in the same state.
+--    `splay hunt --permanent` checks that clients keep getting answers, and that the replicas of
+--    the core execute their requests, provided that the core has n - f replicas.
 require "splay.base"
 local experiment = require "pbft.experiment"
 

@@ -30,7 +30,9 @@
 -- Proves: Active views are symmetric, contain only live nodes and respect their size limit.
 --    Messages that random nodes send after the crashes reach every live node. The output also has
 --    the redundancy: the number of extra copies for each needed one. It also shows which fraction
---    of the first node's messages arrived during the crashes.
+--    of the first node's messages arrived during the crashes. Hunts include joins and leaves, and
+--    `splay hunt --permanent` checks that the views recover and that broadcasts reach the whole
+--    core.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"
@@ -128,7 +130,7 @@ local function reports_of(alive)
 end
 
 local function property()
-  local alive, reason = proof.alive(rpc, p.crash)
+  local alive, reason = proof.alive(rpc, p.crash, job.get_live_nodes())
   if not alive then return nil, reason end
   local before = reports_of(alive)
   local ids = send_some(alive, 2 * p.period)
@@ -142,8 +144,9 @@ local function property()
     if lacking[i] ~= 0 then return nil, name(alive[i]) .. " lacks messages" end
     copies_sent = copies_sent + reports[i].copies - before[i].copies
   end
-  return #ids == p.messages, ("%d nodes, %d messages, redundancy %.2f, %.1f neighbours%s"):format(
+  local text = ("%d nodes, %d messages, redundancy %.2f, %.1f neighbours%s"):format(
     #alive, #ids, copies_sent / #ids / math.max(1, #alive - 1), degree, meanwhile)
+  return #ids == p.messages, text, job.get_live_nodes()
 end
 
 local function check(settling)
@@ -172,6 +175,8 @@ return function(hyparview, plumtree)
   }
   events.run(function()
     if p.sample > 0 then return require("hyparview.experiment").run(p, steps, tree) end
+    proof.announce()
+    if proof.is_hunted() and p.crash == 0 then require "hyparview.recovery"(overlay, tree) end
     hyparview.begin(overlay, steps)
     check(2 * hyparview.join_time(total) + 3 * p.period)
   end)

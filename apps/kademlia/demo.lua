@@ -16,7 +16,8 @@
 --    node. Then all nodes end.
 -- Proves: Lookups of random identifiers from random nodes find the k closest live nodes. Random
 --    nodes find every value that a live or a crashed node has stored. They do not find an
---    identifier that no node has stored.
+--    identifier that no node has stored. Hunts include joins and leaves, and
+--    `splay hunt --permanent` checks that lookups keep finding the closest nodes.
 require "splay.base"
 local cli, dht = require "splay.cli", require "splay.dht"
 local parallel, proof = require "splay.parallel", require "splay.proof"
@@ -47,22 +48,35 @@ local function finds(node, id, alive)
   return true
 end
 
+-- A node that churn has stopped may not have stored its value.
+local function writing_positions(members)
+  local positions = {}
+  for i = 1, total do
+    if #members == total or nodes.find(members, nodes.in_job(i)) then
+      positions[#positions + 1] = i
+    end
+  end
+  return positions
+end
+
 local function property()
-  local alive, reason = proof.alive(rpc, p.crash)
+  local members = job.get_live_nodes()
+  local alive, reason = proof.alive(rpc, p.crash, members)
   if not alive then return nil, reason end
   for i, node in ipairs(alive) do alive[i] = contact_of(node) end
   local lookups = parallel.times(20, function()
     return finds(misc.random_pick_one(alive), dht.random_id(), alive) and "right"
   end)
   if misc.size(lookups) < 20 then return nil, misc.size(lookups) .. " of 20 lookups" end
-  local got = parallel.each(job.nodes, function(_, i)
+  local writers = writing_positions(members)
+  local got = parallel.each(writers, function(i)
     return rpc.call(misc.random_pick_one(alive), { "get", key_of(i) }, 20) == "value " .. i
   end)
-  for i = 1, total do
-    if not got[i] then return nil, "value " .. i .. " is not found" end
+  for n, i in ipairs(writers) do
+    if not got[n] then return nil, "value " .. i .. " is not found" end
   end
   if get(dht.random_id()) then return nil, "something is found that nobody has stored" end
-  return true, ("%d nodes, %d values, 20 lookups"):format(#alive, total)
+  return true, ("%d nodes, %d values, 20 lookups"):format(#alive, #writers), members
 end
 
 -- Experiments ---------------------------------------------------------------------------------
@@ -90,6 +104,10 @@ return function(kademlia)
   contact_of = kademlia.contact_of
   join_time, joined_all = kademlia.join_time(job.position), kademlia.join_time(total) + 4
   events.run(function()
+    if p.lookups == 0 then proof.announce() end
+    if proof.is_hunted() and p.lookups == 0 and p.crash == 0 then
+      require "kademlia.recovery"(node, contact_of(job.me).id)
+    end
     node.run()
     if p.lookups > 0 then return sample_lookups() end
     events.sleep(joined_all - 2 - join_time)

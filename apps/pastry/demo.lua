@@ -23,7 +23,8 @@
 -- Proves: The leaf set of each live node holds exactly its nearest live nodes on both sides. Every
 --    entry of a routing table has the prefix of its slot. Lookups of random keys from random nodes
 --    find the live node closest to the key, in at most log16(n) + 2 hops on average. All this holds
---    again after crashes.
+--    again after crashes. Hunts include joins and leaves, and `splay hunt --permanent` checks that
+--    the leaf sets become right and stay right.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"
@@ -72,10 +73,11 @@ local function entries_right(state)
 end
 
 local function property()
-  if misc.time() < started + pastry.join_time(total) + crash_time + 1 then
+  local now = misc.time() -- it is before the start if the clock was set back
+  if started <= now and now < started + pastry.join_time(total) + crash_time + 1 then
     return nil, "nodes are still joining or crashing", "unfinished"
   end
-  local nodes, reason = proof.alive(rpc, p.crash)
+  local nodes, reason = proof.alive(rpc, p.crash, job.get_live_nodes())
   if not nodes then return nil, reason end
   local answers, count = parallel.ask(rpc, nodes, "pastry.state")
   if count < #nodes then return nil, "a node does not tell its state" end
@@ -118,6 +120,8 @@ return function(module)
     if p.lookups > 0 or p.scenario ~= "" then
       return require("pastry.experiment").run(p, pastry, ring.p)
     end
+    proof.announce()
+    if proof.is_hunted() and p.crash == 0 then require "pastry.recovery"(ring) end
     cli.crash(p.crash, crash_time)
     pastry.start()
     proof.judge {

@@ -18,7 +18,9 @@
 --    reason`, once, on the first node. Then all nodes end.
 -- Proves: Views are full. They contain no node twice, no dead node and not their owner. The graph
 --    of all views is connected. The number of views that contain a node is at most four times the
---    size of a view. Policies without swapping may violate this limit, as the paper shows.
+--    size of a view. Policies without swapping may violate this limit, as the paper shows. Hunts
+--    include joins and leaves, and `splay hunt --permanent` checks that the views lose their dead
+--    nodes and stay connected.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"
@@ -38,14 +40,14 @@ sample, view = nil, nil -- set at the start
 local crash_time = p.crash > 0 and 20 * p.period or 0
 
 local function property()
-  local alive, reason = proof.alive(rpc, p.crash)
+  local alive, reason = proof.alive(rpc, p.crash, job.get_live_nodes())
   if not alive then return nil, reason end
   local limits = { entries = math.min(c, #alive - 1), indegree = 4 * c }
   local views = parallel.ask(rpc, alive, { "sample" })
   local degrees, fault = require "bench.membership_views"(alive, views, limits)
   if not degrees then return nil, fault end
   return true, ("%d nodes, in-degree %d to %d, deviation %.1f"):format(
-    #alive, degrees.min, degrees.max, degrees:deviation())
+    #alive, degrees.min, degrees.max, degrees:deviation()), job.get_live_nodes()
 end
 
 local function sample_overlay()
@@ -64,6 +66,8 @@ return function(peersampling)
   sample, view = overlay.neighbours, { links = overlay.neighbours }
   events.run(function()
     if p.sample > 0 then return sample_overlay() end
+    proof.announce()
+    if proof.is_hunted() and p.crash == 0 then require "bench.membership_recovery"(overlay) end
     events.sleep(20 * p.period) -- twenty rounds erase the initial topology
     cli.crash(p.crash, crash_time)
     events.sleep(crash_time)

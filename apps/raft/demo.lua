@@ -23,10 +23,11 @@
 -- Proves: All servers apply the same commands and never replace an applied one. Each increment of a
 --    counter by a client counts once, even if sent twice. No term has two leaders. Meanwhile, a
 --    server joins, a minority with the leader crashes and restarts, and a leader is removed and
---    joins again.
+--    joins again. `splay hunt --permanent` checks that clients keep getting answers, and that the
+--    servers of the core apply their commands.
 require "splay.base"
 local check, cli, rpc = require "splay.check", require "splay.cli", require "splay.urpc"
-local experiment = require "raft.experiment"
+local experiment, proof = require "raft.experiment", require "splay.proof"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -104,6 +105,8 @@ return function(raft)
   view = log.view
   events.run(function()
     assert(rpc.server(job.me.port))
+    local has_verdict = p.clients == 0 and not p.elections
+    if proof.is_hunted() and has_verdict and p.crash == 0 then require "raft.recovery"(log) end
     experiment.run(p, node)
   end)
 end

@@ -15,6 +15,7 @@
 -- Proves: A message from a random node, member or not, reaches all live members of its group
 --    exactly once, and no other node. Each node is in half of the groups. Before the messages, it
 --    leaves one group and joins another. The property holds again after crashes.
+--    `splay hunt --permanent` checks that multicasts reach all members again.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"
@@ -57,7 +58,8 @@ end
 local attempt = 0
 
 local function property()
-  if misc.time() < started + math.max(crash_time, change_time) + 3 then
+  local now = misc.time() -- it is before the start if the clock was set back
+  if started <= now and now < started + math.max(crash_time, change_time) + 3 then
     return nil, "nodes are still changing", "unfinished"
   end
   local nodes, reason = proof.alive(rpc, p.crash)
@@ -116,12 +118,16 @@ end
 
 return function(module)
   local ring = require("pastry").new { plain = "pastry" }
-  scribe, me, view = module.new({ plain = "scribe" }).node, ring.node.me, ring.view
+  local groups = module.new { plain = "scribe" }
+  scribe, me, view = groups.node, ring.node.me, ring.view
   scribe.send, scribe.state, change_time = send, own_state, 6 + ring.node.join_time(total)
   for i = 1, p.groups do ids[i], received[i] = scribe.group("group " .. i), {} end
   function view.parent() return scribe.parent(scribe.group "group 1") end
   function view.status() return view.parent() ~= false and "in the tree" or "outside" end
   events.run(function()
+    if proof.is_hunted() and p.messages == 0 and p.crash == 0 then
+      require "scribe.recovery"(ring, groups)
+    end
     cli.crash(p.crash, crash_time)
     if p.messages == 0 then events.thread(function()
       proof.judge {
@@ -134,7 +140,7 @@ return function(module)
     end
     if p.messages > 0 then return sample_messages() end
     for i = 1, p.groups do set_member(i, math.random() < 0.5) end
-    events.sleep(started + change_time - misc.time())
+    events.sleep(started + change_time - math.max(misc.time(), started))
     local i = math.random(p.groups)
     set_member(i, not member[i])
     i = i % p.groups + 1

@@ -1,0 +1,56 @@
+-- What a hunt demands of raft/demo.lua: the log keeps growing under permanent faults.
+local events, recovery = require "splay.events", require "bench.recovery"
+local is_executed = recovery.is_executed
+
+local RECOVERY_TIMEOUTS = 23 -- includes the crashes and changes of the experiment itself
+
+local function members_among(nodes, config)
+  local is_member, members = {}, {}
+  for _, server in ipairs(config) do is_member[server] = true end
+  for _, node in ipairs(nodes) do
+    if is_member[node.position] then members[#members + 1] = node end
+  end
+  return members
+end
+
+-- The experiment changes the configuration, so a majority of the nodes isn't always a majority of
+-- the servers, and then Raft promises nothing. A live node outside the core can lead for as long as
+-- it reaches a majority. It then only has to serve the clients that reach it, such as its own.
+local function makes_progress(core, outsiders)
+  for _, node in ipairs(outsiders) do
+    if node.leads and not node.client.is_stuck then return true end
+  end
+  local newest = core[1]
+  for _, node in ipairs(core) do
+    local config = node.config
+    if config and #members_among(core, config) <= #config / 2 then return true end
+    if (node.length or 0) > (newest.length or 0) then newest = node end
+  end
+  return is_executed(core, members_among(core, newest and newest.config or {}))
+end
+
+return function(log)
+  local server, timeout = log.server, log.p.timeout
+  recovery.demand("the log makes progress", RECOVERY_TIMEOUTS * timeout, makes_progress, function()
+    -- The experiment's clients may finish before the last fault. The answer to a registration is
+    -- its index in the log.
+    local client, submit = recovery.watch_client(log.client.ask)
+    events.thread(function()
+      while true do
+        events.sleep(2 * timeout)
+        submit { "register_client" }
+      end
+    end)
+    return function()
+      if not server then return { client = client } end
+      local machine = server.machine.state
+      return {
+        client = client,
+        config = server.disk.config,
+        leads = server.leads(server.disk.term),
+        length = machine.index,
+        digest = machine.digest,
+      }
+    end
+  end)
+end
