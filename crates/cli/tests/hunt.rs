@@ -10,6 +10,7 @@ mod explanations;
 mod guide;
 mod lab;
 mod liveness;
+mod permanent;
 mod planted;
 mod published;
 mod stepping;

@@ -1,0 +1,123 @@
+//! Hunts the overlays and logs of `apps/` with `--permanent`. Each has to recover without the nodes that are gone for good.
+
+use super::subject::{Bug, Subject, patched, program};
+
+/// Runs in the ordinary tests. About half of them have permanent faults.
+const QUICK_RUNS: &str = "8";
+
+/// Greatest number of runs for a bug.
+const MAX_RUNS: &str = "200";
+
+const VIEWS: &str = "the views are live and connected";
+const BROADCASTS: &str = "broadcasts reach all over live views";
+const RING: &str = "the ring is right";
+const LOG: &str = "the log makes progress";
+
+/// Among four replicas, a majority is also the quorum of a Byzantine protocol.
+const fn byzantine(file: &'static str) -> Subject {
+    Subject { words: &["-n", "4", "--failures"], ..program(file) }
+}
+
+fn recovers(subject: &Subject, check: &str) {
+    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", QUICK_RUNS]);
+    assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", subject.file);
+    let checks = report["checks"].as_array().expect("a list of checks");
+    assert!(checks.iter().any(|one| one["name"] == check && one["state"] == "held"), "{report:#}");
+    assert!(report["permanent_progress"].as_u64() > Some(0), "{report:#}");
+}
+
+macro_rules! recoveries {
+    ($($name:ident: $subject:expr, $check:expr;)*) => {
+        $(#[test]
+        fn $name() {
+            recovers(&$subject, $check);
+        })*
+    };
+}
+
+recoveries! {
+    chord: program("apps/chord.lua"), RING;
+    cyclon: program("apps/cyclon.lua"), VIEWS;
+    gossipsub: program("apps/gossipsub.lua"), "messages reach all peers";
+    hotstuff: byzantine("apps/hotstuff.lua"), LOG;
+    hyparview: program("apps/hyparview.lua"), BROADCASTS;
+    kademlia: program("apps/kademlia.lua"), "lookups find the closest nodes";
+    pastry: program("apps/pastry.lua"), "the leaf sets are right";
+    pbft: byzantine("apps/pbft.lua"), LOG;
+    peersampling: program("apps/peersampling.lua"), VIEWS;
+    plumtree: program("apps/plumtree.lua"), BROADCASTS;
+    raft: program("apps/raft.lua"), LOG;
+    scribe: program("apps/scribe.lua"), "multicasts reach all members";
+    splitstream: program("apps/splitstream.lua"), "all have the file";
+    tman: program("apps/tman.lua"), "the shape is right";
+}
+
+/// A bug that violates a convergence check if a fault of some kind never ends.
+struct PermanentBug {
+    file: &'static str,
+    bug: Bug,
+    kind: &'static str,
+    check: &'static str,
+}
+
+const CHORD_BUG: PermanentBug = PermanentBug {
+    file: "apps/chord.lua",
+    bug: patched("a dead successor stays", "      nodes.remove(N.successors, successor)\n", "", &[]),
+    kind: "crash",
+    check: RING,
+};
+
+const PEER_SAMPLING_BUG: PermanentBug = PermanentBug {
+    file: "apps/peersampling.lua",
+    bug: patched("a silent partner stays", "      view:remove(partner)\n", "", &[]),
+    kind: "crash",
+    check: VIEWS,
+};
+
+/// Its heartbeats keep the followers from electing another leader.
+const RAFT_BUG: PermanentBug = PermanentBug {
+    file: "apps/raft.lua",
+    bug: patched(
+        "a leader that hears nobody stays",
+        "if not cluster.majority_answers() then follow(disk.term) end",
+        "",
+        &[],
+    ),
+    kind: "drop",
+    check: LOG,
+};
+
+impl PermanentBug {
+    fn is_found(&self) {
+        let words = ["--permanent", "--kinds", self.kind, "--seeds", MAX_RUNS];
+        let (outcome, report) = program(self.file).hunt(Some(&self.bug), &words);
+        assert_eq!(outcome.status, Some(1), "{}: {outcome:#?}", self.bug.name);
+        let hit = &report["violation"];
+        assert!(hit["name"] == self.check && hit["confirmed"] == true, "{hit:#}");
+        assert!(hit["faults"].as_str().is_some_and(|faults| faults.contains("group core")), "{hit:#}");
+    }
+}
+
+#[test]
+fn the_patches_apply() {
+    for planted in [CHORD_BUG, PEER_SAMPLING_BUG, RAFT_BUG] {
+        drop(program(planted.file).workspace(Some(&planted.bug)));
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn chord_has_to_drop_a_dead_successor() {
+    CHORD_BUG.is_found();
+}
+
+#[test]
+fn peer_sampling_has_to_drop_a_dead_partner() {
+    PEER_SAMPLING_BUG.is_found();
+}
+
+#[test]
+#[ignore = "long"]
+fn a_raft_leader_has_to_step_down() {
+    RAFT_BUG.is_found();
+}
