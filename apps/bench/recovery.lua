@@ -65,13 +65,10 @@ local function with_common_demands(condition)
   end
 end
 
-local function is_left_to_the_judge() return true end
-
 --- Declares the convergence check of a program. Every node calls it at the start.
 ---
---- In a run with a verdict, the judge demands the recovery instead: it allows for slow TCP
---- connections and for the faults of `--faults`, and then it ends the nodes, which would violate
---- the condition. Such a run only tells the hunt about the time limit, which never expires.
+--- In a run with a verdict, the judge demands the recovery instead, and it also allows for slow TCP
+--- connections and for the faults of `--faults`.
 ---@param name string
 ---@param within number seconds after the last fault
 ---@param condition function gets the states of the core's nodes that have joined, and those of the
@@ -80,12 +77,7 @@ local function is_left_to_the_judge() return true end
 --- function that makes this node's state
 function M.demand(name, within, condition, observe)
   local _, is_judged = proof.is_hunted()
-  if is_judged then
-    local function postpone() check.converges(name, within, is_left_to_the_judge) end
-    postpone()
-    events.periodic(within / 4, postpone)
-    return
-  end
+  if is_judged then return end
   local get_state = observe()
   check.expose(function()
     local state = get_state()

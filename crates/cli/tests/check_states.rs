@@ -293,3 +293,26 @@ fn a_counter_ends_between_its_acknowledged_and_its_attempted_sum() {
         assert!(status == 0 || err.contains("the updates add up to 6 to 12"), "{err}");
     }
 }
+
+#[test]
+fn a_single_process_reports_violations_and_what_it_cannot_check() {
+    let workspace =
+        workspace("check.global('all', print) events.run(function() check.unreachable 'here' end)");
+    let outcome = splay(&workspace, "lua app.lua").ended(1);
+    assert!(
+        outcome.err.contains("not checked: `all`") && outcome.err.contains("violated: here"),
+        "{outcome:#?}"
+    );
+}
+
+#[test]
+fn the_end_of_a_judged_run_violates_nothing() {
+    let body = "local rpc = require 'splay.urpc'
+        check.expose(function() return math.floor(misc.time()) end)
+        check.converges('all are there', 1, function(nodes) return #nodes == job.total end)
+        events.run(function()
+          rpc.server(job.me)
+          proof.judge { what = 'it', rpc = rpc, property = function() return true end, every = 3 }
+        end)";
+    assert_eq!(simulated(body, "-n3", 0).0, ["all are there: held", "the verdict: held"]);
+}

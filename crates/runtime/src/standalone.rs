@@ -12,7 +12,10 @@ use std::time::Duration;
 use splay_drivers::driver::Driver;
 use splay_drivers::real::{RealDriver, Waker};
 
-use crate::host::{EndReason, InstanceConfig, InstanceNumber, OutputStream, Report, WorkerConfig};
+use crate::host::{
+    CheckKind, CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Report,
+    WorkerConfig,
+};
 use crate::signals::{self, STATUS_INTERRUPTED};
 use crate::worker::Worker;
 
@@ -43,6 +46,26 @@ impl ProgramReport {
             Report::Output { stream, line, .. } => Some(ProgramReport::Line { stream, line }),
             Report::ThreadDied { error, .. } => Some(ProgramReport::ThreadDied { error }),
             Report::Ended { reason, .. } => Some(ProgramReport::Ended { reason }),
+            Report::Check { check, .. } => ProgramReport::of_check(*check),
+            _ => None,
+        }
+    }
+
+    /// A violation fails the program as an error does. One process can't judge the checks that concern all nodes.
+    fn of_check(check: CheckReport) -> Option<ProgramReport> {
+        match check {
+            CheckReport::Violated { name, message, .. } => {
+                Some(ProgramReport::ThreadDied { error: format!("violated: {name}: {message}") })
+            }
+            CheckReport::Stage {
+                name,
+                kind: CheckKind::History | CheckKind::Reachable,
+                stage: CheckStage::Registered,
+            }
+            | CheckReport::Stage { name, stage: CheckStage::Unsupported, .. } => {
+                let line = format!("splay: not checked: `{name}`; use `splay sim`").into_bytes();
+                Some(ProgramReport::Line { stream: OutputStream::Err, line })
+            }
             _ => None,
         }
     }

@@ -121,3 +121,16 @@ fn a_node_starts_under_a_clock_that_is_far_behind() {
     let faults = report["violation"]["faults"].as_str().unwrap();
     assert!(faults.lines().count() == 2 && faults.contains("behind"), "{report:#}");
 }
+
+#[test]
+fn shipped_protocols_recover_from_a_start_under_a_wrong_clock() {
+    for (app, clock, nodes, arguments) in
+        [("chord", "behind", "{3}", "r=8"), ("raft", "ahead", "all", "files=raft")]
+    {
+        let faults =
+            format!("--faults=from 10s to 15s clock of {nodes} {clock} 900s\nat 14.5s restart {nodes}");
+        let words =
+            ["sim", app, "-n5", "--sandbox", "--judge-after=20s", "--for=300s", &faults, "--", arguments];
+        Outcome::of(Workspace::new().splay(&words)).ended(0);
+    }
+}

@@ -117,7 +117,8 @@ fn permanent_faults_that_cannot_work_are_refused() {
     ] {
         says(&format!("hunt app.lua --permanent {options}"), 2, "--permanent");
     }
-    says("hunt chord -n3 --permanent --seeds=6", 0, "demands no progress");
+    says("hunt epidemic -n3 --permanent --seeds=6", 0, "demands no progress");
+    says("hunt chord -n3 --permanent --seeds=6 --for=10s", 5, "try a longer --for");
 }
 
 #[test]

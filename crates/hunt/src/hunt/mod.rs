@@ -169,14 +169,22 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     pool.failures = args.failures;
     pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
     let first = run_once(&start, &mut pool, &interrupt)?;
-    if !pool.failures && first.found.is_none() && fails_without_faults(&start, &first, &mut pool, &interrupt)? {
+    if !pool.failures && first.found.is_none() && fails_without_faults(&start, &first, &mut pool, &interrupt)?
+    {
         note("the program fails even without faults, so this hunt counts errors as violations");
         pool.failures = true;
     }
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
-    let early_end = pool.generator.until.min(latest_fault(start.limit, first.longest_wait));
+    // Runs with permanent faults have no verdict, and a program may have other deadlines then.
+    let deadlines = if args.permanent && first.verdict != VerdictState::Absent {
+        pool.judge_after = Some(start.limit.max(verdict::NEVER));
+        run_once(&start, &mut pool, &interrupt)?
+    } else {
+        first.clone()
+    };
+    let early_end = pool.generator.until.min(latest_fault(start.limit, deadlines.longest_wait));
     pool.needs_verdict = !has_twins && verdict::is_judged(&first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
@@ -193,10 +201,10 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let generator = pool.generator.clone();
     let permanent = args
         .permanent
-        .then(|| PermanentFaults::new(&generator, &options.groups, &first.waiting_nodes))
+        .then(|| PermanentFaults::new(&generator, &options.groups, &deadlines.waiting_nodes))
         .transpose();
     let permanent = permanent.map_err(|error| Failure::Usage(format!("--permanent: {error}")))?;
-    if args.permanent && first.longest_wait.is_none() {
+    if args.permanent && deadlines.longest_wait.is_none() {
         note(
             "--permanent demands no progress, because the program calls neither check.eventually nor check.converges",
         );
@@ -224,6 +232,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
+    stats.awaits_progress = deadlines.longest_wait.is_some();
     let mut report = HuntReport::new(args, &results, stats);
     if let Some(failing) = failing? {
         report.save_original(&failing, &pool)?;

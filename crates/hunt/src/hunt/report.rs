@@ -125,7 +125,10 @@ impl<'a> HuntReport<'a> {
         if self.stats.runs == 0 || self.is_violated() {
             return None;
         }
-        unchecked::reason(&self.stats.checks)
+        let SearchStats { checks, permanent, permanent_progress, awaits_progress, .. } = &self.stats;
+        let is_unproven = *awaits_progress && *permanent > 0 && *permanent_progress == 0;
+        let unproven = "this is no pass, because no run with permanent faults lasted until a deadline; try a longer --for";
+        unchecked::reason(checks).or(is_unproven.then(|| unproven.to_owned()))
     }
 
     /// The options of `splay sim` for a run whose faults are in a file of the results.

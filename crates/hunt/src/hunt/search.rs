@@ -52,6 +52,8 @@ pub struct SearchStats {
     pub permanent: u64,
     /// Number of those in which a check of progress held.
     pub permanent_progress: u64,
+    /// The program has such a check.
+    pub awaits_progress: bool,
     /// Number of runs with a history that was too long to check.
     pub undecided: u64,
     /// Events, and the number of the first run with each.

@@ -262,8 +262,10 @@ native! {
         Ok(Return::Values(0))
     }
 
-    /// `verdict(correct, line)`: reports the verdict. With `--judge-after`, a wrong one also stops the run.
+    /// `verdict(correct, line, is_last)`: reports the verdict. With `--judge-after`, a wrong one also stops the run.
+    /// `is_last`: the judge now ends all instances.
     fn verdict(cx, stack) {
+        cx.totals.checks.is_over.set(stack.truth(3));
         let wrong = if stack.truth(1) { None } else { Some(text(stack, 2)?) };
         cx.report_check(CheckReport::VerdictGiven { wrong: wrong.clone() });
         if let (Some(message), Some(after)) = (wrong, cx.totals.judge_after.get()) {

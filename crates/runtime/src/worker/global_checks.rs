@@ -135,7 +135,7 @@ impl Worker {
             }
         }
         self.exposed.stale = Some(stale);
-        if is_due {
+        if is_due && !self.totals.checks.is_over.get() {
             self.exposed.judges.evaluate(&self.slots, &self.exposed.states);
         }
     }

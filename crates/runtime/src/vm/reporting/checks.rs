@@ -37,6 +37,8 @@ pub(crate) struct CheckTotals {
     pub exposure: Cell<Exposure>,
     /// A global condition is running, so the clock shows the simulation's true time.
     pub is_judging: Cell<bool>,
+    /// A judge is ending the instances one after the other, so their states mean nothing any more.
+    pub is_over: Cell<bool>,
     /// By name of a convergence check.
     pub convergences: RefCell<BTreeMap<String, Convergence>>,
     /// By name of a `check.set` or `check.counter`: the steps of its updates in all instances, in bencode.
