@@ -81,10 +81,15 @@ local function evaluate()
 end
 
 -- A client may end with its last request unanswered, but one that never got anywhere hasn't passed.
-local function conclude()
-  keep_undecided(eventually, is_met_or_late)
+-- An instance that is stopped may have been paused since before a deadline.
+local function conclude(is_own_end)
+  if is_own_end then keep_undecided(eventually, is_met_or_late) end
   for _, wait in ipairs(eventually) do
-    if not met[wait.name] then core.abandoned("eventually", wait.name) end
+    if now() > wait.latest then
+      is_met_or_late(wait, true)
+    elseif is_own_end and not met[wait.name] then
+      core.abandoned("eventually", wait.name)
+    end
   end
 end
 
@@ -301,8 +306,9 @@ end
 ---
 --- The time counts from the last call with this name in any instance, so call it at the start, and
 --- again with each update. A hunt also restarts the time after every fault, join or leave, unless
---- you give it your own `--faults`. If the run ends before the time is up, the check counts as
---- never exercised. Only a simulation supports it.
+--- you give it your own `--faults`, and so does `splay sim --excuse-deadlines`. If the run ends
+--- before the time is up, or fewer than two nodes are left to compare, the check counts as never
+--- exercised. Only a simulation supports it.
 ---
 --- ```lua
 --- local items, successor = {}, 1
@@ -374,6 +380,7 @@ end
 --- `check.converges`, faults restart that time in a hunt, and only a simulation supports the check.
 ---
 --- Each node exposes its elements as an array, or as the keys of a table whose values are `true`.
+--- An element may appear in an array more than once.
 ---
 --- ```lua
 --- local seen = {}
@@ -418,9 +425,10 @@ function Set:add(value) return begin(self, { add = element(value, "add") }) end
 function Set:remove(value) return begin(self, { remove = element(value, "remove") }) end
 
 --- Checks a replicated counter. Record each increment with the returned object. Once there has been
---- no update for `within` seconds, every node's value must include all acknowledged increments, and
---- may include those with an unknown outcome. As with `check.converges`, faults restart that time
---- in a hunt, and only a simulation supports the check.
+--- no update for `within` seconds, every node's value must lie between the acknowledged and the
+--- attempted sum. Each update with an unknown outcome widens that range, so end as many as you can.
+--- To require that the nodes also agree, add `check.converges`. As with that check, faults restart
+--- the time in a hunt, and only a simulation supports it.
 ---
 --- ```lua
 --- local total = 0
@@ -458,13 +466,19 @@ function Counter:add(amount)
 end
 
 local function finish(update, outcome)
+  if not update then error(("write update:%s(), with a colon"):format(outcome), 3) end
   if update.over then error("this update has ended already", 3) end
   update.over = true
+  if outcome == "ok" and global and global.is_outside_core() then return end
   record(update.object, { ends = update.number, outcome = outcome })
 end
 
 --- Records that the update was acknowledged, so it must never be lost. An update that is neither
 --- acknowledged nor failed may or may not take effect.
+---
+--- Call it when your protocol promises that the update is safe. If a replica acknowledges its own
+--- update and then crashes or leaves before anyone else has it, that is a violation. Under
+--- `splay hunt --permanent`, acknowledgements by replicas outside the core don't count.
 ---
 --- `check.counter("c", 10):add(0):ok()`
 ---

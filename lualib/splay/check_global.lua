@@ -100,14 +100,20 @@ local function split(nodes, needs_state)
   return members, outsiders
 end
 
+-- Whether this instance is a replica that permanent faults may cut off with its updates.
+---@return boolean
+function M.is_outside_core() return exposers[1] ~= nil and not core.is_in_core() end
+
 -- Reports what a convergence check has found. A hunt can excuse a violation, so each is reported.
 -- The last arguments are the path to the wrong value, and the nodes that have it.
 ---@param name string
 ---@param within number?
+---@param members table[] a single node agrees with itself, which proves nothing
 ---@param held any
 ---@param reason any
 ---@param ... string|integer
-local function report(name, within, held, reason, ...)
+local function report(name, within, members, held, reason, ...)
+  if held and not members[2] then return core.is_vacuous(name, false) end
   if held then return core.exercised("converges", name) end
   reason = reason == nil and "does not hold" or tostring(reason)
   core.violated("converges", name, reason, within, ...)
@@ -154,15 +160,18 @@ function M.converge(name, within, goal)
     return start(name, within, condition, function(_, nodes, may_fail)
       local allowed = core.allowed_time(name)
       if not allowed then return end
-      local ok, held, reason = pcall(condition, split(nodes, false))
-      if ok then return report(name, allowed, held, reason) end
-      if not may_fail then report(name, allowed, false, held) end
+      local members, outsiders = split(nodes, false)
+      local ok, held, reason = pcall(condition, members, outsiders)
+      if ok then return report(name, allowed, members, held, reason) end
+      if not may_fail then report(name, allowed, members, false, held) end
     end)
   end
   local condition = require("splay.check_agreement").condition(name, goal)
   start(name, within, condition, function(_, nodes)
     local allowed = core.allowed_time(name)
-    if allowed then report(name, allowed, condition((split(nodes, true)))) end
+    if not allowed then return end
+    local members = split(nodes, true)
+    report(name, allowed, members, condition(members))
   end)
 end
 
@@ -177,13 +186,13 @@ function M.track(name, within, sort, field)
     local members, outsiders = split(nodes, true)
     local held, reason, path, node = condition(ledger, members, false)
     if held then held, reason, path, node = condition(ledger, outsiders, false) end
-    if not held then return report(name, nil, false, reason, path, node) end
+    if not held then return report(name, nil, members, false, reason, path, node) end
     local allowed = core.allowed_time(name)
     if not allowed then return end
     held, reason, path, node = condition(ledger, members, true)
     -- Without an acknowledged update, there was nothing to lose.
-    if held and not ledger.has_success then return core.lacks_success(name) end
-    report(name, allowed, held, reason, path, node)
+    if held and not ledger.has_success then return core.is_vacuous(name, true) end
+    report(name, allowed, members, held, reason, path, node)
   end)
 end
 

@@ -114,7 +114,8 @@ end
 ---@return string? fault
 local function fault_of_counter(ledger, value, is_due)
   local least, most = ledger.least, ledger.most
-  if not is_due or type(value) == "number" and least <= value and value <= most then return nil end
+  local is_whole = type(value) == "number" and value % 1 == 0
+  if not is_due or is_whole and least <= value and value <= most then return nil end
   local range = least == most and shown(least) or shown(least) .. " to " .. shown(most)
   return ("has %s, but the updates add up to %s"):format(shown(value), range)
 end
@@ -141,6 +142,7 @@ function M.condition(name, sort, field)
       for _, node in ipairs(nodes) do
         local fault = fault_of(ledger, part_of(node, field), is_due)
         if fault then
+          if field and part_of(node, field) == nil then fault = "doesn't expose `" .. field .. "`" end
           local path = field and step_to(field) or ""
           return false, ("node %d %s"):format(node.position, fault), path, node.position
         end

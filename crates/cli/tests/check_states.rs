@@ -288,7 +288,7 @@ fn a_set_keeps_what_was_acknowledged_and_invents_nothing() {
 #[test]
 fn a_counter_ends_between_its_acknowledged_and_its_attempted_sum() {
     let updates = "it:add(10):ok() it:add(-3):ok() it:add(5) it:add(-1) it:add(100):fail()";
-    for (value, status) in [("5", 1), ("6", 0), ("12", 0), ("13", 1), ("nil", 1)] {
+    for (value, status) in [("5", 1), ("6", 0), ("12", 0), ("13", 1), ("6.5", 1), ("nil", 1)] {
         let (_, err) = replicated("counter", updates, value, status);
         assert!(status == 0 || err.contains("the updates add up to 6 to 12"), "{err}");
     }
@@ -312,7 +312,112 @@ fn the_end_of_a_judged_run_violates_nothing() {
         check.converges('all are there', 1, function(nodes) return #nodes == job.total end)
         events.run(function()
           rpc.server(job.me)
+          events.sleep(2)
           proof.judge { what = 'it', rpc = rpc, property = function() return true end, every = 3 }
         end)";
     assert_eq!(simulated(body, "-n3", 0).0, ["all are there: held", "the verdict: held"]);
+}
+
+#[test]
+fn the_state_with_which_a_program_ends_is_checked() {
+    for (own, end) in [("1", ""), ("1", "os.exit(0)"), ("decided or 1", "")] {
+        let body = format!(
+            "local decided
+            check.expose(function() return decided end)
+            check.global('agreement', function(nodes)
+              local last = nodes[#nodes].state
+              return not last or last == ({own}) or not nodes[1].state
+            end)
+            events.run(function() events.sleep(1) decided = job.position {end} end)"
+        );
+        simulated(&body, "-n3", 1);
+        splay(&workspace(&body), "explore app.lua -n3").ended(1);
+    }
+}
+
+#[test]
+fn a_node_that_is_paused_for_good_misses_its_deadline() {
+    let workspace = workspace(
+        "check.eventually('e', function() return job.position == 1 end, 5) events.run(function() events.sleep(99) end)",
+    );
+    workspace.write("f", "at 2s pause {2}");
+    assert!(splay(&workspace, "sim app.lua -n2 --for=9s --faults=f").ended(1).err.contains("not within 5 s"));
+    splay(&workspace, "sim app.lua -n2 --for=4s --faults=f").ended(0);
+}
+
+#[test]
+fn convergence_takes_two_nodes() {
+    for check in
+        ["converges('it', 3)", "converges('it', 3, function() return true end)", "set('it', 3):add(1):ok()"]
+    {
+        let states = |lifetime: &str| {
+            let body = format!(
+                "local seen = {{}}
+                check.expose(function() return seen end)
+                check.{check}
+                events.run(function() events.sleep(0.5) seen[1] = true events.sleep({lifetime}) end)"
+            );
+            simulated(&body, "-n3", 0).0
+        };
+        assert_eq!(states("job.position == 1 and 9 or 1"), ["it: never_exercised (no_state)"]);
+        assert_eq!(states("5 + job.position"), ["it: held"]);
+    }
+    let client = "if job.position > 1 then check.expose(function() return {} end) end
+        check.converges('it', 3)
+        events.run(function() events.sleep(9) end)";
+    hunted(client, "-n2 --seeds=3", 5);
+}
+
+/// A grow-only counter, whose replicas acknowledge their own increments.
+const COUNTER: &str = "local messages, counts = require 'splay.messages', {}
+    check.assume_no('crash restart', 'the counts are in memory')
+    local function total() local sum = 0 for _, count in pairs(counts) do sum = sum + count end return sum end
+    check.expose(function() return { total = total() } end)
+    local clicks = check.counter('clicks', 10, arg[1] or 'total')
+    function messages.on.sync(_, others)
+      for node, count in pairs(others) do counts[node] = math.max(counts[node] or 0, count) end
+    end
+    messages.every(1, function() messages.broadcast(messages.nodes(), 'sync', counts) end)
+    events.run(function()
+      for count = 1, 3 do
+        events.sleep(3)
+        local update = clicks:add(1)
+        counts[job.position] = count
+        update:ok()
+      end
+    end)";
+
+#[test]
+fn a_replica_that_is_cut_off_for_good_keeps_its_updates_to_itself() {
+    assert_eq!(hunted(COUNTER, "-n4 --seeds=30 --permanent", 0).0, ["clicks: held"]);
+    assert!(simulated(COUNTER, "-n2 --for=30s -- totl", 1).1.contains("node 1 doesn't expose `totl`"));
+    let workspace = workspace(COUNTER);
+    workspace.write("f", "from 0s to 25s partition {3}");
+    assert!(
+        splay(&workspace, "sim app.lua -n3 --for=40s --faults=f")
+            .ended(1)
+            .err
+            .contains("unless you add --excuse")
+    );
+    splay(&workspace, "sim app.lua -n3 --for=40s --faults=f --excuse-deadlines").ended(0);
+}
+
+#[test]
+fn a_hunt_warns_of_nodes_that_give_up_under_faults() {
+    let body = COUNTER.replace(
+        "events.run(",
+        "local heard = misc.time()
+        function messages.on.ping() heard = misc.time() end
+        messages.every(1, function()
+          messages.broadcast(messages.nodes(), 'ping')
+          if job.position == 3 and misc.time() > heard + 4 then events.exit() end
+        end)
+        events.run(",
+    );
+    let hunt = |body: &str| {
+        let body = body.replace("update:ok()", "if job.position < 3 then update:ok() end");
+        splay(&workspace(&body), "hunt app.lua -n3 --seeds=30 --kinds=pause").ended(0).err
+    };
+    assert!(hunt(&body).contains("warning: faults make an instance exit in"));
+    assert!(!hunt(COUNTER).contains("warning"));
 }

@@ -300,6 +300,7 @@ fn a_condition_gets_time_without_faults() {
     let hunt =
         |limit: &str| Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds", "3", "--for", limit]));
     assert!(hunt("20s").ended(0).err.contains("try --for 62s"));
+    assert!(hunt("35s").ended(0).err.contains("try --for 62s"));
     assert!(!hunt("60s").ended(0).err.contains("try --for"));
 }
 

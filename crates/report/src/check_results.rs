@@ -112,9 +112,12 @@ impl CheckResults {
 
     fn advance(&mut self, name: String, kind: CheckKind, stage: CheckStage) {
         let known = self.stages.entry((name, kind)).or_insert(stage);
-        // The success of other instances doesn't make up for one that has given up.
-        if stage != CheckStage::Registered && *known != CheckStage::Abandoned {
-            *known = stage;
+        match (*known, stage) {
+            // The success of other instances doesn't make up for one that has given up.
+            (_, CheckStage::Registered) | (CheckStage::Abandoned, _) => {}
+            // Nodes that have converged may end one after the other.
+            (CheckStage::Exercised | CheckStage::ExercisedOnConstantStates, CheckStage::Stateless) => {}
+            _ => *known = stage,
         }
     }
 

@@ -51,7 +51,7 @@ pub enum CheckStage {
     Exercised,
     /// The same, but no exposed state has changed so far.
     ExercisedOnConstantStates,
-    /// It was evaluated, but all exposed states have been nil.
+    /// It was evaluated, but all exposed states have been nil, or it had too few nodes to compare.
     Stateless,
     /// It was evaluated, but no update of its set or counter was acknowledged.
     WithoutSuccess,
@@ -126,7 +126,7 @@ impl fmt::Display for Gap {
             Gap::InstancesEnded => "the instances ended first",
             Gap::Abandoned => "an instance ended before the condition had ever become true",
             Gap::Excused => "faults or churn never left it enough time",
-            Gap::NoState => "it has seen no state; give check.expose a function that returns one",
+            Gap::NoState => "too few live nodes expose a state; see check.expose",
             Gap::ConstantStates => "no exposed state ever changed",
             Gap::NoSuccess => "none of its operations succeeded",
             Gap::TooLong => "the history is too long to check; see --check-time",

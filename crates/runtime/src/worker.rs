@@ -492,6 +492,7 @@ impl Worker {
 
     /// Waits for data in flight after the last instance has ended.
     fn drain(&mut self, until: Option<Duration>) -> io::Result<StepResult> {
+        self.check_last_states();
         if !self.driver.borrow().has_unsent_data() {
             return Ok(StepResult::Empty);
         }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splay_model::quantity::duration_text;
+use splay_report::checks::CheckKind;
 use splay_report::event::StopCause;
 use splay_report::perfetto::Perfetto;
 use splay_report::warnings::warn;
@@ -144,7 +145,12 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         let first = reporter.run_state().check_results().violations().first();
         first.map_or(String::new(), |first| {
             let chosen = notable_entries(&tail, &first.concerned, PRINTED_ENTRIES);
-            repeat_message(&options, first.at, &chosen)
+            let checks = reporter.run_state().checks();
+            let is_convergence =
+                checks.iter().any(|check| (&check.name, check.kind) == (&first.name, CheckKind::Converges));
+            let is_strict = (options.faults.is_some() || options.churn.is_some()) && !args.excuse_deadlines;
+            let hint = if is_convergence && is_strict { DEADLINE_HINT } else { "" };
+            repeat_message(&options, first.at, &chosen) + hint
         })
     })?;
     if !args.own_files {
@@ -246,6 +252,8 @@ fn simulate(
     }
     Ok(cause)
 }
+
+const DEADLINE_HINT: &str = "splay: note: faults and churn give the nodes no extra time to converge, unless you add --excuse-deadlines\n";
 
 /// Formats the last entries before a violation, and the command that repeats it.
 fn repeat_message(options: &Options, stopped: Duration, tail: &[&Entry]) -> String {

@@ -177,6 +177,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
+    stats.usual_ends = first.finished;
     // Runs with permanent faults have no verdict, and a program may have other deadlines then.
     let deadlines = if args.permanent && first.verdict != VerdictState::Absent {
         pool.judge_after = Some(start.limit.max(verdict::NEVER));
@@ -184,7 +185,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     } else {
         first.clone()
     };
-    let early_end = pool.generator.until.min(latest_fault(start.limit, deadlines.longest_wait));
+    let early_end = latest_fault(start.limit, until, deadlines.longest_wait);
     pool.needs_verdict = !has_twins && verdict::is_judged(&first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
     if args.kinds.is_empty() {
@@ -311,20 +312,19 @@ fn run_once(start: &TestCase, pool: &mut RunnerPool, interrupt: &Interrupt) -> R
     Ok(RunOutcome::default())
 }
 
-/// The latest end of faults that leaves time for the conditions of `check.eventually`, which count only without faults.
-fn latest_fault(run_time: Duration, longest_wait: Option<Duration>) -> Duration {
-    let Some(wait) = longest_wait else { return run_time };
+/// The latest end of faults that leaves time for the program's deadlines, which count only without faults.
+fn latest_fault(run_time: Duration, fault_phase: Duration, longest_wait: Option<Duration>) -> Duration {
+    let Some(wait) = longest_wait else { return fault_phase };
     let latest = run_time.saturating_sub(wait + QUIET_MARGIN);
-    if latest.is_zero() {
+    if latest < fault_phase / 2 {
         let (limit, needed) = (duration_text(run_time), duration_text(2 * (wait + QUIET_MARGIN)));
-        note(&format!(
-            "a condition has {} to become true, and runs are {limit} long: after most faults, the run ends \
-            before it is judged; try --for {needed}",
+        print_status(&format!(
+            "warning: a condition has {} to become true, and runs are {limit} long, so most faults come too late \
+            to test it; try --for {needed}",
             duration_text(wait)
         ));
-        return run_time;
     }
-    latest
+    if latest.is_zero() { fault_phase } else { latest.min(fault_phase) }
 }
 
 /// Time after the last fault before a condition has its own time.

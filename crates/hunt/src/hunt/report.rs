@@ -86,6 +86,8 @@ struct ViolationReport {
     explanation: Option<Explanation>,
     faults: String,
     command_line: Vec<String>,
+    /// The reason that the check gave in the run that first showed the violation.
+    original_message: String,
     /// Repeats the run that first showed the violation.
     original_command_line: Vec<String>,
     /// Whether `command_line` repeated the violation.
@@ -176,7 +178,7 @@ impl<'a> HuntReport<'a> {
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let [before, after] = outcomes;
-        let faults = small.script.to_string();
+        let (faults, original_message) = (small.script.to_string(), failing.found.message.clone());
         let found: FoundViolation =
             after.as_ref().and_then(|outcome| outcome.found.clone()).unwrap_or(failing.found);
         // An interrupted hunt has not measured its last run.
@@ -211,6 +213,7 @@ impl<'a> HuntReport<'a> {
             explanation,
             faults,
             command_line: again.command_line,
+            original_message,
             original_command_line: self.original.clone(),
         });
         Ok(())
@@ -228,6 +231,7 @@ impl<'a> HuntReport<'a> {
             "verdicts": self.stats.verdicts,
             "excused_runs": self.stats.excused,
             "unagreed_runs": self.stats.unagreed,
+            "deserted_runs": self.stats.deserted,
             "failed_runs": self.stats.failed,
             "permanent": self.args.permanent,
             "permanent_progress": self.stats.permanent_progress,
@@ -278,6 +282,12 @@ impl<'a> HuntReport<'a> {
                     self.stats.unagreed
                 ));
             }
+            if self.stats.deserted > 0 {
+                print_status(&format!(
+                    "warning: faults make an instance exit in {} of the runs, and convergence checks ignore it from then on",
+                    self.stats.deserted
+                ));
+            }
             if let Some(error) = &self.stats.first_error {
                 print_status(&format!(
                     "not counted: an instance or a thread fails in {} of the runs (--failures), first with: {error}",
@@ -322,6 +332,9 @@ impl<'a> HuntReport<'a> {
             violation.run, violation.runs_to_shrink
         ));
         print_status(&format!("before shrinking: {}", self.results.folder().join(ORIGINAL_SCRIPT).display()));
+        if violation.original_message != *message && !violation.original_message.contains('\n') {
+            print_status(&format!("in that run, the reason was: {}", violation.original_message));
+        }
         print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
         if violation.explanation.is_some() {
             print_status(&format!("picture: {}", self.results.folder().join(PICTURE).display()));

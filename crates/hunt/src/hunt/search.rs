@@ -42,6 +42,10 @@ pub struct SearchStats {
     pub excused: u64,
     /// Number of runs that ended before the nodes had to agree.
     pub unagreed: u64,
+    /// Number of instances that end by themselves in the run without generated faults.
+    pub usual_ends: u32,
+    /// Number of runs in which more of them did, and so escaped a convergence check.
+    pub deserted: u64,
     /// Number of runs in which an instance failed or a thread died.
     pub failed: u64,
     /// The error of the first of them.
@@ -151,8 +155,11 @@ impl SearchStats {
             self.checks.add(check.clone());
         }
         self.excused += u64::from(outcome.excuses_eventually);
-        let mut idle = outcome.checks.in_state(CheckState::NeverExercised);
-        let is_unagreed = idle.any(|check| check.kind == CheckKind::Converges);
+        let convergences = || outcome.checks.iter().filter(|check| check.kind == CheckKind::Converges);
+        let is_unagreed =
+            convergences().any(|check| matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)));
+        let may_desert = convergences().next().is_some() && outcome.verdict == VerdictState::Absent;
+        self.deserted += u64::from(may_desert && outcome.finished > self.usual_ends);
         let has_verdict = outcome.verdict == VerdictState::Given;
         self.unagreed += u64::from(is_unagreed && !has_verdict && outcome.found.is_none());
         if let Some((_, error)) = &outcome.failure {

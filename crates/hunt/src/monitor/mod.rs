@@ -96,6 +96,7 @@ struct RunMonitor {
     excuses_eventually: bool,
     warnings: Vec<String>,
     failure: Option<(u32, String)>,
+    finished: u32,
     check_results: CheckResults,
     /// See [`RunOutcome`].
     longest_wait: Option<Duration>,
@@ -173,6 +174,7 @@ impl RunMonitor {
             excuses_eventually: self.excuses_eventually,
             warnings: self.warnings,
             failure: self.failure,
+            finished: self.finished,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
             now: simulation.now(),
@@ -275,7 +277,8 @@ impl RunMonitor {
                 }
                 EndReason::Error(error) => (at, instance, error),
                 EndReason::Memory => (at, instance, "asked for more memory than its limit".to_owned()),
-                EndReason::Exit(_) | EndReason::Finished | EndReason::Stopped | EndReason::Lost => return,
+                EndReason::Exit(_) | EndReason::Finished => return self.finished += 1,
+                EndReason::Stopped | EndReason::Lost => return,
             },
             _ => return,
         };

@@ -53,6 +53,8 @@ pub struct Outcome<Injections = ()> {
     pub warnings: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.
     pub failure: Option<(u32, String)>,
+    /// Number of instances whose programs have ended by themselves, without an error.
+    pub finished: u32,
     pub events: FaultEvents,
     /// Names of the faults that began.
     pub fault_kinds: BTreeSet<String>,

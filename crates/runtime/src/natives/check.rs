@@ -44,7 +44,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"is_in_core", convergence::is_in_core),
                 (c"add_update", convergence::add_update),
                 (c"update", convergence::update),
-                (c"lacks_success", convergence::lacks_success),
+                (c"is_vacuous", convergence::is_vacuous),
             ],
         );
     },
@@ -76,12 +76,16 @@ impl Instance {
         call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).map(<[u8]>::to_vec)).flatten()
     }
 
-    /// Takes a last look at the conditions of `check.eventually`, because the program has ended by itself.
-    pub(crate) fn conclude_checks(&self) {
+    /// Takes a last look at the conditions of `check.eventually`. `is_own_end`: the program has ended by itself.
+    pub(crate) fn conclude_checks(&self, is_own_end: bool) {
         let cx = self.context();
-        if let Some(installed) = cx.existing_extension::<Installed>() {
+        if let Some(installed) = cx.existing_extension::<Installed>().filter(|_| !cx.is_halted()) {
             let _running = cx.enter();
-            call_installed(cx, installed.conclude.get(), |_| 0, |_| ());
+            let push = |stack: Stack| {
+                stack.push_bool(is_own_end);
+                1
+            };
+            call_installed(cx, installed.conclude.get(), push, |_| ());
         }
     }
 }

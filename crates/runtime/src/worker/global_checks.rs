@@ -1,5 +1,6 @@
 //! Global checks (`check.global`) and observers (`splay.observer`), which see all instances at the same instant.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,6 +24,8 @@ pub(super) struct ExposedStates {
     pub judges: Judges,
     /// Slots that have run, started or ended since the last check; `None`: there was no check yet.
     stale: Option<Vec<u32>>,
+    /// Slots whose programs have ended by themselves at this instant. The checks have yet to see their last states.
+    ending: BTreeSet<u32>,
     /// Instances that global checks and observers do not see.
     left_out: Vec<InstanceNumber>,
 }
@@ -62,6 +65,21 @@ impl Worker {
         }
         self.check_states(self.totals.checks.take_deadlines(self.since));
         self.totals.checks.next_deadline()
+    }
+
+    /// Reads the state of an instance whose program has ended by itself. A node may decide and return in one step.
+    pub(super) fn keep_last_state(&mut self, slot: u32) {
+        if self.is_virtual && self.totals.collects_states.get() {
+            self.update_state(slot);
+            self.exposed.ending.insert(slot);
+        }
+    }
+
+    /// Shows the checks the last states when no instance is left.
+    pub(super) fn check_last_states(&mut self) {
+        if !self.exposed.ending.is_empty() {
+            self.check_states(true);
+        }
     }
 
     /// Collects the exposed states even if there is no global check.
@@ -128,14 +146,29 @@ impl Worker {
         let mut stale = self.exposed.stale.take().unwrap_or_else(|| (0..self.slots.len() as u32).collect());
         stale.sort_unstable();
         stale.dedup();
-        for slot in stale.drain(..) {
+        let ending = std::mem::take(&mut self.exposed.ending);
+        for slot in stale.drain(..).filter(|slot| !ending.contains(slot)) {
             is_due |= self.update_state(slot);
             if let Some(instance) = &self.slots[slot as usize].instance {
                 is_due |= self.exposed.judges.update(slot, instance);
             }
         }
         self.exposed.stale = Some(stale);
-        if is_due && !self.totals.checks.is_over.get() {
+        if !ending.is_empty() {
+            self.evaluate_conditions();
+            self.exposed.judges.end_instant();
+            for slot in ending {
+                self.update_state(slot);
+            }
+            is_due = self.live > 0;
+        }
+        if is_due {
+            self.evaluate_conditions();
+        }
+    }
+
+    fn evaluate_conditions(&mut self) {
+        if !self.totals.checks.is_over.get() {
             self.exposed.judges.evaluate(&self.slots, &self.exposed.states);
         }
     }

@@ -234,16 +234,20 @@ impl Worker {
         self.charge_runs();
         self.watch_slot(slot, true);
         self.expose_again(slot);
+        let is_own_end = matches!(reason, EndReason::Finished | EndReason::Exit(_));
+        if is_own_end {
+            self.keep_last_state(slot);
+        }
         let entry = &mut self.slots[slot as usize];
         entry.deadline = NO_DEADLINE;
         if let Some(instance) = entry.instance.take() {
             self.by_number.remove(&entry.number);
             self.live -= 1;
             self.activity.begin_close(entry.number);
-            if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
-                instance.conclude_checks();
+            if is_own_end || reason == EndReason::Stopped {
+                instance.conclude_checks(is_own_end);
             }
-            let is_judge = self.exposed.judges.end(slot, &instance);
+            let is_judge = self.exposed.judges.end(slot, &instance, is_own_end);
             if let Some(retired) = instance.close(reason, self.live == 0, is_judge) {
                 self.exposed.judges.retire(slot, retired);
             }

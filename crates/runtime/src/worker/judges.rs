@@ -45,6 +45,8 @@ pub(super) struct Judges {
     declared: u64,
     /// Instances that have ended, and whose conditions go on, by their former slots.
     retired: BTreeMap<u32, Instance>,
+    /// Those of them that have ended at this instant, and keep all their conditions for one more evaluation.
+    ending: FxHashSet<u32>,
     /// `None`: the classes have changed.
     chosen: Option<Vec<Key>>,
     /// By [code](Fingerprint::code).
@@ -61,12 +63,11 @@ struct Condition {
     is_changed: bool,
     /// Some declaration remembers something.
     remembers: bool,
-    has_been_judged: bool,
 }
 
 impl Condition {
     fn can_outlive_instance(&self, declaration: &Declaration) -> bool {
-        !self.is_changed && (declaration.remembers || !self.varies)
+        declaration.is_judge && !self.is_changed && (declaration.remembers || !self.varies)
     }
 }
 
@@ -103,7 +104,6 @@ impl Judges {
                 varies: false,
                 is_changed: false,
                 remembers: false,
-                has_been_judged: false,
             });
             match self.declarations.get_mut(&(slot, index)) {
                 Some(declaration) if declaration.present == present => continue,
@@ -130,23 +130,31 @@ impl Judges {
         self.declarations.len() > known
     }
 
-    /// Removes the declarations of an instance that ends. Returns whether some of them outlive it: then [`Judges::retire`]
-    /// has to get the instance.
-    pub fn end(&mut self, slot: u32, instance: &Instance) -> bool {
+    /// Removes the declarations of an instance that ends. Returns whether some of them go on: then [`Judges::retire`] has to
+    /// get the instance. `has_last_state`: it counts as live until [`Judges::end_instant`].
+    pub fn end(&mut self, slot: u32, instance: &Instance, has_last_state: bool) -> bool {
         self.update(slot, instance);
         let ended: Vec<_> = self.declarations.extract_if(of_slot(slot), |_, _| true).collect();
-        for (key, mut declaration) in ended {
-            let condition = self.conditions.get_mut(&declaration.present.code).expect("it was declared");
-            // The first instance may end within the instant of its declaration, before a judge is chosen.
-            declaration.is_judge |= !std::mem::replace(&mut condition.has_been_judged, true);
+        for (key, declaration) in ended {
+            let may_judge = declaration.is_judge || self.chosen.is_none();
             if declaration.is_judge {
                 self.chosen = None;
-                if condition.can_outlive_instance(&declaration) {
-                    self.declarations.insert(key, declaration);
-                }
             }
+            if has_last_state && may_judge {
+                self.ending.insert(slot);
+            } else if !self.conditions[&declaration.present.code].can_outlive_instance(&declaration) {
+                continue;
+            }
+            self.declarations.insert(key, declaration);
         }
         self.declarations.range(of_slot(slot)).next().is_some()
+    }
+
+    /// The conditions have seen the last states of the instances that have just ended.
+    pub fn end_instant(&mut self) {
+        if !std::mem::take(&mut self.ending).is_empty() {
+            self.chosen = None;
+        }
     }
 
     pub fn retire(&mut self, slot: u32, instance: Instance) {
@@ -159,7 +167,8 @@ impl Judges {
         retired.retain(|&slot, instance| {
             self.settle(slot, instance);
             let is_over = |_: &Key, declaration: &mut Declaration| {
-                !self.conditions[&declaration.present.code].can_outlive_instance(declaration)
+                !self.ending.contains(&slot)
+                    && !self.conditions[&declaration.present.code].can_outlive_instance(declaration)
             };
             self.declarations.extract_if(of_slot(slot), is_over).count();
             self.declarations.range(of_slot(slot)).next().is_some()
@@ -178,11 +187,11 @@ impl Judges {
         let (mut classes, mut chosen, mut forgetful) = (FxHashSet::default(), Vec::new(), None);
         for (key, declaration) in all {
             let is_judge = declaration.class.is_none_or(|class| classes.insert(class));
-            let condition = self.conditions.get_mut(&declaration.present.code).expect("it was declared");
+            let condition = &self.conditions[&declaration.present.code];
             if is_judge && !declaration.is_judge && condition.remembers && condition.is_changed {
                 forgetful = Some(*key);
             }
-            (declaration.is_judge, condition.has_been_judged) = (is_judge, true);
+            declaration.is_judge = is_judge;
             chosen.extend(is_judge.then_some(*key));
         }
         if let Some(key) = forgetful {
@@ -210,6 +219,7 @@ impl Judges {
         for key @ &(slot, index) in &chosen {
             // A condition may take it for granted that there is a node, or that its own node is there.
             let lacks_own_node = self.retired.contains_key(&slot)
+                && !self.ending.contains(&slot)
                 && (states.is_empty() || self.conditions[&self.declarations[key].present.code].varies);
             self.instance(slots, slot).evaluate_condition(index, states, lacks_own_node);
             self.declarations.get_mut(key).expect("a judge is declared").is_unsettled = true;

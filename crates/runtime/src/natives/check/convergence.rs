@@ -32,15 +32,17 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `lacks_success(name)`: the check is due and holds, but no update was acknowledged.
-    pub(super) fn lacks_success(cx, stack) {
-        cx.report_stage(text(stack, 1)?, CheckKind::Converges, CheckStage::WithoutSuccess);
+    /// `is_vacuous(name, has_nodes)`: the check is due and holds, but only because it has too few nodes to compare, or else
+    /// because no update was acknowledged.
+    pub(super) fn is_vacuous(cx, stack) {
+        let stage = if stack.truth(2) { CheckStage::WithoutSuccess } else { CheckStage::Stateless };
+        cx.report_stage(text(stack, 1)?, CheckKind::Converges, stage);
         Ok(Return::Values(0))
     }
 
-    /// `is_in_core(position) -> boolean`: true for all nodes, unless the run has permanent faults.
+    /// `is_in_core(position) -> boolean`: true for all nodes, unless the run has permanent faults. The default is this node.
     pub(super) fn is_in_core(cx, stack) {
-        stack.push_bool(must_progress(cx, stack.check_number(1)? as u32));
+        stack.push_bool(must_progress(cx, stack.number(1).map_or(cx.number(), |node| node as u32)));
         Ok(Return::Values(1))
     }
 
