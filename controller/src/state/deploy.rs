@@ -154,10 +154,12 @@ impl State {
                 lost_positions: BTreeMap::new(),
                 seats: BTreeMap::new(),
             };
-            let host = job.hosts.entry(splayd.clone()).or_insert_with(empty);
-            if !host.phase.holds() {
-                *host = empty();
+            if job.hosts.get(splayd).is_some_and(|host| !host.phase.holds()) {
+                // If it has ended the job before the start, its old seats still have positions.
+                job.hosts.remove(splayd);
+                job.rebuild_seat_index();
             }
+            let host = job.hosts.entry(splayd.clone()).or_insert_with(empty);
             host.seats.extend(numbers.iter().map(|number| (*number, Seat::default())));
             if job.progress.start_at_us.is_none() {
                 host.phase = HostPhase::Ordered;

@@ -89,6 +89,8 @@ impl State {
             return Ok(());
         }
         job.progress.logs_removed_us = Some(now);
+        // Late lines may have been charged since the job was chosen, and they go too.
+        self.storage.remove(id, true);
         self.changed.progress.insert(id.to_owned());
         let text = "its log lines were removed, to make room for newer ones of other jobs".to_owned();
         self.add_event(now, id, JobEventKind::Note { text });

@@ -628,6 +628,10 @@ impl State {
         let Some(job) = self.jobs.get_mut(id) else { return };
         let queued = (job.spec.submitted_us, id.to_owned());
         if job.progress.state == to && job.progress.why == why {
+            // The history needs no second entry, but a new deadline still counts.
+            if deadline != job.progress.deadline_us {
+                self.extend_deadline(now, id, deadline);
+            }
             return;
         }
         let stopped = if job.progress.state == JobState::Stopping { job.progress.since_us } else { now };

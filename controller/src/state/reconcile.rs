@@ -189,8 +189,13 @@ impl State {
         self.give_up_lost_jobs(now, id);
         let grace = self.timing.offline_grace;
         let Some(splayd) = self.splayds.get(id) else { return };
-        if splayd.state != SplaydState::Offline || splayd.record.since_us + grace > now {
+        if splayd.state != SplaydState::Offline {
             return;
+        }
+        let due = splayd.record.since_us + grace;
+        if now < due {
+            // This may have been its only timer, if an earlier controller with a faster clock stored the time.
+            return self.set_timer(due, Timer::Splayd(id.to_owned()));
         }
         let since = splayd.record.since_us.max(self.began);
         if let Some(until) = self.wait_for_outage(now, since) {

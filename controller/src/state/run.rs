@@ -66,6 +66,8 @@ impl State {
             self.stop_job(now, id, JobState::Killed, format!("{TIME_LIMIT} of {limit} s"));
             return;
         }
+        // A restart restores only the timer of the deadline, which is an earlier one if the job was about to end.
+        self.set_timer(end, Timer::Job(id.to_owned()));
         self.fill_vacant_positions(now, id);
         if self.jobs[id].progress.state != JobState::Running {
             return;

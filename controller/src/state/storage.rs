@@ -123,7 +123,9 @@ impl Storage {
         if let Some(at) = more.ended_us {
             self.ended.insert((at, more.job.clone()));
         }
-        for sizes in [&mut self.total, self.users.entry(more.owner.clone()).or_default()] {
+        // The store can still have the old owner of a job whose user was just removed.
+        let owner = self.jobs.get(&more.job).map_or(&more.owner, |job| &job.owner);
+        for sizes in [&mut self.total, self.users.entry(owner.clone()).or_default()] {
             sizes.logs = sizes.logs.saturating_add(more.log_bytes);
             sizes.results = sizes.results.saturating_add(more.result_bytes);
             sizes.files += more.result_files;
@@ -181,11 +183,13 @@ impl Storage {
     /// Forgets one result file of a job.
     pub(super) fn remove_result(&mut self, job: &str, bytes: u64) {
         let Some(stored) = self.jobs.get_mut(job) else { return };
-        stored.result_bytes = stored.result_bytes.saturating_sub(bytes);
-        stored.result_files = stored.result_files.saturating_sub(1);
+        // Records of earlier releases lack these numbers, so the job may not have been charged for the file.
+        let (bytes, files) = (bytes.min(stored.result_bytes), stored.result_files.min(1));
+        stored.result_bytes -= bytes;
+        stored.result_files -= files;
         for sizes in [Some(&mut self.total), self.users.get_mut(&stored.owner)].into_iter().flatten() {
             sizes.results = sizes.results.saturating_sub(bytes);
-            sizes.files = sizes.files.saturating_sub(1);
+            sizes.files = sizes.files.saturating_sub(files);
         }
     }
 
