@@ -11,6 +11,8 @@ mod exclusive;
 mod extra_steps;
 mod finished;
 mod history;
+#[cfg(debug_assertions)]
+mod invariants;
 mod job;
 mod job_data;
 mod links;
@@ -372,6 +374,8 @@ pub struct State {
     exclusive_share: f64,
     /// Log lines that splayds have sent since this controller began to lead.
     received_lines: u64,
+    #[cfg(debug_assertions)]
+    last_check: invariants::LastCheck,
 }
 
 /// A restarted splayd and the jobs that it has lost. Its earlier reports are handled first.
@@ -426,6 +430,8 @@ impl State {
             records: RecordGrowth::default(),
             exclusive_share: 1.0,
             received_lines: 0,
+            #[cfg(debug_assertions)]
+            last_check: invariants::LastCheck::default(),
         };
         for job in jobs {
             let id = job.spec.id.clone();
@@ -535,6 +541,8 @@ impl State {
         if !report {
             self.run_timers(now);
         }
+        #[cfg(debug_assertions)]
+        self.check_invariants(now);
         result
     }
 
@@ -634,6 +642,8 @@ impl State {
             }
             return;
         }
+        #[cfg(debug_assertions)]
+        invariants::check_transition(id, job.progress.state, to);
         let stopped = if job.progress.state == JobState::Stopping { job.progress.since_us } else { now };
         job.progress.state = to;
         job.progress.why.clone_from(&why);

@@ -15,14 +15,14 @@ pub(super) enum RecordPart {
 }
 
 #[derive(Debug, Default)]
-struct UserRecords {
-    bytes: u64,
-    jobs: BTreeMap<String, BTreeMap<RecordPart, u64>>,
+pub(super) struct UserRecords {
+    pub(super) bytes: u64,
+    pub(super) jobs: BTreeMap<String, BTreeMap<RecordPart, u64>>,
 }
 
 /// By user: the sizes of records that no submission has counted.
 #[derive(Debug, Default)]
-pub(super) struct RecordGrowth(BTreeMap<String, UserRecords>);
+pub(super) struct RecordGrowth(pub(super) BTreeMap<String, UserRecords>);
 
 impl RecordGrowth {
     /// Sets the size of a part of a job's record; false: its owner has no room for that.

@@ -78,11 +78,11 @@ pub struct StoredJob {
 }
 
 /// Bytes and result files of several jobs.
-#[derive(Debug, Clone, Copy, Default)]
-struct Sizes {
-    logs: u64,
-    results: u64,
-    files: u64,
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Sizes {
+    pub(super) logs: u64,
+    pub(super) results: u64,
+    pub(super) files: u64,
 }
 
 /// Reason why there is no room for log lines.
@@ -98,11 +98,11 @@ enum Shortage {
 pub struct Storage {
     pub(super) limits: StorageLimits,
     pub(super) disk: DiskRoom,
-    jobs: BTreeMap<String, StoredJob>,
+    pub(super) jobs: BTreeMap<String, StoredJob>,
     /// Ended jobs, oldest first.
-    ended: BTreeSet<(Micros, String)>,
-    users: BTreeMap<String, Sizes>,
-    total: Sizes,
+    pub(super) ended: BTreeSet<(Micros, String)>,
+    pub(super) users: BTreeMap<String, Sizes>,
+    pub(super) total: Sizes,
 }
 
 impl Storage {

@@ -2,6 +2,8 @@
 
 mod bookkeeping;
 mod claims;
+#[cfg(debug_assertions)]
+mod invariants;
 mod links;
 mod loss;
 mod outage;
