@@ -14,6 +14,8 @@ mod held;
 mod hosts;
 mod ideal;
 pub mod inspect;
+#[cfg(debug_assertions)]
+mod invariants;
 mod local;
 mod multicast;
 mod outbox;
@@ -176,6 +178,8 @@ pub struct Network {
     paused: Vec<(Owner, Event)>,
     /// Messages that wait for an order to arrive; `None`: they arrive by themselves.
     held: Option<Box<HeldMessages>>,
+    #[cfg(debug_assertions)]
+    ledger: invariants::Ledger,
 }
 
 /// Counters of a network since its beginning.
@@ -246,6 +250,8 @@ impl Network {
             queues: FlowQueues::default(),
             paused: Vec::new(),
             held: None,
+            #[cfg(debug_assertions)]
+            ledger: invariants::Ledger::default(),
         }
     }
 
@@ -388,13 +394,19 @@ impl Network {
             && at <= now
             && let Some(event) = self.events.take(part)
         {
+            #[cfg(debug_assertions)]
+            self.check_step(at);
             self.now = self.now.max(at);
             match event {
                 Event::Datagram(datagram) if self.model.is_none() => self.datagram(datagram),
                 event => self.handle(event),
             }
         }
+        #[cfg(debug_assertions)]
+        self.check_step(now);
         self.now = self.now.max(now);
+        #[cfg(debug_assertions)]
+        self.scan_if_due();
     }
 
     /// Ends the reports of a socket that its owner has just emptied, unless an event is due. [`Network::report`] would do the

@@ -49,6 +49,22 @@ impl DatagramQueues {
         }
         self.queues.entry(hosts).or_insert_with(|| LinkQueue::new(TURN_BYTES))
     }
+
+    /// Number of datagrams that wait for their turn.
+    #[cfg(debug_assertions)]
+    pub(super) fn waiting(&self) -> usize {
+        // At the end of time no reservation is left, so only they fill a queue.
+        let count = |queue: &LinkQueue<Datagram>| {
+            (0..u32::MAX).take_while(|limit| queue.is_full(Time::MAX, *limit)).count()
+        };
+        self.queues.values().map(count).sum()
+    }
+
+    /// Room in the table of queues, all of which a scan reads.
+    #[cfg(debug_assertions)]
+    pub(super) fn capacity(&self) -> usize {
+        self.queues.capacity()
+    }
 }
 
 impl Network {
@@ -165,6 +181,8 @@ impl Network {
         let arrives = departs.saturating_add(delivery.delay);
         self.observe(hosts, Fate { arrives: Some(arrives), faulted }, None, &datagram.bytes);
         if let Some(copy) = delivery.copy {
+            #[cfg(debug_assertions)]
+            self.ledger.count_copied();
             self.events.schedule(departs.saturating_add(copy), Event::Datagram(datagram.clone()));
         }
         self.events.schedule(arrives, Event::Datagram(datagram));

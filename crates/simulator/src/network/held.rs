@@ -57,6 +57,11 @@ pub(super) struct HeldMessages {
 }
 
 impl HeldMessages {
+    #[cfg(debug_assertions)]
+    pub(super) fn events(&self) -> impl Iterator<Item = &Event> {
+        self.waiting.iter().map(|message| &message.event)
+    }
+
     /// Whether a call or reply of `splay.urpc` waits already: it is sent again until it is answered. Both have the same
     /// key, and the receiver counts them once.
     fn has_copy(&self, from: u32, to: u32, bytes: &[u8]) -> bool {
@@ -110,6 +115,8 @@ impl Network {
             if let Event::Datagram(datagram) = &event
                 && held.has_copy(from, to, &datagram.bytes)
             {
+                #[cfg(debug_assertions)]
+                self.ledger.count_replaced();
                 return;
             }
             let number = held.sent.entry((from, to)).or_default();

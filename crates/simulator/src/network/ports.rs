@@ -256,6 +256,25 @@ impl Ports {
     }
 }
 
+/// What the invariants read.
+#[cfg(debug_assertions)]
+impl Ports {
+    pub(super) fn bindings(&self) -> impl Iterator<Item = (Side, (IpAddr, u16), &Binding)> {
+        self.bindings.iter().enumerate().flat_map(|(host, claims)| {
+            claims.0.iter().map(move |claim| {
+                let transport = if claim.is_tcp { Transport::Tcp } else { Transport::Udp };
+                ((HostId(host as u32), transport), (claim.ip, claim.port), &claim.binding)
+            })
+        })
+    }
+
+    /// Returns the number of open connections that use ports, and the size of their table.
+    pub(super) fn open_uses(&self) -> (usize, usize) {
+        let open = self.connections.values().flatten().map(|users| users.open as usize).sum();
+        (open, self.connections.len())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -215,19 +215,19 @@ pub(super) struct ReceivedDatagram {
 
 /// Datagrams that wait to be read.
 #[derive(Debug, Default)]
-pub(super) struct Inbox(Option<Box<Waiting>>);
+pub(super) struct Inbox(pub(super) Option<Box<Waiting>>);
 
 #[derive(Debug)]
-struct Waiting {
+pub(super) struct Waiting {
     since: Time,
-    first: ReceivedDatagram,
-    others: VecDeque<ReceivedDatagram>,
+    pub(super) first: ReceivedDatagram,
+    pub(super) others: VecDeque<ReceivedDatagram>,
     /// Bytes of the receive buffer in use.
-    cost: usize,
+    pub(super) cost: usize,
 }
 
 /// Bytes of the receive buffer that a datagram takes besides its payload.
-const OVERHEAD_BYTES: usize = 256;
+pub(super) const OVERHEAD_BYTES: usize = 256;
 
 impl Inbox {
     #[inline]

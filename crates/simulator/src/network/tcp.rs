@@ -13,7 +13,7 @@ use super::socket::{Carrier, Listener, Socket, SocketRef, SocketState, Stream, e
 use super::{EntryKind, HostId, Network, TcpModel};
 
 /// Linux's default `net.core.somaxconn`.
-const MAX_BACKLOG: u32 = 4096;
+pub(super) const MAX_BACKLOG: u32 = 4096;
 
 impl Network {
     /// See [`splay_drivers::driver::Driver::listen`].

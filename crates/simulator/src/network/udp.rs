@@ -130,6 +130,8 @@ impl Network {
         let is_copy = self.is_copying;
         self.depart(owner, move |network| {
             network.note(EntryKind::Datagram, owner, b"", &datagram.ends, &datagram.bytes);
+            #[cfg(debug_assertions)]
+            network.ledger.count_sent();
             if is_copy {
                 network.counters.messages -= 1;
                 network.counters.bytes -= datagram.bytes.len() as u64;
@@ -214,7 +216,11 @@ impl Network {
             if keeps_up && datagrams.inbox.waits_since() == Some(self.now) { usize::MAX } else { limit };
         if !datagrams.inbox.push(arrived, limit, self.now) {
             self.counters.drops += 1;
-        } else if socket.watch.is_some() && socket.report.add(true, false) {
+            return;
+        }
+        #[cfg(debug_assertions)]
+        self.ledger.count_delivered();
+        if socket.watch.is_some() && socket.report.add(true, false) {
             self.reports.push(SocketRef { id, generation: socket.generation });
         }
     }

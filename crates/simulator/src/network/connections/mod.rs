@@ -1,6 +1,8 @@
 //! Connections of the Linux model ([`splay_tcp_model::tcp`]) in the simulated network: their table, their events,
 //! and their effects on sockets and ports. A connection outlives its sockets until both ends are done.
 
+#[cfg(debug_assertions)]
+mod invariants;
 mod route;
 
 use std::net::SocketAddr;
@@ -41,6 +43,9 @@ struct Attachment {
     /// The port, if a program has bound it.
     port: Option<PortUse>,
     writes: ObservedWrites,
+    /// Bytes that its program has read.
+    #[cfg(debug_assertions)]
+    read_bytes: u64,
 }
 
 /// The places of both ends.
@@ -139,8 +144,12 @@ impl Network {
 
     /// Fills a buffer with bytes that have arrived.
     pub(super) fn read_connection(&mut self, end: ConnectionEnd, buffer: &mut [u8]) {
-        let connection = &mut self.connections.entry(end).connection;
-        if connection.read(self.now, end.side, buffer) {
+        let entry = self.connections.entry(end);
+        #[cfg(debug_assertions)]
+        {
+            entry.attached.ends[end.side as usize].read_bytes += buffer.len() as u64;
+        }
+        if entry.connection.read(self.now, end.side, buffer) {
             self.run_connection(end.number);
         }
     }

@@ -41,7 +41,7 @@ pub(super) struct IdealEnd {
     pub(super) peer: SocketRef,
     pub(super) inbox: ByteQueue,
     /// Greatest number of bytes that were sent and that the peer has not read.
-    window: usize,
+    pub(super) window: usize,
     /// Arrival of the last transmission, which later ones may not overtake. The first is the server's answer.
     last_arrival: Time,
     /// The same for the transmissions of the peer, whose socket may be gone.
