@@ -128,5 +128,5 @@ refused() { # text of the refusal, words of the command
 }
 
 has_small_disks() {
-  [ ${#small_disks[@]} = 2 ] || { "$root/scripts/skip" "the bound of \"$row\" is left out: it needs root"; return 1; }
+  [ ${#small_disks[@]} = 2 ] || { "$root/scripts/steps/skip" "the bound of \"$row\" is left out: it needs root"; return 1; }
 }

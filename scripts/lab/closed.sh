@@ -127,7 +127,7 @@ play_closed() {
   if [ "$(id -u)" = 0 ] && command -v ip >/dev/null && unshare --net nft add table ip nat 2>/dev/null; then
     closed_translate
   else
-    "$root/scripts/skip" "address translation is left out: it needs root, ip and nft"
+    "$root/scripts/steps/skip" "address translation is left out: it needs root, ip and nft"
   fi
   for id in "$public" "$private"; do
     closed_check_whole "$id" as ann splay

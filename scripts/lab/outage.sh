@@ -4,7 +4,7 @@
 # Jobs lose no instance and no line. Each testbed has a network namespace, which needs root.
 
 play_outage() {
-  unshare --net true 2>/dev/null || { "$root/scripts/skip" "the outages are left out: they need root"; return; }
+  unshare --net true 2>/dev/null || { "$root/scripts/steps/skip" "the outages are left out: they need root"; return; }
   local part parts=() status=0
   for part in stop_leader cut_network stop_splayd fill_link flood_log; do
     mkdir "$work/$part"
@@ -83,7 +83,7 @@ outage_start_database() { # folder of the server's programs
   port=5432
   "${as_postgres[@]}" "$1/postgres" -D "$outage_database/data" -p "$port" -k '' -h 127.0.0.1 -F 2>postgres.log &
   until_true 20 "PostgreSQL" outage_finds 'SELECT 1'
-  command -v pgbouncer >/dev/null || { "$root/scripts/skip" "the pooler is left out: it needs pgbouncer"; return; }
+  command -v pgbouncer >/dev/null || { "$root/scripts/steps/skip" "the pooler is left out: it needs pgbouncer"; return; }
   echo '"splay" ""' >"$outage_database/users"
   printf '%s\n' '[databases]' "postgres = host=127.0.0.1 port=$port" '[pgbouncer]' 'listen_addr = 127.0.0.1' \
     'listen_port = 6432' 'unix_socket_dir =' 'auth_type = trust' "auth_file = $outage_database/users" \
@@ -95,7 +95,7 @@ outage_start_database() { # folder of the server's programs
 
 outage_stop_leader() {
   local servers=(/usr/lib/postgresql/*/bin) port leader stopped took
-  [ -x "${servers[-1]}/initdb" ] || { "$root/scripts/skip" "the takeover is left out: it needs PostgreSQL"; return; }
+  [ -x "${servers[-1]}/initdb" ] || { "$root/scripts/steps/skip" "the takeover is left out: it needs PostgreSQL"; return; }
   outage_start_database "${servers[-1]}"
   printf '%s\n' "database = 'postgres://splay@127.0.0.1:$port/postgres'" 'listen = "127.0.0.1:0"' \
     'status_seconds = 1' 'silence_seconds = 4' >controller.toml

@@ -9,9 +9,9 @@ set -euo pipefail
 default_steps=(passes) full_steps=(skips passes)
 describe() { :; }
 step_passes() { :; }
-step_skips() { scripts/skip "needs root"; scripts/skip "needs etcd"; }
+step_skips() { scripts/steps/skip "needs root"; scripts/steps/skip "needs etcd"; }
 step_fails() { run false; echo "went on"; }
-. scripts/run-steps
+. scripts/steps/run-steps
 "#;
 
 fn check(steps: &[&str], ci: &str) -> Outcome {

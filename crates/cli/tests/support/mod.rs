@@ -249,7 +249,7 @@ pub fn is_installed(program: &str) -> bool {
     splay_testing::needs(program, found.is_ok_and(|output| output.status.success()))
 }
 
-/// The Python of `scripts/python-tools`, or the system's if it has these modules. Without one, the test is skipped.
+/// The Python of `scripts/tools/python`, or the system's if it has these modules. Without one, the test is skipped.
 pub fn python_with(modules: &str) -> Option<String> {
     let has_modules = |python: &String| {
         let imported = std::process::Command::new(python).args(["-c", &format!("import {modules}")]).output();
