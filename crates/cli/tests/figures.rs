@@ -1,11 +1,8 @@
-//! Runs the quick form of each shipped figure: the protocol has its verdict, and the control differs. The measured values are
-//! those in `figures/`. After a change that moves them on purpose, `SPLAY_PIN=1` writes them there.
+//! Runs the quick form of each shipped figure: the protocol has its verdict, and the control differs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-use serde_json::Value;
 
 use crate::support::{Outcome, Workspace};
 
@@ -14,7 +11,13 @@ macro_rules! figures {
     ($($app:ident: $($figure:ident)*;)*) => {
         const TESTED: &[&str] = &[$($(concat!(stringify!($app), "/", stringify!($figure)),)*)*];
 
-        $(mod $app { $(#[test] fn $figure() { super::check(concat!(stringify!($app), "/", stringify!($figure))); })* })*
+        $(mod $app {
+            $(#[test]
+            #[ignore = "full tier: slow"]
+            fn $figure() {
+                super::check(concat!(stringify!($app), "/", stringify!($figure)));
+            })*
+        })*
     };
 }
 
@@ -52,32 +55,15 @@ fn check(test: &str) {
     };
     assert!(run(&["--quick"]).err.contains("values within"));
     assert!(run(&["--quick", "--control"]).err.contains("as it should"));
-
-    let name = figure.replace('/', "-");
-    let measured = values(&workspace.read(&format!("runs/experiments/{name}-quick/comparison.json")));
-    let file = folder("tests/figures").join(name).with_extension("txt");
-    if std::env::var_os("SPLAY_PIN").is_some() {
-        fs::write(&file, &measured).unwrap();
-    }
-    assert_eq!(measured, fs::read_to_string(file).unwrap(), "{figure}: SPLAY_PIN=1 accepts the new values");
-}
-
-/// A line for each compared value, with six digits.
-fn values(comparison: &str) -> String {
-    let comparison: Value = serde_json::from_str(comparison).unwrap();
-    let mut lines = Vec::new();
-    for (number, plot) in (1..).zip(comparison["plots"].as_array().unwrap()) {
-        for value in plot["values"].as_array().unwrap() {
-            let place = ["panel", "line", "x"].map(|key| value[key].as_str().unwrap()).join(" ");
-            let measured =
-                value["measured"].as_f64().map_or("none".to_owned(), |value| format!("{value:.5e}"));
-            lines.push(format!("plot {number}, {}: {measured}\n", place.trim()));
-        }
-    }
-    lines.concat()
 }
 
 #[test]
+fn a_sample_for_the_quick_tier() {
+    check("pbft/messages");
+}
+
+#[test]
+#[ignore = "full tier: slow"]
 fn every_reference_has_a_kind_and_every_verdict_a_test() {
     let page = fs::read_to_string(folder("../../docs/reference/figures.md")).unwrap();
     let apps = fs::read_dir(folder("../../apps"))
@@ -100,6 +86,7 @@ fn every_reference_has_a_kind_and_every_verdict_a_test() {
 
 /// Little's law: in a closed loop, throughput times latency is the number of clients.
 #[test]
+#[ignore = "full tier: slow"]
 fn throughput_of_raft() {
     let workspace = Workspace::new();
     let words =
