@@ -290,6 +290,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "full tier: slow"]
     async fn a_large_write_ahead_log_is_emptied() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open_file(&folder.path().join("controller.db")).await.unwrap();

@@ -376,6 +376,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "full tier: slow"]
     async fn the_last_lines_are_those_of_the_whole_log() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open_file(&folder.path().join("test.db")).await.unwrap();

@@ -9,6 +9,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: slow"]
 async fn users_can_access_only_their_own_jobs() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -95,6 +96,7 @@ async fn users_can_access_only_their_own_jobs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: slow"]
 async fn passwords_and_tokens() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

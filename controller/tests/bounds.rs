@@ -43,6 +43,7 @@ async fn tokens_and_audit_entries(settings: Config) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn tokens_logins_and_audit_entries_are_bounded() {
     let folder = tempfile::tempdir().unwrap();
     tokens_and_audit_entries(config(&folder.path().join("sqlite"))).await;
@@ -64,6 +65,7 @@ async fn hold_stream(client: &Client, path: &str) -> tokio::task::JoinHandle<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn open_streams_are_bounded() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(Config { max_user_streams: 2, ..config(folder.path()) }).await;
@@ -120,6 +122,7 @@ async fn cleanup(mut settings: Config) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_cleanup_trims_each_user_and_machine_apart() {
     let folder = tempfile::tempdir().unwrap();
     cleanup(config(&folder.path().join("sqlite"))).await;
@@ -220,6 +223,7 @@ fn sources(folder: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_list_of_bounds_has_every_table_and_its_tests_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = std::fs::read_to_string(root.join("docs/reference/upkeep.md")).unwrap();

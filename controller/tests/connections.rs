@@ -87,6 +87,7 @@ async fn a_full_address_loses_its_oldest_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_standby_bounds_connections_like_the_leader() {
     let Some(server) = postgres::server() else { return };
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -101,6 +102,7 @@ async fn a_standby_bounds_connections_like_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: slow"]
 async fn the_jobs_of_a_user_share_their_connections_to_key_stores() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(Config { max_etcd_connections: 1, ..config(folder.path()) }).await;

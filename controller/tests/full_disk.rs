@@ -38,6 +38,7 @@ async fn ask(client: &Client, method: Method, path: &str, body: Option<Value>) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn submitted_files_leave_room_for_other_users() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
@@ -60,6 +61,7 @@ async fn submitted_files_leave_room_for_other_users() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
@@ -105,6 +107,7 @@ async fn without_a_free_byte_a_controller_answers_starts_and_deletes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn deletions_go_on_if_the_disk_fills_before_a_checkpoint() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
@@ -122,6 +125,7 @@ async fn deletions_go_on_if_the_disk_fills_before_a_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_key_store_leaves_room_on_a_small_disk() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };
@@ -139,6 +143,7 @@ async fn a_key_store_leaves_room_on_a_small_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_key_stores_of_a_user_share_a_quota() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = small_disk(folder.path()).map(|()| Mounted(folder.path())) else { return };

@@ -43,6 +43,7 @@ fn result(job: &str, position: u32, path: &str) -> Event {
 /// A splayd hosts one instance of a job, and sends false reports about the other instance and other
 /// jobs.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn false_reports_about_others_have_no_effect() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -135,6 +136,7 @@ async fn controller_splayds(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn replayed_reports_count_once() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -174,6 +176,7 @@ async fn replayed_reports_count_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn floods_and_loops_do_not_hold_up_others() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
@@ -235,6 +238,7 @@ async fn floods_and_loops_do_not_hold_up_others() {
 
 /// Data that is far larger after decompression, and frames with false lengths.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn decompression_bombs_are_harmless() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -280,6 +284,7 @@ async fn decompression_bombs_are_harmless() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn splayds_that_never_answer_are_given_up() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
@@ -319,6 +324,7 @@ async fn status(mut stream: impl tokio::io::AsyncRead + Unpin) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn slow_and_oversized_requests() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
@@ -387,6 +393,7 @@ async fn slow_and_oversized_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn expired_and_revoked_tokens() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

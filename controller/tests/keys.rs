@@ -9,6 +9,7 @@ use serde_json::json;
 use splay_controller::config::Retention;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: slow"]
 async fn keys_survive_a_kill_and_belong_to_one_job() {
     let folder = tempfile::tempdir().unwrap();
     let mut process = spawn(folder.path(), 0, TIMES).await;

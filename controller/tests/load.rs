@@ -2,7 +2,7 @@
 //! are not reliable.
 //!
 //! `SPLAYDS=1000 SEATS=5 cargo nextest run -p splay-controller load:: --run-ignored all
-//! --no-capture`
+//! --ignore-default-filter --no-capture`
 
 #![allow(clippy::print_stdout)]
 
@@ -26,7 +26,7 @@ fn cpu() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures; see the file's head"]
+#[ignore = "no tier: a measurement; see the file's head"]
 async fn many_splayds() {
     splay_controller::server::raise_descriptor_limit();
     let (count, seats) = (number("SPLAYDS", 1000), number("SEATS", 5));
@@ -57,7 +57,7 @@ async fn many_splayds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "measures; see the file's head"]
+#[ignore = "no tier: a measurement; see the file's head"]
 async fn many_log_lines() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

@@ -29,6 +29,7 @@ fn ids(list: &Value) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_new_user_inherits_nothing_from_a_removed_one() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
@@ -74,6 +75,7 @@ async fn a_new_user_inherits_nothing_from_a_removed_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn lists_have_parts_and_old_clients_get_all() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -121,6 +123,7 @@ async fn lists_have_parts_and_old_clients_get_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_machine_that_is_gone_can_be_forgotten() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -149,6 +152,7 @@ async fn a_machine_that_is_gone_can_be_forgotten() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn an_exclusive_job_has_its_machines_alone_and_leaves_others_to_the_rest() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -191,6 +195,7 @@ async fn an_exclusive_job_has_its_machines_alone_and_leaves_others_to_the_rest()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_job_waits_for_machines_that_are_drained_or_restart() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -226,6 +231,7 @@ async fn a_job_waits_for_machines_that_are_drained_or_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn programs_can_verify_the_certificate() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -253,6 +259,7 @@ async fn programs_can_verify_the_certificate() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn the_dashboard_asks_for_figures_that_exist_and_rates_of_counters() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -278,6 +285,7 @@ async fn the_dashboard_asks_for_figures_that_exist_and_rates_of_counters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_clock_that_is_behind_has_one_sign_everywhere() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -294,6 +302,7 @@ async fn a_clock_that_is_behind_has_one_sign_everywhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_user_has_a_limited_number_of_queued_jobs() {
     let folder = tempfile::tempdir().unwrap();
     let settings = splay_controller::config::Config { max_queued_jobs: 2, ..config(folder.path()) };

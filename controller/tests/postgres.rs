@@ -15,6 +15,7 @@ fn over(server: &Postgres, data: &Path) -> splay_controller::config::Config {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn jobs_users_and_logs_over_postgresql() {
     let Some(server) = server() else { return };
     let folder = tempfile::tempdir().unwrap();
@@ -48,6 +49,7 @@ async fn jobs_users_and_logs_over_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_lead_of_a_machine_that_vanishes_is_free_within_seconds() {
     let Some(server) = server() else { return };
     let link = DyingLink::to(server.port()).await;
@@ -68,6 +70,7 @@ async fn the_lead_of_a_machine_that_vanishes_is_free_within_seconds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn submissions_with_the_same_files_do_not_wait_for_each_other() {
     let Some(server) = server() else { return };
     let store = Store::open(&server.url()).await.unwrap();

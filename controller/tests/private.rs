@@ -19,6 +19,7 @@ async fn enrol_with_proofs(controller: &Controller, name: &str, seats: u32) -> S
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_job_follows_the_default_of_the_testbed_unless_it_chooses() {
     for (default, asked, is_private) in
         [(false, None, false), (false, Some(true), true), (true, None, true), (true, Some(false), false)]

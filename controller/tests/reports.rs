@@ -135,6 +135,7 @@ async fn no_report_ends_a_controller_with_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn no_report_ends_a_controller_with_postgresql() {
     let Some(server) = postgres::server() else { return };
     let folder = tempfile::tempdir().unwrap();

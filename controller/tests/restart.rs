@@ -18,6 +18,7 @@ async fn wait_for(client: &Client, id: &str, state: &str) -> serde_json::Value {
 /// Kills a controller at ever later points of a job. Every time, each instance starts once, and
 /// each line and result is stored once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_controller_killed_at_any_moment_loses_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut process = spawn(folder.path(), 0, TIMES).await;
@@ -77,6 +78,7 @@ async fn a_controller_killed_at_any_moment_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_session_that_is_cut_loses_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -94,6 +96,7 @@ async fn a_session_that_is_cut_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn instances_lost_by_a_restart_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -108,6 +111,7 @@ async fn instances_lost_by_a_restart_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_splayd_that_stays_away_is_lost_and_the_job_goes_on() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -123,6 +127,7 @@ async fn a_splayd_that_stays_away_is_lost_and_the_job_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn churn_is_replayed_and_survives_a_lost_splayd_and_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let settings = config(folder.path());
@@ -159,6 +164,7 @@ async fn churn_is_replayed_and_survives_a_lost_splayd_and_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_splayd_killed_during_loading_is_replaced_and_live_nodes_are_updated() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

@@ -72,6 +72,7 @@ async fn result_files_are_whole_or_absent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn result_files_are_whole_or_absent_with_postgresql() {
     let Some(server) = postgres::server() else { return };
     let folder = tempfile::tempdir().unwrap();

@@ -11,6 +11,7 @@ use splay_controller::config::Retention;
 use splay_protocol::session::{Event, Report};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: slow"]
 async fn a_job_stays_available_after_it_leaves_memory() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());

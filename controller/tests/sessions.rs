@@ -186,6 +186,7 @@ async fn protocol_errors_end_only_the_session_that_causes_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn a_silent_splayd_is_replaced_and_labels_are_checked() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
@@ -258,6 +259,7 @@ async fn a_job_is_killed_and_its_events_are_followed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn an_order_that_is_too_long_costs_no_other_job() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

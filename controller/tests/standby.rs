@@ -34,6 +34,7 @@ async fn get(client: &Client, path: &str) -> Option<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_leader_is_killed_and_the_job_ends_through_the_other() {
     let Some(server) = postgres::server() else { return };
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

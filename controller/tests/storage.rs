@@ -11,6 +11,7 @@ use splay_controller::config::Config;
 use splay_controller::store::{Store, StoreError};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn on_a_full_disk_logs_and_results_are_left_out() {
     let folder = tempfile::tempdir().unwrap();
     let full = Config { min_free_disk_bytes: Some(u64::MAX / 2), ..config(folder.path()) };
@@ -41,6 +42,7 @@ async fn on_a_full_disk_logs_and_results_are_left_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn old_logs_make_room_for_new_ones() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
@@ -73,6 +75,7 @@ async fn old_logs_make_room_for_new_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn results_of_a_user_have_a_quota_and_can_be_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let settings = Config { max_user_result_bytes: Some(2500), ..config(folder.path()) };
@@ -116,6 +119,7 @@ async fn results_of_a_user_have_a_quota_and_can_be_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_second_controller_on_the_same_folder_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let mut first = spawn(folder.path(), 0, TIMES).await;
@@ -153,6 +157,7 @@ pub fn small_disk(folder: &std::path::Path) -> Option<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_controller_starts_and_works_on_a_disk_that_others_have_filled() {
     let folder = tempfile::tempdir().unwrap();
     if small_disk(folder.path()).is_none() {
@@ -190,6 +195,7 @@ async fn a_controller_starts_and_works_on_a_disk_that_others_have_filled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_controller_that_has_lost_the_lead_writes_nothing() {
     let Some(server) = postgres::server() else { return };
     let url = server.url();

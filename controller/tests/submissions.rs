@@ -109,6 +109,7 @@ async fn records_have_a_quota_and_deleted_jobs_make_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn submissions_have_their_quota_with_postgresql() {
     let (Some(one), Some(other)) = (postgres::server(), postgres::server()) else { return };
     let folder = tempfile::tempdir().unwrap();

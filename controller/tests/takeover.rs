@@ -79,6 +79,7 @@ async fn stop_the_leader(after: Duration, again: &str) -> bool {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_leader_stops_at_random_moments() {
     if postgres::server().is_none() {
         return;
@@ -112,6 +113,7 @@ async fn lock_the_term(url: &str) -> AnyConnection {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn only_transactions_of_a_silent_leader_are_ended() {
     let Some(server) = postgres::server() else { return };
     let url = server.url();
@@ -134,6 +136,7 @@ async fn only_transactions_of_a_silent_leader_are_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_standby_that_waits_for_the_database_ends_on_sigterm() {
     let Some(server) = postgres::server() else { return };
     let folder = tempfile::tempdir().unwrap();

@@ -69,6 +69,7 @@ rm -r $etc
 "#;
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn jobd_finds_names_after_the_files_for_them_were_replaced() {
     let namespaces = ["--mount", "--map-root-user"];
     let works = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());

@@ -226,6 +226,7 @@ async fn a_killed_jobd_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn reports_use_the_controllers_clock() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;

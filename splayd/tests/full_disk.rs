@@ -42,6 +42,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test]
+#[ignore = "full tier: needs other programs, or root"]
 async fn the_file_cache_gives_way_and_only_a_job_with_too_large_files_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path().join("data")) else { return };
@@ -107,6 +108,7 @@ end)
 "#;
 
 #[tokio::test]
+#[ignore = "full tier: needs other programs, or root"]
 async fn a_job_leaves_as_much_disk_space_as_it_holds() {
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path().join("data")) else { return };
@@ -138,6 +140,7 @@ async fn finishes_writing(controller: &mut FakeController, session: &mut Session
 }
 
 #[tokio::test]
+#[ignore = "full tier: needs other programs, or root"]
 async fn many_jobs_leave_each_seat_its_part_of_the_disk() {
     let folder = tempfile::tempdir().unwrap();
     let Some(_disk) = SmallDisk::mount(folder.path().join("data")) else { return };
@@ -159,6 +162,7 @@ async fn many_jobs_leave_each_seat_its_part_of_the_disk() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: needs other programs, or root"]
 async fn instances_end_as_they_do_and_the_reason_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path().join("data")) else { return };

@@ -115,6 +115,7 @@ events.run(function() events.sleep(4) print "survived" end)
 "#;
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn an_instance_that_cannot_be_cut_blocks_one_worker() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;
@@ -162,6 +163,7 @@ async fn many_lines_arrive_each_once_and_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: needs other programs, or root"]
 async fn jobd_runs_as_the_configured_user() {
     // SAFETY: the call only returns a number.
     if unsafe { libc::geteuid() } != 0 {
@@ -191,6 +193,7 @@ async fn jobd_runs_as_the_configured_user() {
 const COMPUTING: &str = "local begin = os.clock() while os.clock() - begin < 0.8 do end";
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn time_without_a_core_does_not_count_as_computing() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;

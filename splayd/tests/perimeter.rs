@@ -112,6 +112,7 @@ async fn a_program_may_have_the_name_of_a_library() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn a_private_job_is_closed_to_another_job() {
     let mut machine = Machine::start("28080-28119").await;
     let found = machine.probe(JobOrder { private: 1, ..server() }, |_| {}).await;
@@ -119,6 +120,7 @@ async fn a_private_job_is_closed_to_another_job() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn a_private_job_works_with_limited_rates() {
     let mut machine = Machine::start("28120-28159").await;
     let mut served = JobOrder { private: 1, ..server() };
@@ -128,6 +130,7 @@ async fn a_private_job_works_with_limited_rates() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn a_private_job_gets_the_answers_of_a_public_one() {
     let mut machine = Machine::start("28160-28199").await;
     let private = |order: &mut JobOrder| order.private = 1;

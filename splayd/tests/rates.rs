@@ -118,6 +118,7 @@ fn assert_near(found: f64, expected: f64) {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn the_lower_send_rate_of_job_and_splayd_applies() {
     for (transport, asked) in [("tcp", 0), ("udp", 500_000)] {
         let mut order = flood(2, transport);
@@ -130,6 +131,7 @@ async fn the_lower_send_rate_of_job_and_splayd_applies() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn the_receive_rate_applies() {
     for transport in ["tcp", "udp"] {
         let mut order = flood(2, transport);
@@ -141,6 +143,7 @@ async fn the_receive_rate_applies() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn instances_share_the_rate_of_their_job() {
     let config = config(1, "[job]\nsend_bytes_per_second = 240_000\n");
     let controller = run(&config, flood(5, "tcp"), FLOOD).await;
@@ -178,6 +181,7 @@ end)
 "#;
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn an_instance_gets_only_its_processor_share() {
     // More instances than workers: one shares the worker of the first.
     let mut order = job("j1", 17, BUSY);
@@ -311,6 +315,7 @@ async fn measured(range: u16, topology: &str) -> FakeController {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn round_trips_follow_the_topology() {
     let controller = measured(4, &TOPOLOGY.replace("LOSS", "0")).await;
     let lines = controller.lines();
@@ -329,6 +334,7 @@ async fn round_trips_follow_the_topology() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn datagram_loss_follows_the_topology() {
     let controller = measured(5, &TOPOLOGY.replace("LOSS", "0.2")).await;
     // Of 320 datagrams; the standard deviation is 7.
@@ -361,6 +367,7 @@ end)
 "#;
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn instances_on_different_workers_share_a_link() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;
@@ -388,6 +395,7 @@ async fn instances_on_different_workers_share_a_link() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn a_missing_topology_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;

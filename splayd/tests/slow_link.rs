@@ -16,6 +16,7 @@ events.run(function() for n = 1, 90 do print(n .. " " .. noise) events.yield() e
 "#;
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
     for signal in [None, Some(libc::SIGTERM), Some(libc::SIGKILL)] {
         let folder = tempfile::tempdir().unwrap();
@@ -51,6 +52,7 @@ async fn lines_that_wait_for_the_link_arrive_before_their_job_is_done() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn after_sigterm_the_end_of_a_job_overtakes_the_lines_of_another() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;
@@ -67,6 +69,7 @@ async fn after_sigterm_the_end_of_a_job_overtakes_the_lines_of_another() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: runs in real time"]
 async fn results_overtake_the_lines_of_their_job_and_outlive_it() {
     let folder = tempfile::tempdir().unwrap();
     let mut controller = FakeController::new().await;

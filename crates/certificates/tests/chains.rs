@@ -162,6 +162,7 @@ fn has_openssl() -> bool {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn verdicts_are_those_of_openssl() {
     if !has_openssl() {
         return;
@@ -187,6 +188,7 @@ fn verdicts_are_those_of_openssl() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_refusal_has_its_reason() {
     for (kinds, reason) in [
         (&[NoAuthority, Good][..], "invalid CA certificate"),

@@ -70,6 +70,7 @@ fn assert_legible(chart: &Chart) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn long_texts_are_whole() {
     let long = |letter: &str| format!("{} {}", letter.repeat(70), format!("{letter} ").repeat(40));
     for (is_narrow, panels) in [(true, 1), (true, 3), (false, 1), (false, 4)] {

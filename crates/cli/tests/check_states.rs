@@ -74,6 +74,7 @@ fn each_engine_lists_the_states() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_of_a_testbed_lists_the_states() {
     let workspace = workspace(
         "check.always('always', function() return true end)

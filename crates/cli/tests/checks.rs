@@ -157,6 +157,7 @@ fn a_deadline_after_the_end_is_named() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_violation_fails_a_job_of_a_testbed_however_its_instance_ends() {
     let workspace = Workspace::with(
         "require 'splay.base' local check = require 'splay.check'

@@ -250,6 +250,7 @@ fn options_of_churn_in_a_run() {
 
 /// Chord repairs its ring after nodes crashed, left and rejoined.
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn chord_under_churn() {
     let workspace = Workspace::with(include_str!("../../../apps/chord.lua"));
     workspace.write("a.trace", "0\n0 4.1 5\n0\n0 6.2g\n0 3.5\n0\n0\n1.5 5.5 6.5\n2\n2.5 4.5\n3\n");
@@ -260,6 +261,7 @@ fn chord_under_churn() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_has_the_node_lists_and_the_duration_of_a_simulation() {
     let workspace = Workspace::with(
         "require 'splay.base' print('list', job.position, #job.nodes, math.random(1e6))

@@ -33,6 +33,7 @@ fn timers_and_messages_wait_for_the_processor() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn work_on_real_sockets_holds_up_its_own_instance_alone() {
     let source = r#"
         require "splay.base"

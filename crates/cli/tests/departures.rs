@@ -35,6 +35,7 @@ const WAIT: &str = "\
       if [ $n -gt 250 ]; then echo \"never: $1\"; splay logs $id; splay job $id; exit 99; fi; done; }\n";
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn live_nodes_learn_of_a_killed_splayd() {
     let workspace = Workspace::new();
     workspace.write("watch.lua", WATCHER);
@@ -62,6 +63,7 @@ fn live_nodes_learn_of_a_killed_splayd() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn churn_tells_those_that_stay_and_lets_those_that_leave_say_goodbye() {
     let workspace = Workspace::new();
     workspace.write("watch.lua", WATCHER);
@@ -108,6 +110,7 @@ fn churn_tells_those_that_stay_and_lets_those_that_leave_say_goodbye() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn under_churn_a_killed_splayds_instances_move_and_are_found() {
     let workspace = Workspace::new();
     workspace.write("watch.lua", WATCHER);
@@ -136,6 +139,7 @@ fn under_churn_a_killed_splayds_instances_move_and_are_found() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_splayd_killed_while_a_job_loads_does_not_stop_it() {
     let workspace = Workspace::new();
     // This program takes a while to load.
@@ -174,6 +178,7 @@ fn a_splayd_killed_while_a_job_loads_does_not_stop_it() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_blacklist_holds_at_once() {
     let workspace = Workspace::new();
     workspace.write(
@@ -211,6 +216,7 @@ end)
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_line_does_not_wait_for_the_next_one() {
     let workspace = Workspace::new();
     workspace

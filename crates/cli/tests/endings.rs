@@ -4,6 +4,7 @@ use crate::support::testbed::inside;
 use crate::support::{Outcome, Workspace};
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_final_stop_of_churn_keeps_buffered_bytes() {
     let workspace = Workspace::with(
         "require 'splay.base' file = io.open('results/out', 'w') file:write('kept')
@@ -22,6 +23,7 @@ fn the_final_stop_of_churn_keeps_buffered_bytes() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_restarted_splayd_delivers_the_files_on_its_disk() {
     let workspace = Workspace::with(
         "require 'splay.base' file = io.open('results/out', 'w') file:write('kept') file:flush() print('written')
@@ -40,6 +42,7 @@ fn a_restarted_splayd_delivers_the_files_on_its_disk() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_run_that_outgrows_the_memory_keeps_its_samples() {
     let workspace = Workspace::with(
         "require 'splay.base' require('splay.measure').record('early', 7)
@@ -60,6 +63,7 @@ fn a_run_that_outgrows_the_memory_keeps_its_samples() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn each_simulation_appends_its_rows_once() {
     let workspace = Workspace::with(
         "require 'splay.base'

@@ -109,6 +109,7 @@ fn killed_and_divided_runs_are_the_same_table() {
 
 /// Pods of one index have the same host name, process identifier, folder and part.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn twin_containers_record_the_values_of_one() {
     if !has_namespaces() {
         return splay_testing::skip("needs namespaces");
@@ -299,6 +300,7 @@ fn an_archive_proves_its_results() {
 
 /// One documented line for each program. Skipped where they are not installed.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn tables_open_in_pandas_and_duckdb() {
     let Some(python) = python_with("pandas, duckdb") else { return };
     let workspace = workspace();

@@ -37,6 +37,7 @@ fn with_ssh(workspace: &Workspace, words: &[&str]) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_simulation_and_a_testbed_share_one_table_and_one_plot() {
     let keys = "engine = ['sim', 'testbed']\ninstances = [2, 3]\nfor = '5s'\n\
                 plot = [{ x = 'instances', y = 'value.count', by = 'engine' }]";
@@ -58,6 +59,7 @@ fn a_simulation_and_a_testbed_share_one_table_and_one_plot() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_of_a_testbed_is_out_of_date_when_its_module_appears_or_changes() {
     let workspace = measuring(
         "select(2, pcall(function() return require 'm' end)) == 7 and 7 or 0",
@@ -72,6 +74,7 @@ fn a_job_of_a_testbed_is_out_of_date_when_its_module_appears_or_changes() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_of_a_testbed_records_the_content_of_the_files_that_were_sent() {
     let workspace = measuring("io.open('data'):read '*n'", "engine = 'testbed'\nfile = 'data'");
     workspace.write("data", "7");
@@ -92,6 +95,7 @@ fn each_engine_can_have_keys_of_its_own() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn real_runs_belong_to_their_machines_like_jobs_of_a_testbed() {
     let workspace = measuring("tonumber(os.getenv 'FANOUT') or 3", "engine = 'run'\ninstances = 1");
     with_ssh(&workspace, &["run", "e.toml"]).ended(0);

@@ -62,6 +62,7 @@ const WAYS_TO_READ: [&str; 11] = [
 ];
 
 #[test]
+#[ignore = "full tier: slow"]
 fn every_way_to_read_a_file_counts() {
     for engine in ["sim", "run"] {
         for way in WAYS_TO_READ {
@@ -72,6 +73,7 @@ fn every_way_to_read_a_file_counts() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn files_count_in_a_shared_state_a_sandbox_and_a_common_prefix() {
     let read = "require(('DATA'):lower())";
     for keys in ["instances = 1", "instances = 70", "sandbox = true", "sandbox = true\nengine = 'run'"] {

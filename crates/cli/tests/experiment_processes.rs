@@ -64,6 +64,7 @@ fn runs_end_with_their_experiment() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn under_nohup_an_experiment_continues_and_logs_its_progress() {
     let workspace = workspace("", 0);
     let mut command = Command::new("nohup");

@@ -100,6 +100,7 @@ fn references_show_their_kind_and_differences_their_cause() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_control_has_to_differ() {
     let workspace = Workspace::with(PROGRAM);
     let quick = run(&workspace, EXPERIMENT, &["--quick"]).ended(0);

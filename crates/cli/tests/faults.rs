@@ -20,6 +20,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn faults_strike_real_sockets_and_processes() {
     let workspace = Workspace::with(TALK);
     workspace.write(

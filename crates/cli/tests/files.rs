@@ -96,12 +96,14 @@ fn compare_with_c_library(engine: &str, variants: &[&[&str]]) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_simulated_kill_leaves_the_bytes_of_the_c_library() {
     // The third shares one Lua state.
     compare_with_c_library("sim", &[&[], &["--sandbox"], &["-n", "70"]]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_real_kill_leaves_the_bytes_of_the_c_library() {
     compare_with_c_library("run", &[&[], &["--sandbox"]]);
 }
@@ -141,6 +143,7 @@ fn crashes_and_stops_of_churn_cut_a_record() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_stop_of_churn_cuts_a_record_on_a_testbed() {
     let workspace = Workspace::with(&RECORDS.replace("\"log\"", "\"results/log\""));
     workspace.write("day.trace", "0 2\n0 2g\n0 3\n");
@@ -181,6 +184,7 @@ fn watched(look: &str) -> Workspace {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn looks_change_no_file_of_the_run() {
     let mut changing = Vec::new();
     for look in [

@@ -74,6 +74,7 @@ fn every_page_and_every_program_has_its_place() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn all_of_the_guide_runs() {
     // Each page takes a while, mostly waiting.
     let mut pages = pages();
@@ -89,6 +90,7 @@ fn all_of_the_guide_runs() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn each_page_of_the_reference_begins_with_an_example_that_runs() {
     const WITHOUT_EXAMPLE: [&str; 4] = ["applications", "choosing", "figures", "glossary"];
     let mut failures = Vec::new();

@@ -143,6 +143,7 @@ fn options<'a>(help: &'a str, group: &str) -> BTreeSet<&'a str> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn short_help_fits_two_screens() {
     let lengths = all_commands().into_iter().map(|command| (help(&command, "-h").lines().count(), command));
     let too_long: Vec<_> = lengths.filter(|(lines, _)| *lines > MAX_SHORT_HELP_LINES).collect();
@@ -150,6 +151,7 @@ fn short_help_fits_two_screens() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn short_help_names_every_command() {
     let (short, long) = (help("splay", "-h"), help("splay", "--help"));
     let words: Vec<&str> =
@@ -160,6 +162,7 @@ fn short_help_names_every_command() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn options_are_grouped_by_what_they_do() {
     let simulated_network =
         "--topology --latency --jitter --loss --duplicate --bandwidth --queue --queueing --tcp --port";
@@ -312,11 +315,13 @@ fn run_examples(in_testbed: bool) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn examples_run_in_an_empty_folder() {
     run_examples(false);
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn examples_run_in_a_testbed() {
     run_examples(true);
 }

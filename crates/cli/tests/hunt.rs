@@ -1,6 +1,6 @@
 //! Tests `splay hunt`: its options and reports here, and in the modules that it finds planted bugs and reports none in correct programs.
 //!
-//! Each program has a quick test and a long one. `cargo nextest run --release -p splay-cli --run-ignored only hunt:: --no-capture`
+//! Each program has a short test and long ones. `scripts/check long -- hunt:: --no-capture`
 //! runs the long ones, and prints a row for each hunt.
 
 mod applications;

@@ -37,6 +37,7 @@ fn every_way_to_load_a_file_is_recorded() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_records_what_was_loaded_and_not_what_was_sent() {
     let workspace =
         Workspace::with("require 'cyclon' if false then require 'unused' end require(('LATE'):lower())");

@@ -197,6 +197,7 @@ fn the_manuals_way_of_running_many() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_chord_ring_of_processes() {
     let workspace = Workspace::new();
     let first = free_ports(8);

@@ -55,11 +55,13 @@ fn programs_in(folder: &str) -> impl Iterator<Item = PathBuf> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn applications() {
     assert_linear(programs_in("apps"));
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn templates_and_the_guide() {
     let folders =
         ["crates/cli/templates", "docs/guide/code/gossip", "docs/guide/code/hello", "docs/guide/code/ring"];

@@ -31,6 +31,7 @@ fn simulate(workspace: &Workspace, words: &[&str]) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn local_engines_count_the_same_messages() {
     let workspace = Workspace::with(RING);
     // An array, a string of four letters and a small number take 7 bytes; a map of one node to true takes 11 more.
@@ -56,6 +57,7 @@ fn local_engines_count_the_same_messages() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn messages_pass_between_the_splayds_of_a_testbed() {
     let outcome = inside(&Workspace::with(RING), 2, "splay submit app.lua -n 3 --wait").ended(0);
     let mut senders = outcome.lines();
@@ -64,6 +66,7 @@ fn messages_pass_between_the_splayds_of_a_testbed() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_sums_the_messages_of_a_job() {
     let script =
         "id=$(splay submit app.lua -n 3 --detach); splay logs --follow $id >&2; splay job $id --json";
@@ -241,6 +244,7 @@ fn the_graph_of_a_run_needs_no_complete_node_list() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn too_little_memory_is_an_error_at_the_start() {
     let workspace = Workspace::with(
         "require 'splay.base'\nkept = ('x'):rep(200000) .. job.position\nevents.run(function() events.sleep(1) print 'begun' end)",
@@ -278,6 +282,7 @@ fn a_closed_link_to_a_vanished_node_does_not_hold_up_the_next() {
 /// With this many instances, the simulator uses calendars and prefetches. The hashes of the programs with calls are those of
 /// release 0.2.0, which has neither.
 #[test]
+#[ignore = "full tier: slow"]
 fn recordings_of_2000_nodes_stay_as_they_are() {
     let recordings = [
         ("avg", "cda7236281ecbd4b"),

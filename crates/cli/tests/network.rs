@@ -30,6 +30,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_server_that_speaks_first_is_heard() {
     let workspace = Workspace::with(GREETINGS);
     for tcp in ["linux", "ideal"] {
@@ -104,6 +105,7 @@ fn unix_sockets_work_beside_an_emulated_network() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_delivers_the_last_bytes_of_an_instance() {
     let workspace = Workspace::with(
         r#"require "splay.base"

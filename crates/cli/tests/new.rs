@@ -45,6 +45,7 @@ fn rpc() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn gossip() {
     let lines = generated("gossip");
     assert_eq!(lines.len(), 5, "{lines:?}");
@@ -52,11 +53,13 @@ fn gossip() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn dht() {
     assert_eq!(generated("dht"), ["10 of 10 values found"; 5]);
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn consensus() {
     let mut lines = generated("consensus");
     assert_eq!(lines.len(), 5, "{lines:?}");

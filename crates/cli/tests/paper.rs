@@ -64,6 +64,7 @@ fn tool(workspace: &Workspace, program: &str, words: &[&str]) -> Outcome {
 
 /// `SPLAY_ORACLE_SEED=N` tries another experiment.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn every_number_equals_that_of_pandas() {
     let Some(python) = python_with("pandas") else { return };
     let seed = std::env::var("SPLAY_ORACLE_SEED").unwrap_or_else(|_| "1".to_owned());
@@ -73,6 +74,7 @@ fn every_number_equals_that_of_pandas() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn matplotlib_draws_the_numbers_of_the_csv() {
     let Some(python) = python_with("pandas, matplotlib") else { return };
     let plots = [
@@ -95,6 +97,7 @@ fn matplotlib_draws_the_numbers_of_the_csv() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn tables_have_the_labels_and_units_of_the_plot() {
     let workspace = workspace(EXPERIMENT);
     assert!(experiment(&workspace, "run", &[]).ended(0).out.contains(" 0.002 ± 0\n"));
@@ -114,6 +117,7 @@ fn tables_have_the_labels_and_units_of_the_plot() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_table_has_chosen_columns_and_a_factor_across() {
     let tables = r#"
 [[table]]
@@ -153,6 +157,7 @@ only = { protocol = "=push" }
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_wrong_table_is_named_with_its_line() {
     let workspace = workspace("");
     for (keys, message) in [
@@ -181,6 +186,7 @@ fn a_wrong_table_is_named_with_its_line() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn pdflatex_compiles_every_level_and_the_text_can_be_searched() {
     if !is_installed("pdflatex") || !is_installed("pdftotext") {
         return;

@@ -111,6 +111,7 @@ fn results_of_runs_are_plotted() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_kept_testbed() {
     let workspace = unpack("up");
     let folder = workspace.path().display().to_string();

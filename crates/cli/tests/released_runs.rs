@@ -56,6 +56,7 @@ fn an_archived_run_that_differs_names_its_release() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn figures_take_the_levels_of_the_release() {
     for (figure, only) in [
         ("pastry/hops", "instances=16"),

@@ -358,6 +358,7 @@ fn taken_ports_and_impossible_numbers() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn runs_at_the_same_moment_have_ports_of_their_own() {
     let workspace = Workspace::with(
         "require 'splay.base'\nlocal rpc = require 'splay.rpc'\nfunction hello() return job.me.port end\n\

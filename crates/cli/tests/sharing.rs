@@ -82,6 +82,7 @@ fn compare(keys: &str, status: i32) -> String {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn branches_of_an_experiment_equal_whole_runs() {
     for (keys, runs) in
         [("instances = [4, 70]\nfor = '8s'", 10), ("instances = 4\nsandbox = true\nfor = ['5s', '8s']", 12)]
@@ -97,6 +98,7 @@ fn failed_branches_have_the_logs_of_whole_runs() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn runs_that_cannot_branch_are_made_from_their_start() {
     assert!(!compare("instances = 3\nfor = '8s'\narguments = { pipe = true }", 0).contains("shared"));
     assert!(!compare("instances = 3\nfor = '8s'\narguments = { most = -1 }", 1).contains("shared"));

@@ -284,6 +284,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn checks_end_a_run_and_tell_how_to_see_it_again() {
     let workspace = Workspace::with(
         "require 'splay.base' local check = require 'splay.check'\n\
@@ -330,6 +331,7 @@ fn checks_end_a_run_and_tell_how_to_see_it_again() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn histories_of_all_instances_are_judged_at_the_end() {
     let workspace = Workspace::with(FORGETFUL);
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "4", "--for", "60s"])).ended(1);

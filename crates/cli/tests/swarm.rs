@@ -29,6 +29,7 @@ fn client(folder: &Path, words: &[&str]) -> Child {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_torrent_may_name_no_tracker() {
     let workspace = Workspace::new();
     let info = "infod6:lengthi3e4:name1:x12:piece lengthi16384e6:pieces20:aaaaaaaaaaaaaaaaaaaae";
@@ -57,6 +58,7 @@ impl Drop for Guard {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_real_client_takes_and_gives() {
     if !crate::support::is_installed("aria2c") {
         return;

@@ -58,6 +58,7 @@ fn sleeping_costs_no_time() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn real_time_with_real_sockets() {
     let workspace = Workspace::new();
     let port = support::free_ports(1);

@@ -25,6 +25,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn hello_and_a_ring() {
     let script = format!(
         "splay submit {} -n 5 --wait\nsplay submit {} -n 20 --wait\nsplay jobs --json",
@@ -43,6 +44,7 @@ fn hello_and_a_ring() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn lines_are_filtered_options_arrive_results_come_back() {
     let workspace = Workspace::new();
     workspace.write("talker.lua", TALKER);
@@ -78,6 +80,7 @@ fn lines_are_filtered_options_arrive_results_come_back() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn an_experiment_has_samples_and_counters() {
     let workspace = Workspace::new();
     workspace.write(
@@ -128,6 +131,7 @@ end)
 
 /// `for` ends a run on every engine, and that is no failure.
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn an_experiment_ends_after_its_time() {
     let workspace = Workspace::new();
     workspace.write(
@@ -151,6 +155,7 @@ fn an_experiment_ends_after_its_time() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_job_of_a_killed_experiment_ends() {
     let workspace = Workspace::with("require 'splay.base'\nevents.run(function() events.sleep(600) end)\n");
     workspace.write("e.toml", "app = 'app.lua'\nengine = 'testbed'\ninstances = 2\n");
@@ -209,6 +214,7 @@ fn all_engines_write_the_same_tables() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_experiment_of_the_guide_runs_on_all_engines() {
     let workspace = Workspace::new();
     let read =
@@ -250,6 +256,7 @@ fn the_experiment_of_the_guide_runs_on_all_engines() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_of_broken_instances_ends_by_itself() {
     let workspace = Workspace::new();
     workspace.write(
@@ -278,6 +285,7 @@ fn a_job_of_broken_instances_ends_by_itself() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn failed_instances_come_first() {
     let workspace = Workspace::new();
     workspace.write("one.lua", "require 'splay.base'\nif job.position == 44 then error('on purpose') end\n");
@@ -292,6 +300,7 @@ fn failed_instances_come_first() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn refusals_are_one_line_and_a_status() {
     let workspace = Workspace::new();
     workspace.write("idle.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
@@ -347,6 +356,7 @@ fn refusals_are_one_line_and_a_status() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn churn_is_replayed_and_a_killed_controller_comes_back() {
     let workspace = Workspace::new();
     workspace
@@ -373,6 +383,7 @@ fn churn_is_replayed_and_a_killed_controller_comes_back() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn nothing_is_left() {
     use rustix::process::Signal;
     let workspace = Workspace::new();
@@ -417,6 +428,7 @@ fn nothing_is_left() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_kept_testbed_keeps_its_address() {
     let workspace = Workspace::new();
     programs();
@@ -432,6 +444,7 @@ fn a_kept_testbed_keeps_its_address() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_is_shared() {
     let workspace = Workspace::new();
     workspace.write("idle.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
@@ -459,6 +472,7 @@ fn a_testbed_is_shared() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_guide_is_true() {
     let guide = include_str!("../../../docs/guide/testbed.md");
     let mut script = format!("ln -s {:?} docs; ln -s {:?} apps\n", app("docs"), app("apps"));
@@ -478,6 +492,7 @@ fn the_guide_is_true() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_reference_names_every_key() {
     let reference = include_str!("../../../docs/reference/submission.md");
     for key in splay_protocol::submission::KEYS {

@@ -6,6 +6,7 @@ use crate::support::testbed::{inside, programs};
 use crate::support::{Outcome, Workspace, has_namespaces};
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_that_lost_its_threads_is_no_success() {
     let workspace = Workspace::new();
     workspace.write("lost.lua", "require 'splay.base'\nevents.run(function() error('on purpose') end)");
@@ -27,6 +28,7 @@ fn a_job_that_lost_its_threads_is_no_success() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn all_lines_come_although_the_job_has_long_ended() {
     let workspace = Workspace::new();
     workspace.write("many.lua", "for n = 1, 20000 do print(n) end");
@@ -39,6 +41,7 @@ fn all_lines_come_although_the_job_has_long_ended() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn no_instance_counts_twice_after_a_splayd_has_crashed() {
     let workspace = Workspace::new();
     workspace.write("alive.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
@@ -65,6 +68,7 @@ fn no_instance_counts_twice_after_a_splayd_has_crashed() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn counters_have_the_seconds_before_a_crash() {
     let workspace = Workspace::with(
         "require 'splay.base' events.run(function() events.sleep(2.7) print('late') events.sleep(4) end)",
@@ -81,6 +85,7 @@ fn counters_have_the_seconds_before_a_crash() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_thread_that_lacks_memory_names_the_limit() {
     let source =
         "require 'splay.base' events.run(function() local t = {} for n = 1, 1e9 do t[n] = { n } end end)";
@@ -105,6 +110,7 @@ mount --bind etc /etc
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_running_job_finds_names_after_their_file_was_replaced() {
     if !rustix::process::geteuid().is_root() || !has_namespaces() {
         return splay_testing::skip("only root can give splayd another /etc");
@@ -129,6 +135,7 @@ fn a_running_job_finds_names_after_their_file_was_replaced() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_local_testbed_outlives_a_revoked_splayd() {
     let script = "splay node $(splay nodes | awk 'NR == 2 { print $1 }') --revoke; sleep 5; splay submit epidemic -n 2 --wait";
     let outcome = inside(&Workspace::new(), 2, script).ended(0);
@@ -136,6 +143,7 @@ fn a_local_testbed_outlives_a_revoked_splayd() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_name_of_a_revoked_machine_that_has_joined_again_means_the_new_splayd() {
     let script = "\
         splay node splayd-2 --revoke\n\
@@ -149,6 +157,7 @@ fn the_name_of_a_revoked_machine_that_has_joined_again_means_the_new_splayd() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn missing_results_are_named_and_are_no_success() {
     let workspace = Workspace::new();
     // The controller cannot store a file and a folder of one name.
@@ -170,6 +179,7 @@ fn missing_results_are_named_and_are_no_success() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_splayd_that_has_crashed_is_named_beside_the_results() {
     let workspace =
         Workspace::with("require 'splay.base' print('up') events.run(function() events.sleep(60) end)");
@@ -195,6 +205,7 @@ fn a_splayd_that_has_crashed_is_named_beside_the_results() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn results_with_unusable_names_are_missing() {
     let workspace = Workspace::with(
         r"for _, name in ipairs { 'a\tb', 'line\n.csv', 'caf\233', ('n'):rep(300), '../up', 'good' } do
@@ -215,6 +226,7 @@ fn results_with_unusable_names_are_missing() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_last_life_of_an_instance_leaves_its_file_whole() {
     let workspace = Workspace::with(
         "local file, mark = io.open('results/out', 'w'), ('%16.0f'):format(require('splay.misc').time() * 1e6)
@@ -231,6 +243,7 @@ fn the_last_life_of_an_instance_leaves_its_file_whole() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_huge_file_is_refused_before_it_is_read() {
     let workspace = Workspace::new();
     workspace.write("a.lua", "print(1)");

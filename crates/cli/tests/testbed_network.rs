@@ -27,6 +27,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_topology_lies_between_the_splayds() {
     let workspace = Workspace::with(DISTANCE);
     let script = "splay submit app.lua -n 2 --per-splayd 1 --topology star:latency=15ms --wait\n\
@@ -64,6 +65,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn splayds_share_the_links_of_a_topology() {
     let workspace = Workspace::with(BOTTLENECK);
     let script = "splay submit app.lua -n 4 --topology dumbbell:n=4,latency=5ms,bottleneck=8Mbps --wait";
@@ -101,6 +103,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_job_has_its_keys_wherever_it_runs() {
     let workspace = Workspace::with(COUNTED);
     let script = "\

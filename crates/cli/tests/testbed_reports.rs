@@ -80,6 +80,7 @@ fn shape(workspace: &Workspace) -> Value {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn all_engines_leave_the_same_results() {
     let workspace = program(
         r#"local messages = require "splay.messages"
@@ -111,6 +112,7 @@ fn all_engines_leave_the_same_results() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn printed_lines_are_never_taken_for_reports() {
     let lines = [
         "violated: deadline of request 7: sending it again",
@@ -132,6 +134,7 @@ fn printed_lines_are_never_taken_for_reports() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_violation_keeps_its_name_and_stops_the_job() {
     let workspace = program(r#"check.unreachable("safety: one\nleader", "two: a\nb") events.sleep(600)"#);
     let script = format!(
@@ -149,6 +152,7 @@ fn a_violation_keeps_its_name_and_stops_the_job() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn errors_and_exit_statuses_arrive_whole() {
     let workspace = program(
         r#"events.thread(function() error("a) DIE (error: b\nsecond line", 0) end)
@@ -164,6 +168,7 @@ fn errors_and_exit_statuses_arrive_whole() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_state_that_no_machine_reaches_is_a_violation() {
     let workspace = program(
         r#"local by_one, by_none = check.reachable("by: one"), check.reachable("by: none")
@@ -174,6 +179,7 @@ fn a_state_that_no_machine_reaches_is_a_violation() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
     let chatter = "for n = 1, 100 do print(('x'):rep(100)) end";
     let workspace = program(chatter);
@@ -196,6 +202,7 @@ fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn warnings_reach_the_summary() {
     let workspace = program("print('up') events.sleep(60)");
     workspace.write("day.trace", "0 0.5 1\n0\n");
@@ -210,6 +217,7 @@ fn warnings_reach_the_summary() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_killed_controller_neither_loses_nor_repeats_a_report() {
     let workspace = program("for n = 1, 300 do measure.record('n', n) print(n) events.sleep(0.02) end");
     let script = format!(
@@ -228,6 +236,7 @@ fn a_killed_controller_neither_loses_nor_repeats_a_report() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_killed_splayd_is_a_flaw() {
     let workspace = program("print('up') events.sleep(3)");
     let script = format!(

@@ -60,6 +60,7 @@ fn terminal(workspace: &Workspace, words: &[&str]) -> Terminal {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_login_asks_whom_to_trust_and_hides_the_password() {
     let workspace = Workspace::new();
     let up = Up::start(&workspace, 1);
@@ -113,6 +114,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_submission_shows_how_far_it_is_and_is_left_or_killed_by_ctrl_c() {
     let workspace =
         Workspace::with("require 'splay.base' events.run(function() print('up') events.sleep(600) end)");
@@ -160,6 +162,7 @@ fn a_submission_shows_how_far_it_is_and_is_left_or_killed_by_ctrl_c() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn secrets_are_shown_once_and_what_is_done_is_told() {
     let workspace = Workspace::new();
     let script = "\

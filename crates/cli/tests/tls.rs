@@ -55,6 +55,7 @@ fn workspace(root_constraints: &str) -> Option<Workspace> {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_simulation_verifies_new_certificates_and_has_handshakes_of_one_length() {
     let Some(workspace) = workspace("CA:TRUE") else { return };
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2"])).ended(0);
@@ -62,6 +63,7 @@ fn a_simulation_verifies_new_certificates_and_has_handshakes_of_one_length() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_trusted_certificate_that_is_no_authority_signs_nothing() {
     let Some(workspace) = workspace("CA:FALSE") else { return };
     for outcome in [workspace.run(2, &[]), Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2"]))] {
@@ -73,6 +75,7 @@ fn a_trusted_certificate_that_is_no_authority_signs_nothing() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_handshake_takes_the_round_trips_of_its_rfc() {
     let Some(workspace) = workspace("CA:TRUE") else { return };
     // With the round trip of TCP, of 100 ms: RFC 8446, figure 1, and RFC 5246, figure 1.

@@ -181,6 +181,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn instances_are_as_far_apart_as_a_topology_says() {
     let workspace = Workspace::with(DISTANCE);
     for workers in ["1", "2"] {

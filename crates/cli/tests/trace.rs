@@ -144,6 +144,7 @@ fn a_simulation_is_traced_and_captured() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_run_is_traced() {
     let workspace = Workspace::with(TALK);
     workspace.run(2, &["--trace", "out.perfetto"]).ended(0);

@@ -35,6 +35,7 @@ fi
 "#;
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn upgrades_backups_and_moves_lose_nothing() {
     let page = include_str!("../../../docs/reference/upkeep.md");
     // The opening example has a testbed of its own, and runs with those of the other pages.

@@ -50,6 +50,7 @@ fn under(tool: &str, program: &str, words: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_simulation_runs_under_valgrind() {
     if !is_installed("valgrind") {
         return;
@@ -61,6 +62,7 @@ fn a_simulation_runs_under_valgrind() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn memcheck_finds_nothing_in_applications() {
     if is_installed("valgrind") {
         under("memcheck", "", "sim plumtree -n65 --for=5s").ended(0);
@@ -69,6 +71,7 @@ fn memcheck_finds_nothing_in_applications() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn memcheck_finds_a_use_of_a_collected_string() {
     if is_installed("valgrind") {
         under("memcheck", USE_AFTER_FREE, "sim app.lua -n1").ended(0);

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::support::{Outcome, Workspace};
 
 #[test]
+#[ignore = "full tier: slow"]
 fn watching_does_not_change_a_run() {
     // Each look makes strings, tables and a random number, on which the lines of the program depend.
     let workspace = Workspace::with(

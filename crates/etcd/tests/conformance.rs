@@ -245,6 +245,7 @@ PUT /v2/keys/ttl value=2&ttl=0
 "#;
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn answers_are_those_of_etcd() {
     let Some(real) = real() else { return };
     let ours = ours();
@@ -341,6 +342,7 @@ const WATCHES: &[Watch] = &[
 ];
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn watches_report_as_etcd_does() {
     let Some(real) = real() else { return };
     let ours = ours();
@@ -352,6 +354,7 @@ fn watches_report_as_etcd_does() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_past_is_as_long_as_etcds() {
     let Some(real) = real() else { return };
     let ours = ours();

@@ -66,6 +66,7 @@ fn insert(model: Model, events: &mut Events, groups: &[&str], random: &mut Rando
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_kind_is_found_at_any_place() {
     for (model, kinds) in [(Model::Append, APPEND), (Model::Registers, REGISTERS)] {
         for (name, groups) in kinds {

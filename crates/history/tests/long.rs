@@ -8,6 +8,7 @@ use super::{Random, value};
 const BUDGET: Budget = Budget { steps: 5_000_000 };
 
 #[test]
+#[ignore = "full tier: slow"]
 fn long_histories_are_checked_soon() {
     for model in [Model::Register, Model::Map, Model::Queue, Model::Append, Model::Registers] {
         // Each read of a list returns all that was appended before.

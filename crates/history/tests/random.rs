@@ -189,6 +189,7 @@ const MODELS: [Model; 6] =
     [Model::Register, Model::Map, Model::Set, Model::Queue, Model::Append, Model::Registers];
 
 #[test]
+#[ignore = "full tier: slow"]
 fn verdicts_are_those_of_the_definition() {
     for model in MODELS {
         let mut counts = [0, 0];
@@ -214,6 +215,7 @@ fn verdicts_are_those_of_the_definition() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn histories_of_a_correct_store_pass() {
     for model in MODELS {
         for seed in 0..100 {

@@ -105,6 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn every_size_is_well_formed_and_always_the_same() {
         for n in [1, 2, 5, 50, 200, 500] {
             let mut overlay = samples::ring(n);

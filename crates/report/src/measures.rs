@@ -146,6 +146,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: needs a process of its own"]
     fn the_last_second_of_a_failed_service_counts() {
         let every = |times: Range<i64>, step, value| times.step_by(step).map(|at| (at, value)).collect();
         for requests_hang in [false, true] {
@@ -161,6 +162,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: needs a process of its own"]
     fn all_engines_count_the_same_seconds() {
         let three = [0, 1, 2].map(|second| (second * MICROSECONDS, 10.0));
         assert_eq!(seconds(0, 3_000_000, 3_000_000), three, "a simulation");

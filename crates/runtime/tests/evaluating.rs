@@ -151,6 +151,7 @@ fn errors_hide_internals() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn endless_ones_are_cut_and_waiting_ones_cancelled() {
     let mut host = Host::new(IDLE);
     assert!(host.fails("while true do end").contains("ran longer than"));

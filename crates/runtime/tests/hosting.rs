@@ -124,6 +124,7 @@ fn threads_events_and_nested_coroutines() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn one_instance_does_not_stop_the_others() {
     let lines = run(&[
         "local events = require 'splay.events' events.run(function() while true do end end)",

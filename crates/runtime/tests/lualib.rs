@@ -30,6 +30,7 @@ fn test_files() -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn library_tests_pass_in_real_time() {
     let files = test_files();
     assert!(!files.is_empty(), "no test file");

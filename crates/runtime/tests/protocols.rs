@@ -78,6 +78,7 @@ server {
 "#;
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn http_and_https_with_nginx() {
     if !servers::has_nginx() {
         return;
@@ -110,6 +111,7 @@ fn http_and_https_with_nginx() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn smtp_with_aiosmtpd() {
     if !servers::has_module("python3-aiosmtpd", "aiosmtpd") {
         return;
@@ -136,6 +138,7 @@ fn smtp_with_aiosmtpd() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn ftp_with_pyftpdlib() {
     if !servers::has_module("python3-pyftpdlib", "pyftpdlib") {
         return;

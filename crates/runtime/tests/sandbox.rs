@@ -56,6 +56,7 @@ fn escapes_are_contained() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn exhaustion_is_contained() {
     contained(EXHAUSTING);
 }
@@ -236,6 +237,7 @@ const DIFFERENT: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_libraries_work_in_the_sandbox() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../lualib/tests");
     let names: Vec<String> = std::fs::read_dir(&folder)

@@ -73,6 +73,7 @@ fn failure(file: &Path, driver: Box<dyn Driver>, limit: Duration) -> Option<Stri
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn libraries_work_over_real_sockets() {
     splay_services::init();
     let failures = side_by_side(&test_files(), |file| {
@@ -83,6 +84,7 @@ fn libraries_work_over_real_sockets() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn libraries_work_in_simulation() {
     splay_services::init();
     // Only the delay limits a stream to oneself. With the usual one, the tests of traffic copy memory for a minute.
@@ -94,6 +96,7 @@ fn libraries_work_in_simulation() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn libraries_work_in_the_sandbox() {
     let mut files = test_files();
     files.retain(|file| !NOT_IN_SANDBOX.iter().any(|name| file.ends_with(name)));

@@ -23,14 +23,9 @@ const APPS: [&str; 12] = [
 ];
 
 #[test]
+#[ignore = "full tier: slow"]
 fn applications_repeat_themselves() {
     repeat_applications(3);
-}
-
-#[test]
-#[ignore = "long"]
-fn applications_repeat_themselves_a_hundred_times() {
-    repeat_applications(100);
 }
 
 fn repeat_applications(times: usize) {
@@ -48,4 +43,14 @@ fn one_process_repeats_itself() {
     assert!(!first.1.is_empty());
     assert_eq!(repeat::simulate(program(), Seed::new(7), 12), first);
     assert_ne!(repeat::simulate(program(), Seed::new(8), 12).0, first.0);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn applications_repeat_themselves_a_hundred_times() {
+        repeat_applications(100);
+    }
 }

@@ -134,6 +134,7 @@ fn outcomes(program: &str, faults: &str, sandbox: bool) -> String {
 const POWER_FAILURE: &str = "at 1s restart {1} silently";
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_power_failure_loses_unsynced_names_from_some_change_on() {
     for (changes, expected) in [
         ("io.open('b', 'w')", "old/ old/-"),
@@ -155,6 +156,7 @@ fn a_power_failure_loses_unsynced_names_from_some_change_on() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn synced_names_survive_a_power_failure() {
     for (changes, expected) in [
         ("put('b', 'new')", "old/new"),

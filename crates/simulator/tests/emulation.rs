@@ -471,6 +471,7 @@ fn connections_are_refused_reset_and_die_with_their_node() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_server_that_speaks_first_is_heard_after_two_round_trips() {
     let mut driver = world(0, 0, 0, Some("0,30\n50,0"));
     let start = driver.now();

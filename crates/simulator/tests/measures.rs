@@ -61,6 +61,7 @@ impl Means {
 }
 
 #[test]
+#[ignore = "full tier: needs a process of its own"]
 fn the_nodes_of_a_swarm_send_most_of_what_they_receive() {
     let means = Means::of("swarm.lua", 20, &[], 200);
     means.near("ratio", 0.8, 0.2);
@@ -69,6 +70,7 @@ fn the_nodes_of_a_swarm_send_most_of_what_they_receive() {
 }
 
 #[test]
+#[ignore = "full tier: needs a process of its own"]
 fn squirrel_hits_as_often_as_one_large_cache() {
     // Of 800 requests, only the first for each version misses: ten objects, of which five change.
     Means::of("webcache.lua", 20, &["objects=10"], 200).near("hit_ratio", 1.0 - 15.0 / 800.0, 1e-9);

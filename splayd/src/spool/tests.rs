@@ -183,6 +183,7 @@ fn waiting_lines_count_against_the_part_of_their_job() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn waiting_lines_arrive_once_and_in_order_despite_crashes() {
     use rand::{RngExt as _, SeedableRng as _};
     let mut crashes_with_backlog = 0;
@@ -331,6 +332,7 @@ impl Drop for SmallDisk {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_lines_of_a_job_leave_as_much_disk_space_as_they_take() {
     let Some(disk) = SmallDisk::mount() else { return };
     let mut spool = Spool::open(disk.0.path(), 1 << 30).unwrap();
@@ -341,6 +343,7 @@ fn the_lines_of_a_job_leave_as_much_disk_space_as_they_take() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn on_a_full_disk_only_log_lines_are_lost() {
     let Some(disk) = SmallDisk::mount() else { return };
     let folder = disk.0.path().join("spool");

@@ -117,6 +117,7 @@ fn a_replacement_is_no_event_of_the_schedule() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn many_steps_of_churn_go_in_several_messages() {
     let mut sim = Simulation::new(1, 2000);
     // Each of the thousand late nodes gets a list of two thousand.

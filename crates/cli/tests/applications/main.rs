@@ -1,5 +1,5 @@
-//! Every application proves its property: simulated, and over real sockets. `cargo nextest run -p splay-cli chord` runs the
-//! tests of one.
+//! Every application proves its property: simulated, and over real sockets. `scripts/check tests -- -p splay-cli chord`
+//! runs the tests of one.
 //!
 //! The long tests have large numbers of instances. With `--no-capture` they print a line for each run.
 
@@ -26,11 +26,17 @@ macro_rules! tests {
     ($($name:ident)*) => {
         const TESTED: &[&str] = &[$(stringify!($name)),*];
 
-        mod simulated { $(#[test] fn $name() { super::simulate(stringify!($name)); })* }
+        mod simulated {
+            $(#[test] #[ignore = "full tier: slow"] fn $name() { super::simulate(stringify!($name)); })*
+        }
 
-        mod real { $(#[test] fn $name() { super::run(stringify!($name)); })* }
+        mod real {
+            $(#[test] #[ignore = "full tier: runs in real time"] fn $name() { super::run(stringify!($name)); })*
+        }
 
-        mod large { $(#[test] #[ignore = "long"] fn $name() { super::prove_large(stringify!($name)); })* }
+        mod long {
+            $(#[test] #[ignore = "long tier"] fn $name() { super::prove_large(stringify!($name)); })*
+        }
     };
 }
 
@@ -103,6 +109,13 @@ fn prove_large(name: &str) {
 }
 
 #[test]
+fn samples_for_the_quick_tier() {
+    simulate("chord");
+    simulate("raft");
+    run("chord");
+}
+
+#[test]
 fn each_application_is_tested() {
     let entries = std::fs::read_dir(apps()).expect("the folder of applications");
     let files = entries.map(|entry| entry.expect("directory entry").path());
@@ -117,6 +130,7 @@ fn each_application_is_tested() {
 /// The tests of the simulator repeat other applications; these need services. Without a limit on its links,
 /// `traffic_matrix` moves gigabytes.
 #[test]
+#[ignore = "full tier: slow"]
 fn applications_over_services_repeat_themselves() {
     for name in ["etcd_registry", "nbd_replicas", "objstore", "traffic_matrix"] {
         let workspace = Workspace::new();
@@ -177,6 +191,7 @@ fn hyparview_optimizes_its_tree_without_extra_copies() {
 
 /// Figure 2(c) of the Plumtree paper. With random delays, the first message builds a tree with detours.
 #[test]
+#[ignore = "full tier: slow"]
 fn the_optimization_of_plumtree_shortens_the_longest_path() {
     let saved_hops = |threshold| {
         let hops = samples_of_hyparview(
@@ -192,6 +207,7 @@ fn the_optimization_of_plumtree_shortens_the_longest_path() {
 
 /// In figure 3 of the paper, the first message after 80 % have failed reaches 1.6 %, and the third 98.1 %.
 #[test]
+#[ignore = "full tier: slow"]
 fn hyparview_repairs_its_views_only_after_the_first_message() {
     let arguments = ["flood", "sample=15", "fail=0.8", "messages=3"];
     let reached = samples_of_hyparview("500", "1ms", &arguments, "reliability");
@@ -200,6 +216,7 @@ fn hyparview_repairs_its_views_only_after_the_first_message() {
 
 /// The period grows with the number of nodes, and a node list can be short. Neither may hide a node.
 #[test]
+#[ignore = "full tier: slow"]
 fn samples_of_an_overlay_have_all_nodes() {
     for name in ["cyclon", "peersampling"] {
         let workspace = Workspace::new();

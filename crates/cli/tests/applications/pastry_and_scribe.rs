@@ -22,6 +22,7 @@ end)"#
 
 /// The topology puts instances into four regions in turn, so each has seven near nodes.
 #[test]
+#[ignore = "full tier: slow"]
 fn the_neighbours_of_a_pastry_node_are_in_its_region() {
     let body = r#"local near = 0
   for _, node in ipairs(pastry.neighbours()) do
@@ -32,6 +33,7 @@ fn the_neighbours_of_a_pastry_node_are_in_its_region() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn seeds_change_the_identifiers_of_pastry() {
     let ids = |seed| pastry_results(&["--seed", seed], r#"print("result " .. pastry.me.id)"#);
     let (first, second) = (ids("1"), ids("2"));

@@ -25,14 +25,9 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn nothing_is_lost_whatever_is_killed() {
     play(5);
-}
-
-#[test]
-#[ignore = "long"]
-fn nothing_is_lost_in_fifty_rounds() {
-    play(50);
 }
 
 fn play(rounds: u64) {
@@ -45,5 +40,15 @@ fn play(rounds: u64) {
     let mut testbed = Testbed::start(&Plan::here(SPLAYDS, SEATS));
     for seed in seeds {
         Round::of(seed).play(&mut testbed);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn nothing_is_lost_in_fifty_rounds() {
+        play(50);
     }
 }

@@ -55,6 +55,7 @@ fn same_jobds(testbed: &Testbed, before: &[u32]) {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_network_that_fails_loses_nothing() {
     let target = Arc::new(Mutex::new(0));
     let proxy = Proxy::start(target.clone());
@@ -100,6 +101,7 @@ fn a_network_that_fails_loses_nothing() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn hosts_that_are_cut_off_come_back() {
     let lab = match Lab::new(3) {
         Ok(lab) => lab,

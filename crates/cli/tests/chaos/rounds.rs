@@ -174,7 +174,7 @@ impl Drop for RepeatHint<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!(
-                "{:#?}\nagain: SPLAY_CHAOS_SEED={} cargo nextest run --test chaos",
+                "{:#?}\nagain: SPLAY_CHAOS_SEED={} scripts/check tests -- --test chaos",
                 self.0, self.0.seed
             );
         }

@@ -139,6 +139,7 @@ fn errors_have_a_line_and_a_status() {
 /// Several writers note acknowledged changes while the server is killed repeatedly at random times and writes
 /// snapshots all the time.
 #[test]
+#[ignore = "full tier: slow"]
 fn killed_it_loses_nothing_it_acknowledged() {
     const WRITERS: usize = 8;
     const ROUNDS: usize = 4;
@@ -215,6 +216,7 @@ fn patterns_work(address: &str) {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_patterns_work_with_it() {
     let workspace = Workspace::new();
     let server = Server::start(&workspace, &[]);
@@ -222,6 +224,7 @@ fn the_patterns_work_with_it() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_patterns_work_with_etcd() {
     if !Path::new("/usr/bin/etcd").exists() {
         return splay_testing::skip("needs etcd-server");

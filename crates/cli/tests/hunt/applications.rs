@@ -30,23 +30,23 @@ const RAFT_BUGS: &[Bug] = &[
 ];
 
 subjects! {
-    antientropy: application("apps/antientropy.lua", &[
+    antientropy + planted_bugs: application("apps/antientropy.lua", &[
         patched("two writes of one version", "version * 2 ^ 20 + job.position", "version * 2 ^ 20", &["shared"]),
     ]),
-    chord: application("apps/chord.lua", &[
+    chord + planted_bugs: application("apps/chord.lua", &[
         patched("a node that stays alone", "not alone and math.random(total) > 1", "true", &[SILENCE, "successors"]),
         patched("rings do not merge", "not alone and math.random(total) > 1", "not alone", &[SILENCE]),
     ]),
-    cyclon: application("apps/cyclon.lua", &[
+    cyclon + planted_bugs: application("apps/cyclon.lua", &[
         patched("a silent partner never returns", "if q and p.rejoin then", "if false then", &[SILENCE]),
     ]),
-    epidemic: application("apps/epidemic.lua", &[
+    epidemic + planted_bugs: application("apps/epidemic.lua", &[
         patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)", &["infect("]),
     ]),
-    etcd_registry: application("apps/etcd_registry.lua", &[
+    etcd_registry + planted_bugs: application("apps/etcd_registry.lua", &[
         patched("a leader never resigns", "election:resign()", "", &["work("]),
     ]),
-    gossipsub: application("apps/gossipsub.lua", &[
+    gossipsub + planted_bugs: application("apps/gossipsub.lua", &[
         patched("a lost peer is not dialled again", "  for node in pairs(lost) do dial(node) end\n", "", &[BROKEN_LINK]),
         patched(
             "a duplicate is delivered",
@@ -54,7 +54,7 @@ subjects! {
             "  if seen[message.id] then deliver(message) end\n  if seen[message.id] or not", &["publish("]),
     ]),
     // With the default degrees, five nodes form a complete mesh and no heartbeat prunes.
-    gossipsub_with_a_small_mesh: Subject {
+    gossipsub_with_a_small_mesh + planted_bugs: Subject {
         arguments: &["d=2", "d_low=2", "d_high=2"],
         ..application("apps/gossipsub.lua", &[
             patched("a pruned peer gets no PRUNE", "links.send(peer, \"prune\", topic, seconds)", "", &["graft("]),
@@ -62,22 +62,22 @@ subjects! {
             patched("a mesh is not refilled", "#list < p.d_low", "false", &["prune(|subscriptions("]),
         ])
     },
-    hotstuff: Subject {
+    hotstuff + planted_bugs: Subject {
         limits: IN_MEMORY,
         ..application("apps/hotstuff.lua", &[
             patched("a commit skips the ancestors", "for i = #new_blocks, 1, -1 do", "for i = 1, 1 do", &["proposal(|blocks("]),
         ])
     },
-    hyparview: application("apps/hyparview.lua", &[
+    hyparview + planted_bugs: application("apps/hyparview.lua", &[
         patched("a failed node never returns", "  suspect(node)\n", "", &[BROKEN_LINK]),
     ]),
-    kademlia: application("apps/kademlia.lua", &[
+    kademlia + planted_bugs: application("apps/kademlia.lua", &[
         patched(
             "silent contacts are dropped",
             "if not nodes.find(buckets[index], contact) then return end",
             "if nodes.remove(buckets[index], contact) then return end", &[SILENCE]),
     ]),
-    kvstore: Subject {
+    kvstore + planted_bugs: Subject {
         limits: IN_MEMORY,
         ..application("apps/kvstore.lua", &[
             patched(
@@ -90,40 +90,40 @@ subjects! {
                 "quorum(key, p.w - 1, question)", &["coordinate(|keep("]),
         ])
     },
-    nbd_replicas: Subject {
+    nbd_replicas + planted_bugs: Subject {
         limits: IN_MEMORY,
         ..application("apps/nbd_replicas.lua", &[
             patched("one answer is enough", "while #answers < majority do", "while #answers < 1 do", &["get(|put("]),
         ])
     },
-    objstore: Subject {
+    objstore + planted_bugs: Subject {
         limits: IN_MEMORY,
         ..application("apps/objstore.lua", &[
             patched("a new primary keeps its old copy", "latest, last, version = node, answer[2], answer[3]", "", &["promise"]),
         ])
     },
-    pastry: application("apps/pastry.lua", &[
+    pastry + planted_bugs: application("apps/pastry.lua", &[
         patched("rings do not merge", "  suspect(node)\n", "", &[SILENCE]),
     ]),
-    pbft: Subject {
+    pbft + planted_bugs: Subject {
         limits: IN_MEMORY,
         ..application("apps/pbft.lua", &[
             patched("a checkpoint comes without its state", "    service.restore(state)\n", "", &["state("]),
         ])
     },
-    peersampling: application("apps/peersampling.lua", &[
+    peersampling + planted_bugs: application("apps/peersampling.lua", &[
         patched("a silent partner never returns", "  suspect(partner)\n", "", &[SILENCE]),
     ]),
-    plumtree: application("apps/plumtree.lua", &[
+    plumtree + planted_bugs: application("apps/plumtree.lua", &[
         patched("only the origin pushes", "node ~= from and not lazy[node]", "hops == 0 and node.position > 2", &["gossip(|broadcast(|lacks("]),
     ]),
     raft: Subject { limits: IN_MEMORY, ..application("apps/raft.lua", &[]) },
-    raft_with_files: Subject {
+    raft_with_files + planted_bugs: Subject {
         words: &["-n", "5", "--failures", "--sandbox"],
         arguments: &["files=raft"],
         ..application("apps/raft.lua", RAFT_BUGS)
     },
-    rbd: Subject {
+    rbd + planted_bugs: Subject {
         limits: IN_MEMORY,
         // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
         limit_arguments: Some(&["size=327680"]),
@@ -141,38 +141,38 @@ subjects! {
         quick_runs: 2,
         ..application("apps/rbd.lua", &[])
     },
-    rumor: Subject {
+    rumor + planted_bugs: Subject {
         limits: &["partition", "crash", "restart"],
         ..application("apps/rumor.lua", &[
             patched("a node loses interest at once", "lost = rumor.contacts >= p.k", "lost = true", &["feedback("]),
         ])
     },
-    scribe: application("apps/scribe.lua", &[
+    scribe + planted_bugs: application("apps/scribe.lua", &[
         patched("a new parent is not sought", "if groups[id] then events.thread(function() renew(id) end) end", "", &["multicast"]),
     ]),
-    splitstream: Subject {
+    splitstream + planted_bugs: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/splitstream.lua", &[
             patched("a restart is not repaired", "      repair(open)\n", "", &["starts again", "\"incomplete\""]),
         ])
     },
-    splitstream_under_loss: Subject {
+    splitstream_under_loss + planted_bugs: Subject {
         words: &["-n", "5", "--failures", "--kinds", "partition,drop,loss"],
         ..application("apps/splitstream.lua", &[
             // A block goes down a tree, or to its root. The line of the latter ends within the block's bytes, before its kind.
             patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|{data = {data = "]),
         ])
     },
-    swarm: Subject {
+    swarm + planted_bugs: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/swarm.lua", &[
             patched("the tracker is asked once", "ok and answer.interval or 2 * p.period", "1e6", &["/announce"]),
         ])
     },
-    tman: application("apps/tman.lua", &[
+    tman + planted_bugs: application("apps/tman.lua", &[
         patched("a node ranks one side of the ring", "  nodes:rank(function(node) return turn[node] end)\n", "", &["request(|reply("]),
     ]),
-    traffic_matrix: Subject {
+    traffic_matrix + planted_bugs: Subject {
         quick_runs: 2,
         ..application("apps/traffic_matrix.lua", &[
             patched(
@@ -181,24 +181,30 @@ subjects! {
                 "if job.position ~= 2 then traffic.start { rpc = rpc } end", &["> 2  splay_traffic.serve("]),
         ])
     },
-    trees: Subject {
+    trees + planted_bugs: Subject {
         limits: &["crash", "restart", "reset"],
         ..application("apps/trees.lua", &[
             patched("a node has one child", "2 * rank + 1, receivers", "2 * rank, receivers", &["block("]),
             patched("both trees are the same", "(tree - 1) * math.floor(receivers / 2)", "0", &["block("]),
         ])
     },
-    vivaldi: application("apps/vivaldi.lua", &[
+    vivaldi + planted_bugs: application("apps/vivaldi.lua", &[
         patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off", &["coordinates"]),
     ]),
-    webcache: application("apps/webcache.lua", &[
+    webcache + planted_bugs: application("apps/webcache.lua", &[
         patched("copies never become stale", "not copy or copy.expires < misc.time()", "not copy", &["HTTP/1.1 200|expires"]),
     ]),
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_application_is_hunted_and_has_a_bug() {
     let with_bugs = SUBJECTS.iter().filter(|subject| !subject.bugs.is_empty());
     let hunted: BTreeSet<String> = with_bugs.map(|subject| subject.file.to_owned()).collect();
     assert_eq!(hunted, lua_files("apps").into_iter().collect());
+}
+
+#[test]
+fn a_sample_for_the_quick_tier() {
+    raft::SUBJECT.passes(raft::SUBJECT.quick_runs);
 }

@@ -55,6 +55,7 @@ fn tolerates_exactly_one_twin(subject: Subject) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn quick() {
     for subject in [PBFT, HOTSTUFF] {
         subject.bugs.iter().for_each(|bug| drop(subject.workspace(Some(bug))));
@@ -62,14 +63,18 @@ fn quick() {
     }
 }
 
-#[test]
-#[ignore = "long"]
-fn pbft_tolerates_exactly_one_twin() {
-    tolerates_exactly_one_twin(PBFT);
-}
+mod long {
+    use super::*;
 
-#[test]
-#[ignore = "long"]
-fn hotstuff_tolerates_exactly_one_twin() {
-    tolerates_exactly_one_twin(HOTSTUFF);
+    #[test]
+    #[ignore = "long tier"]
+    fn pbft_tolerates_exactly_one_twin() {
+        tolerates_exactly_one_twin(PBFT);
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn hotstuff_tolerates_exactly_one_twin() {
+        tolerates_exactly_one_twin(HOTSTUFF);
+    }
 }

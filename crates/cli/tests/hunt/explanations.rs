@@ -48,6 +48,7 @@ events.run(function()
 end)"#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_call_that_fails_has_a_line_of_its_own() {
     for transport in ["rpc", "urpc", "rpcq"] {
         let lines = explain(CALLS, "at 0.5s pause {3}", &[transport]);

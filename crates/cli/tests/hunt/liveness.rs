@@ -25,6 +25,7 @@ fn violation(command: &str) -> Value {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nodes_must_agree_in_time_and_stay_so() {
     for options in ["-n3", "-n3 --sandbox", "-n1000"] {
         let said = splay(&format!("sim app.lua {options} --for=20s -- forget=18"), 1).err;
@@ -44,6 +45,7 @@ fn nodes_must_agree_in_time_and_stay_so() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     let excused = "sim app.lua -n3 --faults=cut --excuse-deadlines";
     says(&format!("{excused} --for=30s -- to=once"), 0, "not checked: `all have all`");
@@ -94,6 +96,7 @@ fn a_hunt_finds_an_update_that_is_never_repaired() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn only_permanent_faults_break_a_ring() {
     says(
         "hunt app.lua -n5 --seeds=100 -- to=next",

@@ -106,18 +106,22 @@ fn the_patches_apply() {
 }
 
 #[test]
-#[ignore = "long"]
-fn chord_has_to_drop_a_dead_successor() {
-    CHORD_BUG.is_found();
-}
-
-#[test]
 fn peer_sampling_has_to_drop_a_dead_partner() {
     PEER_SAMPLING_BUG.is_found();
 }
 
-#[test]
-#[ignore = "long"]
-fn a_raft_leader_has_to_step_down() {
-    RAFT_BUG.is_found();
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn chord_has_to_drop_a_dead_successor() {
+        CHORD_BUG.is_found();
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn a_raft_leader_has_to_step_down() {
+        RAFT_BUG.is_found();
+    }
 }

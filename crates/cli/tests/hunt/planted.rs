@@ -22,7 +22,7 @@ const CRASH: &str = "crash {|restart {";
 const PAUSE: &str = "pause {";
 
 subjects! {
-    twophase: protocol(
+    twophase + planted_bugs: protocol(
         "crates/cli/tests/hunt/twophase.lua",
         &["-n", "3", "--for", "30s", "--sandbox"],
         &[
@@ -31,7 +31,7 @@ subjects! {
             switched("once", &[SILENCE, "= \"prepared\""]),
         ],
     ),
-    register: protocol(
+    register + planted_bugs: protocol(
         "crates/cli/tests/hunt/register.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
         &[
@@ -41,12 +41,12 @@ subjects! {
         ],
     ),
     // With three nodes, two are a majority: data that one of them lacks is easily missed.
-    small_register: protocol(
+    small_register + planted_bugs: protocol(
         "crates/cli/tests/hunt/register.lua",
         &["-n", "3", "--for", "20s", "--sandbox"],
         &[switched("read", &["keep(", "fetch -> ", ": get("])],
     ),
-    election: protocol(
+    election + planted_bugs: protocol(
         "crates/cli/tests/hunt/election.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
         &[
@@ -55,32 +55,33 @@ subjects! {
             switched("late", &["ask_for_vote -> 1, true, sent at", "ask_for_vote -> 2, true"]),
         ],
     ),
-    slots: Subject { limits: &["crash", "restart"], ..protocol(
+    slots + planted_bugs: Subject { limits: &["crash", "restart"], ..protocol(
         "crates/cli/tests/hunt/slots.lua",
         &["-n", "4", "--for", "5s"],
         &[switched("true", &["propose(4, \"a4\")", "propose(4, \"other\")", "vote(4, \"a4\"", "vote(4, \"other\""])],
     ) },
-    ledger: Subject { is_judged: true, limits: &["crash", "restart"], ..protocol(
+    ledger + planted_bugs: Subject { is_judged: true, limits: &["crash", "restart"], ..protocol(
         "crates/cli/tests/hunt/ledger.lua",
         &["-n", "4", "--latency", "20ms"],
         &[switched("true", &["1 > 2  pay(", "2 > 1  report -> "])],
     ) },
-    commit: of_moment!("commit": CRASH, "decide(", "outcome_of -> \"abort\""),
-    vote: of_moment!("vote": CRASH, "1 > 2  \"vote", "1 > 3  \"vote"),
-    sequencer: of_moment!("sequencer": CRASH, "learn(", "slots["),
-    store: of_moment!("store": CRASH, "put -> true", "get -> true, nil"),
-    broker: of_moment!("broker": CRASH, "publish(", "has -> \"no\""),
-    backup: of_moment!("backup": CRASH, "\"stored ", "\"length "),
-    writer: of_moment!("writer": PAUSE, "acquire -> 1", "write(2)", "write(1)"),
-    worker: of_moment!("worker": PAUSE, "take -> ", "finish(", "paid["),
-    cache: of_moment!("cache": PAUSE, "lease -> true", "write(", "read()"),
-    epoch: of_moment!("epoch": CRASH, "advance(", "epoch = nil"),
-    snapshot: of_moment!("snapshot": CRASH, "increment -> ", "count = 0"),
-    manifest: of_moment!("manifest": CRASH, "fetch -> ", "whole = false"),
-    ticket: of_moment!("ticket": CRASH, "draw -> ", "starts again: ticket"),
+    commit + planted_bugs: of_moment!("commit": CRASH, "decide(", "outcome_of -> \"abort\""),
+    vote + planted_bugs: of_moment!("vote": CRASH, "1 > 2  \"vote", "1 > 3  \"vote"),
+    sequencer + planted_bugs: of_moment!("sequencer": CRASH, "learn(", "slots["),
+    store + planted_bugs: of_moment!("store": CRASH, "put -> true", "get -> true, nil"),
+    broker + planted_bugs: of_moment!("broker": CRASH, "publish(", "has -> \"no\""),
+    backup + planted_bugs: of_moment!("backup": CRASH, "\"stored ", "\"length "),
+    writer + planted_bugs: of_moment!("writer": PAUSE, "acquire -> 1", "write(2)", "write(1)"),
+    worker + planted_bugs: of_moment!("worker": PAUSE, "take -> ", "finish(", "paid["),
+    cache + planted_bugs: of_moment!("cache": PAUSE, "lease -> true", "write(", "read()"),
+    epoch + planted_bugs: of_moment!("epoch": CRASH, "advance(", "epoch = nil"),
+    snapshot + planted_bugs: of_moment!("snapshot": CRASH, "increment -> ", "count = 0"),
+    manifest + planted_bugs: of_moment!("manifest": CRASH, "fetch -> ", "whole = false"),
+    ticket + planted_bugs: of_moment!("ticket": CRASH, "draw -> ", "starts again: ticket"),
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_protocol_is_hunted() {
     let hunted: BTreeSet<String> = SUBJECTS.iter().map(|subject| subject.file.to_owned()).collect();
     let folders = ["crates/cli/tests/hunt", "crates/cli/tests/hunt/moments"];
@@ -88,6 +89,7 @@ fn each_protocol_is_hunted() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_bug_is_found_whatever_the_number_of_cores() {
     let (subject, bug) = (twophase::SUBJECT, &twophase::SUBJECT.bugs[0]);
     // Seeds that find the bugs after few runs.
@@ -110,6 +112,7 @@ fn a_bug_is_found_whatever_the_number_of_cores() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nothing_is_found_where_nothing_is_wrong() {
     let (outcome, report) = twophase::SUBJECT.hunt(None, &["--seeds", "20"]);
     outcome.ended(0);
@@ -132,21 +135,25 @@ fn hunt_bugs(subjects: &[Subject]) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn bugs_of_two_phase_commit_are_explained() {
     hunt_bugs(&[twophase::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn bugs_of_registers_are_explained() {
     hunt_bugs(&[register::SUBJECT, small_register::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn bugs_of_elections_are_explained() {
     hunt_bugs(&[election::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_explanation_of_a_slot_has_no_other_slot() {
     let (subject, bug) = (slots::SUBJECT, &slots::SUBJECT.bugs[0]);
     let hit = &subject.hunt(Some(bug), &[]).1["violation"];
@@ -156,6 +163,7 @@ fn the_explanation_of_a_slot_has_no_other_slot() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_explanation_of_a_verdict_has_the_wrong_answer_and_the_repeated_message() {
     let workspace = ledger::SUBJECT.workspace(None);
     // The acknowledgement of the fourth payment.
@@ -184,31 +192,37 @@ fn hunt_moments(subjects: &[Subject]) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn decisions_told_before_they_are_durable_are_found() {
     hunt_moments(&[commit::SUBJECT, vote::SUBJECT, sequencer::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn acknowledgements_before_the_write_are_found() {
     hunt_moments(&[store::SUBJECT, broker::SUBJECT, backup::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn leases_used_after_a_pause_are_found() {
     hunt_moments(&[writer::SUBJECT, worker::SUBJECT, cache::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn files_renamed_before_they_are_synced_are_found() {
     hunt_moments(&[epoch::SUBJECT, snapshot::SUBJECT, manifest::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_missing_sync_after_a_rename_is_found() {
     hunt_moments(&[ticket::SUBJECT]);
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_report_names_the_moment_and_spared_nodes_stay_up() {
     let workspace = vote::SUBJECT.workspace(None);
     let hunt = |option| {

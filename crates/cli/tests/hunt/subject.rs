@@ -124,9 +124,10 @@ pub const fn program(file: &'static str) -> Subject {
     }
 }
 
-/// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT`, a quick test and two long ones.
+/// Declares `SUBJECTS`, and for each subject a module with its `SUBJECT` and its tests. A subject with bugs is written
+/// `name + planted_bugs: ...`, which adds the test that hunts them.
 macro_rules! subjects {
-    ($($name:ident: $subject:expr,)*) => {
+    ($($name:ident $(+ $bugs:ident)?: $subject:expr,)*) => {
         pub const SUBJECTS: &[Subject] = &[$($name::SUBJECT),*];
 
         $(pub mod $name {
@@ -134,23 +135,33 @@ macro_rules! subjects {
 
             pub const SUBJECT: Subject = $subject;
 
+            const _: () = assert!(
+                SUBJECT.bugs.is_empty() == stringify!($($bugs)?).is_empty(),
+                "write `+ planted_bugs` if and only if the subject has bugs"
+            );
+
             #[test]
-            fn quick() {
+            #[ignore = "full tier: slow"]
+            fn few_runs() {
                 SUBJECT.bugs.iter().for_each(|bug| drop(SUBJECT.workspace(Some(bug))));
                 SUBJECT.passes(SUBJECT.quick_runs);
             }
 
-            #[test]
-            #[ignore = "long"]
-            fn planted_bugs() {
-                SUBJECT.bugs.iter().for_each(|bug| SUBJECT.shows_bug(bug));
-            }
+            mod long {
+                use super::SUBJECT;
 
-            #[test]
-            #[ignore = "long"]
-            fn long() {
-                SUBJECT.limits.iter().for_each(|fault| SUBJECT.shows_limit(fault));
-                SUBJECT.passes($crate::hunt::subject::LONG_RUNS);
+                $(#[test]
+                #[ignore = "long tier"]
+                fn $bugs() {
+                    SUBJECT.bugs.iter().for_each(|bug| SUBJECT.shows_bug(bug));
+                })?
+
+                #[test]
+                #[ignore = "long tier"]
+                fn many_runs() {
+                    SUBJECT.limits.iter().for_each(|fault| SUBJECT.shows_limit(fault));
+                    SUBJECT.passes($crate::hunt::subject::LONG_RUNS);
+                }
             }
         })*
     };

@@ -103,6 +103,7 @@ fn a_broadcast_before_the_join_is_not_lost() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_bench_runs_on_real_sockets() {
     let outcome =
         bench().run(5, &["--", "protocol=gossipsub", "gossipsub.heartbeat=0.3", "settle=0", "rate=50"]);

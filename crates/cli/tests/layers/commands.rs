@@ -41,6 +41,7 @@ fn check_knows_shipped_modules_and_the_handlers_of_layers() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_testbed_gets_the_layers_that_parameters_name() {
     let workspace = Workspace::with(
         "require 'splay.base'
@@ -54,6 +55,7 @@ fn a_testbed_gets_the_layers_that_parameters_name() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn bench_stops_at_a_wrong_verdict_and_compares_a_right_module() {
     let workspace = Workspace::new();
     says(&workspace, "bench broadcast flood.lua", 3, "flood.lua");

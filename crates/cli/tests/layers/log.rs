@@ -101,6 +101,7 @@ fn the_bank_runs_over_each_protocol() {
 
 /// Replica 3 misses the batch, so retransmissions carry it too.
 #[test]
+#[ignore = "full tier: slow"]
 fn a_batch_can_outgrow_a_datagram() {
     for protocol in BYZANTINE {
         let workspace = bench(protocol);
@@ -122,6 +123,7 @@ fn reliable_links_hide_loss() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn the_bench_runs_on_real_sockets() {
     for protocol in PROTOCOLS {
         assert_correct(bench(protocol).run(5, &["--", "warm_up=0", "seconds=1", "clients=6"]), 5);

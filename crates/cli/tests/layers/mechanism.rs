@@ -121,6 +121,7 @@ fn replacing_the_handler_of_another_file_brings_one_warning() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn calls_count_for_their_layer_on_a_testbed() {
     let words = "up -n 1 --exec splay submit app.lua -n 1 --wait";
     let workspace = with_echo(TWO_LAYERS);

@@ -7,6 +7,7 @@ const PROTOCOLS: [&str; 3] = ["cyclon", "hyparview", "peersampling"];
 const WRONG: &str = include_str!("membership_wrong.lua");
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_protocol_passes_the_bench_averages_and_stops() {
     let average = Workspace::with(include_str!("../../../../docs/guide/code/layers/average.lua"));
     for protocol in PROTOCOLS {
@@ -46,6 +47,7 @@ fn hyparview_stays_whole_if_the_first_node_crashes_during_the_joins() {
 
 /// Five nodes with room for five neighbours form a complete graph. If a node gives up its first contact, 7 % of these runs split.
 #[test]
+#[ignore = "full tier: slow"]
 fn hyparview_is_whole_after_many_restarts() {
     let workspace = Workspace::with(
         "require 'splay.base'

@@ -7,6 +7,7 @@ const PROTOCOLS: [&str; 3] = ["chord", "pastry", "kademlia"];
 const WRONG: &str = include_str!("routing_wrong.lua");
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_protocol_passes_the_bench_and_stops() {
     for protocol in PROTOCOLS {
         let command = format!("sim app.lua -n 10 --sandbox -- protocol={protocol} lookups=5");
@@ -19,6 +20,7 @@ fn each_protocol_passes_the_bench_and_stops() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_store_keeps_its_keys_while_nodes_join() {
     let workspace = Workspace::with(include_str!("../../../../docs/guide/code/layers/store.lua"));
     workspace.write("joins", "at 0s join 3\nat 25s join 8");
@@ -29,6 +31,7 @@ fn the_store_keeps_its_keys_while_nodes_join() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_bench_rejects_each_planted_bug_for_its_reason() {
     let workspace = bench_with("routing", WRONG);
     for (bug, reason) in [
@@ -49,6 +52,7 @@ fn the_bench_rejects_each_planted_bug_for_its_reason() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_first_node_that_restarts_joins_the_others() {
     let workspace = Workspace::with(
         "require 'splay.base'

@@ -30,6 +30,7 @@ fn contents(size: usize) -> Vec<u8> {
 const SIZE: usize = 4 << 20;
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn nbdinfo_tells_what_there_is() {
     if !has("nbdinfo", "libnbd-bin") {
         return;
@@ -65,6 +66,7 @@ fn nbdinfo_tells_what_there_is() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn nbdcopy_and_qemu_see_the_same_disk() {
     if !(has("nbdcopy", "libnbd-bin") && has("qemu-img", "qemu-utils")) {
         return;
@@ -100,6 +102,7 @@ fn nbdcopy_and_qemu_see_the_same_disk() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn fio_reads_what_it_wrote() {
     if !has("fio", "fio") {
         return;
@@ -122,6 +125,7 @@ fn fio_reads_what_it_wrote() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_script_is_called_as_by_nbdkit() {
     let Some(python) = python() else { return };
     let workspace = Workspace::new();
@@ -225,6 +229,7 @@ fn a_server_stays_until_it_is_stopped() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn tls_with_the_clients_of_libnbd() {
     if !has("nbdinfo", "libnbd-bin") {
         return;
@@ -246,6 +251,7 @@ fn tls_with_the_clients_of_libnbd() {
 
 /// Creates a file system on the disk through FUSE and a loop device, if the machine allows mounting.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_file_system_lives_on_it() {
     if !(has("nbdcopy", "libnbd-bin") && has("mke2fs", "e2fsprogs")) {
         return;

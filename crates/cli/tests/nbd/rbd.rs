@@ -36,14 +36,9 @@ fn simulate(source: &str, faults: &str, seeds: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn acknowledged_writes_are_read_despite_faults() {
     prove_with_seeds(3);
-}
-
-#[test]
-#[ignore = "long"]
-fn acknowledged_writes_are_read_with_fifty_seeds() {
-    prove_with_seeds(50);
 }
 
 fn prove_with_seeds(count: usize) {
@@ -61,6 +56,7 @@ fn planted(source: &str, line: &str, other: &str) -> String {
 /// Checks the test itself: it detects a copy of the application that acknowledges writes before their
 /// replication.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn an_answer_before_replication_is_found_out() {
     let ship = "copies:ship(others, extent, lead.term, changes)\n";
     let later = "others events.thread(function() events.sleep(0.5) copies:ship(others, extent, lead.term, \
@@ -78,6 +74,7 @@ const CUT_FROM_THE_MAP: &str = "\
 /// Checks the test itself: it detects a former primary that still answers reads. Clients of the first front
 /// end write, and those of the second read the former primary's data.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_read_without_a_lease_is_found_out() {
     let source = planted(
         &source(),
@@ -94,6 +91,7 @@ fn a_read_without_a_lease_is_found_out() {
 /// A primary that dies after it registered a new extent, before anyone has a copy, leaves an extent without
 /// members. Another node creates it, and waiting clients continue.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn an_extent_outlives_the_death_of_its_maker() {
     let entered = "  lead.index = change(extent, lead.members, index)\n";
     let dies = "  if index == 0 and job.position > 1 and client:setnx('/died', 1).status == 201 then\n    \
@@ -110,6 +108,7 @@ fn an_extent_outlives_the_death_of_its_maker() {
 /// Creates, fills and checks a file system, and fio verifies its writes, while two of five instances are
 /// killed in turn and restart without data.
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn a_file_system_outlives_the_nodes_that_keep_it() {
     let programs =
         [("nbdcopy", "libnbd-bin"), ("nbdinfo", "libnbd-bin"), ("fio", "fio"), ("mke2fs", "e2fsprogs")];
@@ -156,4 +155,14 @@ fn a_file_system_outlives_the_nodes_that_keep_it() {
     running.signal(Signal::INT);
     let outcome = running.wait().ended(130);
     assert!(!outcome.err.contains("failed") && !outcome.out.contains("EIO"), "{outcome:#?}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn acknowledged_writes_are_read_with_fifty_seeds() {
+        prove_with_seeds(50);
+    }
 }

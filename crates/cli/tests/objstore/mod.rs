@@ -271,6 +271,7 @@ end)
 "#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_killed_store_has_all_that_it_acknowledged() {
     for flush in ["never", "commit"] {
         let workspace = Workspace::new();

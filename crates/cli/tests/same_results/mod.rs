@@ -119,6 +119,7 @@ impl table::Program {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn programs_in_simulations() {
     assert_right(PROGRAMS.iter().map(|program| {
         let mut subject = program.subject();
@@ -134,6 +135,7 @@ fn programs_in_simulations() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn programs_on_real_sockets() {
     assert_right(PROGRAMS.iter().map(|program| {
         let mut subject = program.subject();
@@ -149,6 +151,7 @@ fn programs_on_real_sockets() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn programs_of_the_guide() {
     assert_right(GUIDE.iter().map(|&(name, size)| {
         let file = folder(&format!("../../docs/guide/code/{name}.lua"));
@@ -178,6 +181,7 @@ fn totals(outcome: &Outcome) -> Vec<&str> {
 /// The examples of the reference use every public library, and compare their results themselves. Those with loopback addresses in
 /// their job pass only on real sockets; here they must fail alike.
 #[test]
+#[ignore = "full tier: slow"]
 fn libraries_in_simulations() {
     let examples = examples();
     assert_right(fs::read_dir(examples.path().join("examples")).unwrap().flatten().map(|file| {
@@ -203,6 +207,7 @@ fn libraries_in_simulations() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn libraries_on_real_sockets() {
     let examples = examples();
     let mut command = examples.splay(&["test", "examples", "--seed", "1"]);

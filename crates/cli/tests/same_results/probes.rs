@@ -84,6 +84,7 @@ fn assert_pass(names: &[&str], runs: &[(&str, usize, &[&str])]) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn every_probe_is_listed() {
     let mut defined = Vec::new();
     for line in SOURCE.lines() {
@@ -97,6 +98,7 @@ fn every_probe_is_listed() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn in_simulations() {
     assert_pass(
         &[EVERYWHERE, OUTSIDE_THE_SANDBOX].concat(),
@@ -112,17 +114,20 @@ fn in_simulations() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn with_long_lists_in_separate_states() {
     assert_pass(&["job_with_defaults"], &[("sim", 257, &["--lua-states=separate"])]);
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn on_real_sockets() {
     assert_pass(&[EVERYWHERE, OUTSIDE_THE_SANDBOX].concat(), &[("run", 3, &[]), ("run", 65, &[])]);
     assert_pass(EVERYWHERE, &[("run", 3, &["--sandbox"])]);
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn on_a_testbed() {
     let workspace = Workspace::with(SOURCE);
     let names = ["job_copied", "job_encoded", "job_rawget", "job_with_defaults", "job_without_metatable"];
@@ -134,6 +139,7 @@ fn on_a_testbed() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_shared_state_names_the_remedy_for_what_it_cannot_do() {
     for (name, expected) in SEPARATE {
         assert_pass(&[name], &[("sim", 64, &[]), ("sim", 65, &["--lua-states=separate"])]);
@@ -152,6 +158,7 @@ fn a_shared_state_names_the_remedy_for_what_it_cannot_do() {
 
 /// With the same setting, one more node costs an instance one more entry of its list, and nothing else.
 #[test]
+#[ignore = "full tier: slow"]
 fn memory_has_no_step_at_65_instances() {
     let workspace = Workspace::with(
         r#"require "splay.base"
@@ -174,6 +181,7 @@ fn memory_has_no_step_at_65_instances() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_choice_of_lua_states_is_recorded_and_repeated() {
     let workspace = Workspace::with("print({})");
     let mut outputs = Vec::new();

@@ -86,11 +86,13 @@ fn in_a_simulation() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn on_real_sockets() {
     check_engine("run", 0.1);
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn on_a_testbed() {
     check_engine("testbed", 0.1);
 }

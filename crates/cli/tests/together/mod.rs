@@ -30,6 +30,7 @@ fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
     let Some(python) = python_with("pandas, matplotlib") else { return };
     let (workspace, file) = (Workspace::new(), app("docs/guide/code/evaluation/evaluation.toml"));
@@ -45,6 +46,7 @@ fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_sweep_on_a_testbed_names_what_is_wrong() {
     let workspace = Workspace::with("assert(arg[1] == 'fails=no', 'boom')");
     let file =

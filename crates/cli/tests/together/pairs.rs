@@ -81,6 +81,7 @@ fn check_invariants(workspace: &Workspace) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn each_pair_works_or_is_refused_with_its_reason() {
     let features = features();
     assert!(features.len() > 40, "{features:?}");

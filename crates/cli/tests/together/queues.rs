@@ -30,6 +30,7 @@ const KERNEL: [(&str, u32, u32, u32, [f64; 3]); 21] = [
 ];
 
 #[test]
+#[ignore = "full tier: slow"]
 fn flows_in_one_queue_take_as_long_as_on_linux() {
     let (workspace, mut misses) = (Workspace::with(include_str!("queues.lua")), Vec::new());
     for (exchange, latency, rate, queue, [median, least, most]) in KERNEL {

@@ -49,6 +49,7 @@ fn in_a_simulation() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn on_real_sockets_and_on_a_testbed() {
     let workspace = workspace();
     for (options, trips) in [PINNED, CONSTANT] {

@@ -42,6 +42,7 @@ fn number(values: &HashMap<&str, &str>, name: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn every_workload_tells_its_figures_after_a_second() {
     let workspace = Workspace::new();
     for workload in ["tcp_rr", "tcp_crr", "udp_rr"] {
@@ -112,12 +113,14 @@ fn count(text: &str, before: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_time_script_run() {
     let text = example("tcp_rr", "time_script_run.lua", true, &[], &[]);
     assert!((1.0..=20.0).contains(&count(&text, "Script ran for ")), "{text}");
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_collect_values() {
     let text = example("tcp_rr", "collect_values.lua", true, &[], &["-T", "2", "-F", "5"]);
     assert!(count(&text, "thread 1: sockets") > 2.0 && count(&text, "thread 2: sockets") > 2.0, "{text}");
@@ -128,12 +131,14 @@ fn example_collect_values() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_check_src_addr() {
     let text = example("udp_stream", "check_src_addr.lua", false, &["-4"], &["-4", "-B", "1000"]);
     assert!(count(&text, "thread 1: ") > 10.0, "{text}");
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_drop_count() {
     let text = example("udp_stream", "drop_count.lua", false, &[], &["-B", "1000"]);
     assert!(count(&text, "received ") > 10.0, "{text}");
@@ -141,6 +146,7 @@ fn example_drop_count() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_tcp_ack_interval() {
     let text = example("tcp_stream", "tcp_ack_interval.lua", true, &[], &[]);
     assert!(text.contains("us and more: "), "{text}");
@@ -149,6 +155,7 @@ fn example_tcp_ack_interval() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_bind_to_device() {
     let text = example("udp_stream", "bind_to_device.lua", false, &[], &[]);
     assert!(text.contains("thread 1: bound to lo\n"), "{text}");
@@ -156,6 +163,7 @@ fn example_bind_to_device() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_reuseport_cbpf() {
     for threads in ["1", "2"] {
         let text = example("tcp_rr", "reuseport_cbpf.lua", false, &["-T", threads], &["-F", "6"]);
@@ -166,6 +174,7 @@ fn example_reuseport_cbpf() {
 }
 
 #[test]
+#[ignore = "full tier: needs other programs, or root"]
 fn example_tcp_info() {
     let text = example("tcp_stream", "tcp_info.lua", true, &[], &["-F", "2"]);
     assert!(count(&text, "thread 1 flow 2: rtt ") > 0.0 && count(&text, "us, window ") > 0.0, "{text}");

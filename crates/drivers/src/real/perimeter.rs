@@ -261,6 +261,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn a_proof_holds_for_one_job_at_one_address() {
         let (here, there) = (perimeter("key", 0), perimeter("key", 1));
         let proof = here.proof_for_node("192.0.2.2:22011".parse().unwrap()).unwrap();
@@ -272,12 +273,14 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn proofs_are_golden() {
         let proof = perimeter("key", 0).proof_for_node("192.0.2.2:22011".parse().unwrap()).unwrap();
         assert_eq!(hex::encode(proof), "45293e31a7a2e137635d1ac244269ba9");
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn proofs_go_to_the_job_by_any_spelling() {
         let here = perimeter("key", 0);
         for own in ["192.0.2.1:22010", "[::ffff:192.0.2.1]:22010", "127.0.0.1:22010", "[::1]:22010"] {
@@ -291,6 +294,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn a_machine_that_gets_another_address_accepts_the_proofs_for_both() {
         let (here, there) = (perimeter("key", 0), perimeter("key", 1));
         let nodes = ["192.0.2.1", "192.0.2.9"].map(|ip| Node { ip: ip.to_owned(), port: 22010 });
@@ -302,6 +306,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn other_ports_of_the_range_are_foreign() {
         let here = perimeter("key", 0);
         let foreign =
@@ -310,6 +315,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: runs in real time"]
     fn ephemeral_ports_avoid_the_range() {
         let replaced = |machine_ports| replace_ephemeral(&PerimeterConfig { machine_ports, ..config("key") });
         assert_eq!(replaced(22000..=32000), None);

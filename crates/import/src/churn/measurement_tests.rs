@@ -89,6 +89,7 @@ fn pick<T: Copy>(random: &mut SplitMix64, from: &[T]) -> T {
 
 /// Random sessions are written as states, periods or lengths, in random units, columns and order. The same trace is read.
 #[test]
+#[ignore = "full tier: slow"]
 fn random_tables_mean_the_same() {
     for seed in 0..2000 {
         let mut random = SplitMix64::new(seed);
@@ -358,6 +359,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn no_table_panics(
         text in "(from|to|ms|node|time|start|end|duration|up|down|a|é|0|1|2|2.5|1e300|-|:|#|//|\"|2026-03-01|[,,;\t \n\n]){0,30}",
     ) {

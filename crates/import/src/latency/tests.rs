@@ -345,6 +345,7 @@ fn a_round_trip_of_zero_is_a_lost_packet() {
 
 /// Small whole numbers look most like the names and positions of sites.
 #[test]
+#[ignore = "full tier: slow"]
 fn written_matrices_have_one_reading() {
     for seed in 0..5000 {
         let mut random = SplitMix64::new(seed);
@@ -388,6 +389,7 @@ fn random_header(random: &mut SplitMix64) -> (String, f64, bool) {
 /// Random latencies get a random header, unit, order of columns and further columns. The same latencies are read,
 /// whatever the table looks like.
 #[test]
+#[ignore = "full tier: slow"]
 fn random_tables_mean_the_same() {
     const ENDS: [[&str; 2]; 5] =
         [["from", "to"], ["src", "dst"], ["Source", "Target"], ["node1", "node2"], ["src_ip", "dst_ip"]];

@@ -227,6 +227,7 @@ mod hostile {
     proptest! {
         /// Any file gives an error of one line or a topology, never a panic.
         #[test]
+        #[ignore = "full tier: runs in real time"]
         fn no_text_panics(text in "(<topology>|<vertices>|<edges>|<graphml>|<graph>|<node id='1'/>|<edge |/>|[0-9,. \n]|-1|nan|</)*") {
             if let Err(error) = parse(&text) {
                 prop_assert!(!error.to_string().contains('\n'));

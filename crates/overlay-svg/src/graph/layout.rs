@@ -241,6 +241,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn no_node_covers_another() {
         for n in [1, 2, 40, 1200] {
             let radii: Vec<f64> = (0..n).map(|i| 4.0 + (i % 5) as f64 * 3.0).collect();

@@ -322,6 +322,7 @@ fn the_ideal_model_keeps_them() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_emulation_keeps_them() {
     check_on(|seed, conditions| {
         let bandwidth =

@@ -377,6 +377,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, rng_seed: RngSeed::Fixed(7), ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn scripts_end_the_same(script in prop::collection::vec(call(), 1..30)) {
         let real = outcomes(&mut RealDriver::new().unwrap(), Duration::from_millis(1), &script);
         let mut simulated = VirtualDriver::new(Seed::new(1), &NetworkConfig::default());

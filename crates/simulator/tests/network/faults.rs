@@ -224,6 +224,7 @@ fn a_crash_resets_or_says_nothing() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn datagrams_are_corrupted_at_the_rate_asked_for() {
     let mut driver = world(2, plain());
     apply(&mut driver, Fault::Corrupt(zero_to_one(), 0.05));

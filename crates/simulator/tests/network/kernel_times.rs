@@ -43,6 +43,7 @@ fn simulate(program: &Arc<Program>, arguments: &[&str], model: &ModelConfig, see
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn exchanges_take_as_long_as_on_linux() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/bench/lua/tcp.lua");
     let (program, mut misses) = (Arc::new(Program::load(&file).unwrap()), Vec::new());

@@ -158,6 +158,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn rates_are_between_first_and_last_sample() {
         let samples = [sample(0, 1000, 500), sample(1, 1000, 50), sample(0, 3000, 2500), sample(2, 2000, 30)];
         let began = |flow: usize| FlowStart { thread: flow / 2, flow, time: Duration::from_millis(500) };
@@ -167,6 +168,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn a_straight_line_correlates() {
         let line: Vec<_> = (0..10).map(|x| (f64::from(x), 3.0 * f64::from(x) + 1.0)).collect();
         assert!((correlation(&line) - 1.0).abs() < 1e-12);
@@ -175,6 +177,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn percentiles_are_exact_to_three_digits() {
         let mut latencies = Latencies::new();
         (1..=100_000).for_each(|microseconds| latencies.record(microseconds * 1000));

@@ -50,6 +50,7 @@ fn rate(outcome: &Outcome) -> f64 {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_second_gives_a_figure() {
     for workload in Workload::ALL {
         let ports = ports();
@@ -74,6 +75,7 @@ fn a_second_gives_a_figure() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn threads_and_flows() {
     for workload in Workload::ALL {
         let ports = ports();
@@ -104,6 +106,7 @@ fn threads_and_flows() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn large_requests_and_both_directions() {
     let first = ports();
     let large = |client| Options {
@@ -130,6 +133,7 @@ fn large_requests_and_both_directions() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn several_clients_and_samples() {
     let ports = ports();
     let folder = tempfile::tempdir().unwrap();
@@ -168,6 +172,7 @@ fn several_clients_and_samples() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn errors_are_reported() {
     let first = ports();
     let no_server =
@@ -196,6 +201,7 @@ fn errors_are_reported() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn a_test_can_be_stopped() {
     let ports = ports();
     let stop = Stop::new().unwrap();
@@ -211,6 +217,7 @@ fn a_test_can_be_stopped() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
 fn an_allowance_is_kept() {
     let first = ports();
     let allowance = Arc::new(Allowance::new(0, Some(1_000_000), None));

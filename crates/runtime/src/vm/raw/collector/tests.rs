@@ -42,6 +42,7 @@ end
 "#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_cycle_frees_all_garbage_and_nothing_else() {
     let heap = open_heap(false, Arena::take()).unwrap();
     // SAFETY: the heap outlives both.

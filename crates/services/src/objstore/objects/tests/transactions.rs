@@ -207,6 +207,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "full tier: slow"]
     fn transactions_do_what_a_copy_of_the_object_does(transactions in transactions()) {
         let limits = Limits { max_object_bytes: LARGEST as u64, ..Limits::default() };
         let folder = tempfile::tempdir().unwrap();
