@@ -1,7 +1,7 @@
 //! Verdicts about histories.
 
 mod anomalies;
-mod long;
+mod large;
 mod random;
 mod transactions;
 mod verdicts;
