@@ -140,9 +140,10 @@ function M.condition(name, sort, field)
     }, Ledger),
     condition = function(ledger, nodes, is_due)
       for _, node in ipairs(nodes) do
-        local fault = fault_of(ledger, part_of(node, field), is_due)
+        local value = part_of(node, field)
+        local fault = fault_of(ledger, value, is_due)
         if fault then
-          if field and part_of(node, field) == nil then fault = "doesn't expose `" .. field .. "`" end
+          if field and value == nil then fault = "doesn't expose `" .. field .. "`" end
           local path = field and step_to(field) or ""
           return false, ("node %d %s"):format(node.position, fault), path, node.position
         end

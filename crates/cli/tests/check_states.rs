@@ -278,7 +278,7 @@ fn a_set_keeps_what_was_acknowledged_and_invents_nothing() {
         ("{ 'ok', job.position == 1 and 'back' or nil }", "node 2 lacks \"back\""),
         ("{ 'ok', 'back', 8 }", "has 8, which nobody added"),
         ("{ 'ok', 'back', 'failed' }", "has \"failed\", although"),
-        ("nil", "lacks"),
+        ("nil", "doesn't expose `value`"),
     ] {
         let (_, err) = replicated("set", updates, value, 1);
         assert!(err.contains(reason), "{err}");
@@ -289,7 +289,7 @@ fn a_set_keeps_what_was_acknowledged_and_invents_nothing() {
 #[test]
 fn a_counter_ends_between_its_acknowledged_and_its_attempted_sum() {
     let updates = "it:add(10):ok() it:add(-3):ok() it:add(5) it:add(-1) it:add(100):fail()";
-    for (value, status) in [("5", 1), ("6", 0), ("12", 0), ("13", 1), ("6.5", 1), ("nil", 1)] {
+    for (value, status) in [("5", 1), ("6", 0), ("12", 0), ("13", 1), ("6.5", 1), ("'9'", 1)] {
         let (_, err) = replicated("counter", updates, value, status);
         assert!(status == 0 || err.contains("the updates add up to 6 to 12"), "{err}");
     }
@@ -421,4 +421,34 @@ fn a_hunt_warns_of_nodes_that_give_up_under_faults() {
     };
     assert!(hunt(&body).contains("warning: faults make an instance exit in"));
     assert!(!hunt(COUNTER).contains("warning"));
+}
+
+#[test]
+fn a_crash_between_two_steps_neither_hides_a_violation_nor_invents_one() {
+    let ended = |checks: &str, status| {
+        let workspace = workspace(&format!(
+            "local udp, seen = require('splay.socket').udp(), {{}}
+            check.expose(function() return seen end)
+            local set = check.set('nothing is lost', 3)
+            {checks}
+            events.run(function()
+              events.sleep(1)
+              if job.position == 1 and io.open('ran') == nil then
+                io.open('ran', 'w'):close()
+                events.sleep(1)
+                local update = set:add('a')
+                udp:sendto('a', job.nodes[2].ip, job.nodes[2].port)
+                update:ok()
+              end
+              events.sleep(3)
+              set:add('b')
+              seen.b = true
+              events.sleep(99)
+            end)"
+        ));
+        workspace.write("f", "at 2s restart {1} before step 2");
+        splay(&workspace, "sim app.lua -n2 --for=20s --faults=f --sandbox").ended(status);
+    };
+    ended("", 0);
+    ended("check.global('no b', function(nodes) return not nodes[#nodes].state.b end)", 1);
 }

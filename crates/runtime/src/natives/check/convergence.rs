@@ -48,6 +48,9 @@ native! {
 
     /// `add_update(name, step) -> index`: appends a value to the list of a check.
     pub(super) fn add_update(cx, stack) {
+        if cx.is_muted() {
+            return Ok(Return::Values(0));
+        }
         let (name, mut step) = (text(stack, 1)?, Vec::new());
         benc::encode(stack, 2, &mut step).map_err(|error| error.to_string())?;
         let mut updates = cx.totals.checks.updates.borrow_mut();

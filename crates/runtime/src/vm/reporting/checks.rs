@@ -78,6 +78,9 @@ impl Ctx {
 
     /// Reports the stage of a check, unless that is no news.
     pub(crate) fn report_stage(&self, name: String, kind: CheckKind, stage: CheckStage) {
+        if self.is_muted() {
+            return;
+        }
         let (mut stages, key) = (self.totals.checks.stages.borrow_mut(), (kind, name));
         let has_room = stages.len() < MAX_REMEMBERED_CHECKS;
         match stages.get_mut(&key) {

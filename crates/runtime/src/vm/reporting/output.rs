@@ -11,9 +11,14 @@ pub(in crate::vm) const MAX_LINE_BYTES: usize = 1 << 20;
 const MAX_WAITING_SAMPLES: usize = 1000;
 
 impl Ctx {
+    /// Whether its program has been killed at a step, so that nothing it does counts. Its global conditions outlive it.
+    pub(crate) fn is_muted(&self) -> bool {
+        self.killed.get() && !self.totals.checks.is_judging.get()
+    }
+
     /// Sends a report to the host.
     pub fn report(&self, report: Report) {
-        if !self.killed.get() {
+        if !self.is_muted() {
             (self.setup.sink.borrow_mut())(report);
         }
     }
