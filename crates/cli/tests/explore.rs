@@ -78,10 +78,7 @@ fn each_order_has_its_own_files() {
 fn a_periodic_program_has_a_run_and_its_deadlines_are_named() {
     let workspace = Workspace::with(include_str!("../../../docs/guide/code/hunting/spread.lua"));
     let said = explore(&workspace, &["-n", "2", "--for", "30s", "--depth", "2"]).ended(5).err;
-    assert!(
-        said.contains("not checked: check.eventually and check.converges") && !said.contains(" 0 runs"),
-        "{said}"
-    );
+    assert!(said.contains("`all have the same items`; not supported") && !said.contains(" 0 runs"), "{said}");
 }
 
 #[test]

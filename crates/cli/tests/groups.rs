@@ -95,9 +95,9 @@ fn a_hunt_keeps_the_size_of_groups_and_tells_of_a_misspelt_one() {
     );
     let hunt = |groups| Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds=60", "--groups", groups]));
     hunt("servers=2,clients=4").ended(0);
-    let misspelt = hunt("servers=2,client=4").ended(5).err;
+    let misspelt = hunt("servers=2,client=4").ended(1).err;
     assert!(
-        misspelt.contains("fails without a generated fault: app.lua:4: the job has no group `clients`"),
+        misspelt.contains("fails even without faults: app.lua:4: the job has no group `clients`"),
         "{misspelt}"
     );
 }

@@ -308,8 +308,8 @@ fn a_condition_gets_time_without_faults() {
 fn invalid_hunts_are_rejected() {
     let workspace =
         Workspace::with("require 'splay.base' events.run(function() events.sleep(1) error('oh') end)");
-    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds", "2"])).ended(5);
-    assert!(outcome.err.contains("nothing was checked"), "{outcome:?}");
+    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds", "2"])).ended(1);
+    assert!(outcome.err.contains("fails even without faults: app.lua:1: oh"), "{outcome:?}");
     let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--failures"])).ended(1);
     assert!(outcome.err.contains("no instance fails"), "{outcome:?}");
     workspace.write("bad.faults", "at 1s crash {9}\n");

@@ -212,7 +212,7 @@ fn warnings_reach_the_summary() {
     let workspace = program("check.converges('all', 5)");
     let outcome = workspace.run(2, &[]).ended(0);
     let warnings: Vec<String> = serde_json::from_value(workspace.summary()["warnings"].clone()).unwrap();
-    assert!(warnings.iter().any(|text| text.contains("needs a simulation")), "{warnings:?}");
+    assert!(warnings.iter().any(|text| text.contains("only a simulation sees")), "{warnings:?}");
     assert!(warnings.iter().all(|text| outcome.err.contains(text)), "{outcome:#?}");
 }
 

@@ -445,14 +445,14 @@ fn a_failed_convergence_has_the_restart_and_the_ignored_message() {
 #[test]
 fn a_long_message_keeps_the_field_that_differs() {
     let lines = explain(include_str!("explanations/long_state.lua"), "", &[]);
-    assert_has(&lines, "timer of 1 (app.lua:24): pears = 4", "");
+    assert_has(&lines, "timer of 1 (app.lua:26): pears = 4", "");
     assert_has(&lines, "1 > 2  gossip({…}, {pears = 4}) leaves pears = 9", "");
 }
 
 #[test]
 fn a_failed_condition_has_the_last_message_of_the_node_that_changed() {
     let lines = explain(include_str!("explanations/long_state.lua"), "", &["condition"]);
-    assert_has(&lines, "1 > 2  gossip({…}, {pears = 4}) repairs nothing", "");
+    assert_has(&lines, "1 > 3  gossip({…}, {pears = 4}) repairs nothing", "");
 }
 
 #[test]

@@ -40,8 +40,8 @@ fn nodes_must_agree_in_time_and_stay_so() {
     says("sim app.lua --churn=late --for=40s -- to=once", 1, "violated at 35");
     says("sim app.lua -n3 --for=20s -- field=itmes", 1, "no instance exposes `itmes`");
     says("sim app.lua -n3 --for=10s", 0, "all have all");
-    says("hunt app.lua --churn=early --for=20s --seeds=2", 5, "`all have all` is not checked");
-    says("run app.lua -n3 --for=200ms", 0, "`all have all` is not checked");
+    says("hunt app.lua --churn=early --for=20s --seeds=2", 5, "not checked: `all have all`");
+    says("run app.lua -n3 --for=200ms", 0, "not checked: `all have all`");
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     says(&format!("{hunt} --for=16s -- to=once"), 0, "of the runs end before the nodes have to agree");
     // The nodes have agreed at 15 s. Then a restart gives them more time than the run has.
     says("sim app.lua -n3 --for=30s --faults=restart", 0, "not checked: `all have all`");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 0, "2 of the runs end before");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 0, "never end, beyond those of --faults");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "2 of the runs end before");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "never end, beyond those of --faults");
     assert!(!splay("sim app.lua -n3 --for=40s --faults=restart", 0).err.contains("not checked"));
 }
 

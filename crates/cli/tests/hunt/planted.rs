@@ -35,7 +35,7 @@ subjects! {
         "crates/cli/tests/hunt/register.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
         &[
-            switched("quorum", &["keep -> true: put(", "fetch -> ", ": get("]),
+            switched("quorum", &["keep(", ": put(", "fetch -> ", ": get("]),
             switched("clock", &["keep(", "keep -> true", ": put(", ": get("]),
             switched("forget", &[CRASH, "keep(", "fetch -> {count = 0"]),
         ],
@@ -130,7 +130,9 @@ fn hunt_bugs(subjects: &[Subject]) {
         outcome.ended(1);
         assert_eq!(report["violation"]["confirmed"], true, "{}", bug.name);
         bug.is_explained_by(&report["violation"]);
-        assert!(events(&report["violation"]["after"]) <= 2, "{}: {report:#}", bug.name);
+        // With fewer nodes, this register fails without faults, so shrinking has to keep all four.
+        let most = if (subject.file, bug.name) == (register::SUBJECT.file, "quorum") { 5 } else { 2 };
+        assert!(events(&report["violation"]["after"]) <= most, "{}: {report:#}", bug.name);
     }
 }
 
@@ -182,7 +184,7 @@ fn the_explanation_of_a_verdict_has_the_wrong_answer_and_the_repeated_message() 
 /// Each bug is found within 200 runs, and as many runs find nothing in the correct program.
 fn hunt_moments(subjects: &[Subject]) {
     for subject in subjects {
-        let (outcome, report) = subject.hunt_known_run(subject.bugs.first(), &["--seeds", "200"]);
+        let (outcome, report) = subject.hunt(subject.bugs.first(), &["--seeds", "200"]);
         outcome.ended(1);
         assert_eq!(report["violation"]["confirmed"], true, "{}", subject.file);
         subject.bugs[0].is_explained_by(&report["violation"]);

@@ -228,14 +228,6 @@ impl Subject {
         (outcome, report)
     }
 
-    /// Checks that a hunt finds a bug. Then hunts again with the first seeding, and returns that result: the expected
-    /// explanations and numbers of faults describe the runs of those random numbers.
-    pub fn hunt_known_run(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
-        let (outcome, report) = self.hunt(bug, more);
-        assert_eq!(report["violation"]["confirmed"], true, "{}: {outcome:#?}", self.file);
-        self.hunt(bug, &[more, &["--seeding=1"]].concat())
-    }
-
     /// Checks that this number of runs finds nothing, that each has a verdict, and that only known limits are left out.
     pub fn passes(&self, runs: u64) {
         let begun = cpu_seconds();
@@ -250,7 +242,7 @@ impl Subject {
     }
 
     pub fn shows_bug(&self, bug: &Bug) {
-        let hit = self.finds(bug.name, || self.hunt_known_run(Some(bug), &["--seeds", MAX_RUNS]));
+        let hit = self.finds(bug.name, || self.hunt(Some(bug), &["--seeds", MAX_RUNS]));
         bug.is_explained_by(&hit);
     }
 

@@ -94,9 +94,10 @@ fn a_run_that_never_reaches_the_judge_is_a_violation() {
 }
 
 #[test]
-fn a_judge_that_begins_after_the_run_gets_a_note() {
+fn a_judge_that_begins_after_the_run_is_no_pass() {
     let (notes, _) = hunt(&judging("events.sleep(11)", "return false"), &["--seeds", "2"], 5);
-    assert!(notes.contains("no instance called proof.judge within 10s"), "{notes}");
+    assert!(notes.contains("nothing was checked"), "{notes}");
+    hunt(&judging("proof.announce() events.sleep(11)", "return false"), &["--seeds", "2"], 1);
 }
 
 #[test]

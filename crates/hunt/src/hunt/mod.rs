@@ -169,11 +169,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     pool.failures = args.failures;
     pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
     let first = run_once(&start, &mut pool, &interrupt)?;
-    if !pool.failures && first.found.is_none() && fails_without_faults(&start, &first, &mut pool, &interrupt)?
-    {
-        note("the program fails even without faults, so this hunt counts errors as violations");
-        pool.failures = true;
-    }
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
@@ -188,6 +183,15 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let early_end = latest_fault(start.limit, until, deadlines.longest_wait);
     pool.needs_verdict = !has_twins && verdict::is_judged(&first, judge_after, start.limit);
     pool.judge_after = (pool.needs_verdict || has_twins).then_some(judge_after);
+    if !pool.failures
+        && first.found.is_none()
+        && let Some(error) = error_without_faults(&start, &first, &mut pool, &interrupt)?
+    {
+        note(&format!("the program fails even without faults: {error}"));
+        // Nodes fail when they wait for a verdict in vain, and the missing verdict is the better report.
+        let lacks_verdict = pool.needs_verdict && first.verdict != VerdictState::Given;
+        pool.failures = !lacks_verdict;
+    }
     if args.kinds.is_empty() {
         if !user_faults {
             assumptions::add_tolerated(&first.tolerated, &mut pool.generator)?;
@@ -286,18 +290,19 @@ pub(crate) fn warn_of_single_node(options: &Options) {
     }
 }
 
-/// Whether an instance or a thread fails even without the faults of `--faults`.
-fn fails_without_faults(
+/// The error with which an instance or a thread fails even without the faults of `--faults`.
+fn error_without_faults(
     start: &TestCase,
     first: &RunOutcome,
     pool: &mut RunnerPool,
     interrupt: &Interrupt,
-) -> Result<bool, Failure> {
-    if first.failure.is_none() || start.script.faults.is_empty() {
-        return Ok(first.failure.is_some());
+) -> Result<Option<String>, Failure> {
+    let mut failure = first.failure.clone();
+    if failure.is_some() && !start.script.faults.is_empty() {
+        let calm = TestCase { script: Script::default(), ..start.clone() };
+        failure = run_once(&calm, pool, interrupt)?.failure;
     }
-    let calm = TestCase { script: Script::default(), ..start.clone() };
-    Ok(run_once(&calm, pool, interrupt)?.failure.is_some())
+    Ok(failure.map(|(_, error)| error))
 }
 
 /// Executes one run, and waits for it. The one without generated faults shows the application's injection points, deadlines and

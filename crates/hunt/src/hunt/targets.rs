@@ -69,6 +69,12 @@ pub struct TargetedFault {
 }
 
 impl TargetedFault {
+    /// The same fault, but a node that crashes is back at once if `kinds` allows that.
+    pub fn without_downtime(self, kinds: &[FaultKind]) -> TargetedFault {
+        let may_restart = self.fault == FaultKind::Crash && kinds.contains(&FaultKind::Restart);
+        TargetedFault { fault: if may_restart { FaultKind::Restart } else { self.fault }, ..self }
+    }
+
     /// The rule that begins before a step and ends by `until`; `None`: the fault would have no effect there.
     pub fn rule(&self, step: &NodeStep<'_>, until: Duration) -> Option<FaultRule> {
         let nodes = node_set([step.node]);

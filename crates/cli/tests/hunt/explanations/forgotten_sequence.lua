@@ -1,4 +1,4 @@
--- Node 1 publishes a value three times. It forgets its sequence number in a restart, so the others ignore its new value.
+-- Node 1 forgets its sequence number in a restart, so the others ignore its new value.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 

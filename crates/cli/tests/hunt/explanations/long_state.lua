@@ -1,4 +1,4 @@
--- Node 1 gossips a long state to one node after the other. They merge its stock wrongly: they keep the larger count.
+-- Node 1 gossips a long state to each node in turn. They wrongly keep the larger count of its stock.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 
@@ -18,7 +18,9 @@ events.run(function()
   for day = 1, 30 do history[day] = "day " .. day end
   messages.every(0.1, function()
     turn = turn % #job.nodes + 1
-    if turn > 1 and arg[1] ~= "silent" then messages.send(job.nodes[turn], "gossip", history, stock) end
+    if turn > 1 and arg[1] ~= "silent" then
+      messages.send(job.nodes[turn], "gossip", history, stock)
+    end
   end)
   events.sleep(1)
   stock.pears = 4

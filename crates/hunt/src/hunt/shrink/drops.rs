@@ -25,7 +25,7 @@ impl Shrinker<'_> {
         let mut candidates = Vec::new();
         let may_pause = self.generator.kinds.contains(&FaultKind::Pause);
         for (index, rule) in case.script.faults.iter().enumerate().filter(|_| may_pause) {
-            let (Fault::Partition(_), RuleTime::During(from, to), Some(node)) =
+            let (Fault::Partition(_) | Fault::Drop(_), RuleTime::During(from, to), Some(node)) =
                 (&rule.fault, rule.when, rule.stepping_node())
             else {
                 continue;

@@ -14,7 +14,7 @@
 //! Generated runs lack some rules, and have a fault of one node near the time of a removed one. Half of them
 //! have other seeds. Lost messages of one node become a partition if that breaks the same condition.
 //! Shrinking keeps the reason that a verdict or a condition gives, except for words that contain digits, and the line of an error.
-//! It never goes to a number of instances with which a run fails without faults.
+//! It never goes to a number of instances with which a run fails without faults, unless the first run had none either.
 
 mod drops;
 mod rules;
@@ -130,7 +130,8 @@ impl Shrinker<'_> {
     }
 
     /// Tries each targeted fault without all other faults, the last one first. Removing rules does not find these runs,
-    /// because the injection point then comes at another time. Later rounds try the first point with other seeds.
+    /// because the injection point then comes at another time. Later rounds try the first point with other seeds,
+    /// and every second one has restarts in place of crashes.
     fn target_alone(
         &mut self,
         case: TestCase,
@@ -146,6 +147,9 @@ impl Shrinker<'_> {
         for (latency, skip) in [None, case.latency].into_iter().cycle().zip(EARLY_POINTS) {
             candidates.extend(targeted.iter().rev().copied().map(|mut fault| {
                 (fault.skip, fault.recurs) = (if round == 0 { skip } else { 0 }, false);
+                if round % 2 == 1 {
+                    fault = fault.without_downtime(&self.generator.kinds);
+                }
                 let seed = case.seed.plus((skip + round * BATCH_RUNS).into());
                 TestCase { seed, latency, script: bare.clone(), targeted: vec![fault], ..case.clone() }
             }));
@@ -341,7 +345,7 @@ impl Shrinker<'_> {
         };
         let mut smaller = Vec::new();
         for instances in (fewest..case.instances).filter(few) {
-            if self.passes_without_faults(&case, instances, max_limit)? {
+            if self.most_rules == 0 || self.passes_without_faults(&case, instances, max_limit)? {
                 smaller.push(instances);
             }
         }
