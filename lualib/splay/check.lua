@@ -244,8 +244,8 @@ end
 --- `check.expose(function() return { term = 3, leader = true } end)`
 ---
 --- Errors: raises an error if the argument is neither a function nor nil.
----@param fn (fun(): any)? returns plain data: tables, strings, numbers, booleans or nil; without a
---- function, the instance stops exposing its state
+---@param fn fun(): any returns plain data: tables, strings, numbers, booleans or nil. If you pass
+--- nil instead of a function, the instance stops exposing its state
 function M.expose(fn)
   if fn ~= nil and type(fn) ~= "function" then
     error("bad argument #1 to 'expose' (a function expected)", 2)

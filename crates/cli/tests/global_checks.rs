@@ -96,7 +96,7 @@ impl Scenario {
     /// The moments at which the manual promises an evaluation: each change, each start, and each second.
     fn looks(&self) -> impl Iterator<Item = &Moment> {
         let is_new = |moment: &&Moment| {
-            moment.at % TICKS == 0
+            moment.at.is_multiple_of(TICKS)
                 || moment.at == moment.last_start
                 || moment.states != self.moments[moment.at as usize - 1].states
         };

@@ -226,7 +226,8 @@ impl Checks {
     /// One line that names the checks that held or were violated; `None`: there are none.
     pub fn results_line(&self) -> Option<String> {
         let mut parts = Vec::new();
-        for (state, word) in [(CheckState::Violated, "violated"), (CheckState::Held, "held")] {
+        // Scripts count the lines with `violated:`, of which each violation has one.
+        for (state, word) in [(CheckState::Violated, "violated checks"), (CheckState::Held, "checks held")] {
             let mut names: Vec<String> =
                 self.in_state(state).map(|check| format!("`{}`", check.name)).collect();
             if names.len() > MAX_NAMED {
@@ -237,7 +238,7 @@ impl Checks {
                 parts.push(format!("{word}: {}", names.join(", ")));
             }
         }
-        (!parts.is_empty()).then(|| format!("checks {}", parts.join("; ")))
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 
     /// A line for each of the first checks with a gap. A violation ends a run early, so after one, gaps are no news.
@@ -293,6 +294,12 @@ mod tests {
         assert_eq!(state(vec![gap(Gap::NoState), gap(Gap::ConstantStates)]).state, CheckState::Held);
         let held = Check::held("a", CheckKind::Global);
         assert_eq!(state(vec![gap(Gap::ConstantStates), held.clone(), gap(Gap::NoState)]), held);
+    }
+
+    #[test]
+    fn the_summary_is_not_mistaken_for_another_violation() {
+        let all = vec![Check::violated("a", CheckKind::Always, "no"), Check::held("b", CheckKind::Always)];
+        assert_eq!(Checks::from(all).lines(), ["violated checks: `a`; checks held: `b`"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
--- Node 1 gossips a long state to each node in turn. They wrongly keep the larger count of its stock.
+-- Node 1 gossips a long state to each node in turn. They wrongly keep the larger count of a fruit.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 
