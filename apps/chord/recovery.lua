@@ -25,7 +25,8 @@ end
 return function(node, has_joined)
   check.tolerates "join leave"
   local function state()
-    local links = recovery.positions { _G.successors[1], _G.predecessor }
+    local served = _G --[[@as table<string, any>]]
+    local links = recovery.positions { served.successors[1], served.predecessor }
     return { has_joined = has_joined(), id = node.n.id, links = links }
   end
   local within = RECOVERY_TIMEOUTS * node.p.timeout

@@ -98,7 +98,7 @@ local function fault_of_set(ledger, value, is_due)
     if element and element.additions == 0 then
       return "has " .. shown(entry) .. ", although no addition of it took effect"
     end
-    has[entry] = true
+    if entry then has[entry] = true end
   end
   for _, entry in ipairs(is_due and ledger.order or {}) do
     local element = ledger.elements[entry]
