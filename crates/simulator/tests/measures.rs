@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_model::seed::Seed;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::network::NetworkConfig;
@@ -19,10 +20,15 @@ struct Means(BTreeMap<String, (f64, f64)>);
 impl Means {
     /// Runs an application with delays of 1 ms, until it ends or for `seconds`.
     fn of(app: &str, instances: u32, arguments: &[&str], seconds: u64) -> Means {
+        Means::with_seed(1, app, instances, arguments, seconds)
+    }
+
+    fn with_seed(seed: u64, app: &str, instances: u32, arguments: &[&str], seconds: u64) -> Means {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app);
         let config = SimulationConfig {
             arguments: arguments.iter().map(ToString::to_string).collect(),
             instances,
+            seed: Seed::new(seed),
             shares_lua_state: instances > 64,
             network: NetworkConfig { latency: Duration::from_millis(1), ..NetworkConfig::default() },
             ..SimulationConfig::new(Arc::new(Program::load(&file).expect("program loads")))
@@ -63,10 +69,14 @@ impl Means {
 #[test]
 #[ignore = "full tier: needs a process of its own"]
 fn the_nodes_of_a_swarm_send_most_of_what_they_receive() {
-    let means = Means::of("swarm.lua", 20, &[], 200);
-    means.near("ratio", 0.8, 0.2);
-    // The first node needs a second to send the file once, and would need 19 for all.
-    assert!((1.0..10.0).contains(&means.mean("download")), "{}", means.mean("download"));
+    // The ratio varies by about 0.035 from run to run, and also with the order of `pairs`.
+    let runs: Vec<Means> = (1..=10).map(|seed| Means::with_seed(seed, "swarm.lua", 20, &[], 200)).collect();
+    let ratio = runs.iter().map(|means| means.mean("ratio")).sum::<f64>() / runs.len() as f64;
+    assert!((ratio - 0.8).abs() <= 0.2, "{ratio}");
+    for means in runs {
+        // The first node needs a second to send the file once, and would need 19 for all.
+        assert!((1.0..10.0).contains(&means.mean("download")), "{}", means.mean("download"));
+    }
 }
 
 #[test]
