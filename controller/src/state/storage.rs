@@ -336,7 +336,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn log_lines_make_the_share_of_results_smaller_before_the_next_look_at_the_disk() {
         const MB: u64 = 1 << 20;
         let mut storage = Storage::new(StorageLimits::default());
@@ -361,7 +360,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn the_oldest_logs_of_the_user_with_most_go_first() {
         let mut storage = storage(900);
         assert_eq!(storage.make_log_room("ann", 100), (vec![], Ok(())));
@@ -371,7 +369,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn a_user_with_much_does_not_cost_one_with_little() {
         let mut storage = storage(900);
         let (removed, outcome) = storage.make_log_room("bob", 700);
@@ -382,7 +379,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn a_user_has_a_limit() {
         let mut storage = storage(u64::MAX);
         assert_eq!(storage.make_log_room("bob", 200).0, ["bob-1"]);
@@ -391,7 +387,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn removed_logs_help_only_where_their_space_is_used_again() {
         let mut storage = storage(u64::MAX);
         storage.disk = DiskRoom { database: 0, reusable: false, results: 0 };
@@ -401,7 +396,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn results_have_a_total_and_a_quota() {
         let limits = StorageLimits { total_results: 1000, ..StorageLimits::default() };
         let mut storage = Storage::new(limits);
@@ -419,7 +413,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: needs other programs, or root"]
     fn the_empty_files_of_all_jobs_of_a_user_count_together() {
         let mut storage = Storage::new(StorageLimits::default());
         storage.disk.results = 10 * FILE_OVERHEAD;

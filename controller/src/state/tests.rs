@@ -357,7 +357,6 @@ fn refusing_splayds_are_replaced() {
 }
 
 #[test]
-#[ignore = "full tier: runs in real time"]
 fn jobs_wait_for_a_full_testbed_unless_they_are_strict() {
     let mut sim = Simulation::new(2, 2);
     sim.submit("first", ask(3));

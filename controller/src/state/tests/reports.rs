@@ -155,7 +155,6 @@ fn data_of_a_running_job_are_not_removed() {
 }
 
 #[test]
-#[ignore = "full tier: needs other programs, or root"]
 fn a_machine_with_a_full_disk_gets_no_job_and_the_user_sees_why() {
     let mut sim = Simulation::new(2, 2);
     let full = Status { disk_full: 1, ..Status::default() };
@@ -286,7 +285,6 @@ proptest! {
 }
 
 #[test]
-#[ignore = "full tier: needs other programs, or root"]
 fn a_job_that_a_full_disk_has_refused_starts_when_there_is_room() {
     let mut sim = Simulation::new(1, 2);
     sim.silent.push("s1".into());

@@ -224,13 +224,11 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn segments_are_escaped() {
         assert_eq!(path_segment("a/b ü.txt"), "a%2Fb%20%C3%BC.txt");
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn the_limit_that_an_upload_exceeds_is_named() {
         let controller: Health = serde_json::from_value(serde_json::json!({
             "status": "ok", "version": "", "time": 0, "started_at": 0, "splayds_online": 0, "jobs_active": 0,
@@ -247,7 +245,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn an_unreachable_controller_is_named() {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("https://{}", socket.local_addr().unwrap());

@@ -194,7 +194,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn a_line_is_told_once() {
         let line =
             |number, at_us| LogLine { at_us, position: 1, number, kind: "out".into(), text: String::new() };

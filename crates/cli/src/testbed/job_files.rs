@@ -106,7 +106,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn modules_beside_the_program_go_with_it() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {

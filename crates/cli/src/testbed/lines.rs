@@ -60,7 +60,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn lines_look_as_those_of_a_run() {
         let line =
             LogLine { at_us: 12_500_000, position: 7, number: 1, kind: "out".into(), text: "hi".into() };

@@ -86,7 +86,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn an_older_controller_has_cut_files_and_notes() {
         let file =
             |position, received_bytes| ResultFile { position, path: "a".into(), bytes: 9, received_bytes };

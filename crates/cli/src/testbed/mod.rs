@@ -159,7 +159,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn addresses_as_people_write_them() {
         assert_eq!(address("https://a:1/").as_deref(), Some("https://a:1"));
         assert_eq!(address("127.0.0.1:8443").as_deref(), Some("https://127.0.0.1:8443"));

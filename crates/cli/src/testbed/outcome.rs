@@ -71,7 +71,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn statuses_are_told_in_the_help() {
         for exit_status in [0, 1, 10, 11, 12, 13, 16, 130] {
             assert!(

@@ -117,7 +117,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn sessions_are_kept_private() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a/b.json");

@@ -52,7 +52,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn events_one_after_the_other() {
         let text = ": hello\n\nid: 3\nevent: x\ndata: a\ndata:b\n\n:\n\ndata: {}\r\n\r\ndata: cut";
         let mut stream = text.as_bytes();

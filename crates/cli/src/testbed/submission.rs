@@ -271,7 +271,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn later_places_win() {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("job.toml");
@@ -316,7 +315,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn a_script_of_churn_finds_the_nodes_of_the_option() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("storm.churn");
@@ -343,7 +341,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn a_topology_goes_as_text() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("net.csv"), "from,to,rtt\na,b,10\n").unwrap();
@@ -371,7 +368,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn mistakes_name_their_place() {
         let wrong = |source: &str, words: &[&str]| {
             let error =

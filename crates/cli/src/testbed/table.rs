@@ -57,7 +57,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn columns_are_as_wide_as_they_need() {
         let mut table = Table::new(&["NAME", ">SIZE"]);
         table.row(["a\x1b[1m".into(), "10".into()]);

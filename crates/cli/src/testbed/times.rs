@@ -61,7 +61,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn spans() {
         let texts: Vec<String> = [-0.3, 0.34, 45.0, 150.0, 7505.0, 200_000.0].map(span).into();
         assert_eq!(texts, ["0.0s", "0.3s", "45s", "2m30s", "2h05m", "2d07h"]);
@@ -72,7 +71,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn past_instants() {
         assert!((now() - parse_past_time("5m").unwrap() - 300.0).abs() < 5.0);
         for time in ["00:00:01", "23:59:59"] {

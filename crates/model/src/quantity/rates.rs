@@ -53,7 +53,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn bits_and_bytes_are_told_apart() {
         for (bits, texts) in [
             (
@@ -90,7 +89,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn other_units_are_refused() {
         for bad in [
             "",

@@ -82,7 +82,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn ports_of_splayds_are_disjoint() {
         for plan in [plan(10, 100), plan(100, 100), plan(1, 5)] {
             let all: Vec<_> = (0..plan.splayds).map(|index| ports(&plan, index).unwrap()).collect();

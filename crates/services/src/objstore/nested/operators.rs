@@ -280,7 +280,6 @@ mod tests {
     use super::shifted;
 
     #[test]
-    #[ignore = "full tier: runs in real time"]
     fn shifts_have_64_bits() {
         assert_eq!(shifted(1, 40), 1 << 40);
         assert_eq!(shifted(-1, -60), 15);
