@@ -328,13 +328,14 @@ end
 --- Since: 0.4
 ---@param name string name of the property, reported with two nodes and a value in which they differ
 ---@param within number seconds from now
----@param goal (string|fun(nodes: table[], outsiders: table[]): any, any?)? the field of the exposed
---- state to compare, which must not stay nil, or a condition; by default the whole state
+---@param field string? the field of the exposed state to compare, which must not stay nil; by
+--- default the whole state. A condition takes the place of this argument
 ---@return boolean asked true in a simulation, else false
-function M.converges(name, within, goal)
-  timed(name, within, type(goal) ~= "function" and goal, "converges")
+---@overload fun(name: string, within: number, condition: function): boolean
+function M.converges(name, within, field)
+  timed(name, within, type(field) ~= "function" and field, "converges")
   if not core.register("converges", name) then return false end
-  globally().converge(name, within, goal)
+  globally().converge(name, within, field)
   return true
 end
 
