@@ -3,9 +3,9 @@
 --- finishes. Each call adds a new check, even if you reuse a name.
 ---
 --- At the end of the run, SPLAY reports one of four outcomes for each check: held, violated, never
---- exercised, or not supported by this engine. `always`, `eventually`, `reachable` and
---- `unreachable` work on every engine. `global`, `converges`, `set` and `counter` only work in a
---- simulation, and `history` works everywhere except on a testbed.
+--- exercised, or not supported by this engine. `always`, `eventually`, `reachable`,
+--- `unreachable` and `history` work on every engine. `global`, `converges`, `set` and `counter`
+--- only work in a simulation.
 ---
 --- ```lua
 --- local holding = 0

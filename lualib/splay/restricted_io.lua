@@ -32,6 +32,8 @@ local M = {}
 ---@field limit nil|fun(limit: string, reached: integer) called when an operation is rejected for
 --- exceeding a limit
 ---@field result nil|fun(name: string) called for each file under `results/`
+---@field written nil|fun(name: string) called for each of the program's other files
+---@field missing nil|fun(name: string) called when the program tries to read a missing file
 ---@field alias nil|fun(name: string, hash: string) called with each file name that the program
 --- uses, and its hash
 ---@field hashes string[]? hashes of the existing files, for a host that lists the folder itself; if
@@ -80,7 +82,8 @@ end
 -- Names a file, and reports it to the host if the host must fetch it.
 local function named(record, name)
   record.name = name
-  if settings.result and sub(name, 1, 8) == "results/" then settings.result(name) end
+  local report = settings[sub(name, 1, 8) == "results/" and "result" or "written"]
+  if report then report(name) end
 end
 
 local function path_of(hash) return settings.directory .. "/pfs_" .. hash end
@@ -344,6 +347,7 @@ function M.open(name, mode)
       stores(0, 0, 0)
       local handle = given and not disk_fault("read") and real_open(given, mode)
       if not handle then
+        if settings.missing then settings.missing(name) end
         local usual, similar
         if settings.sent then usual, similar = settings.sent(name) end
         if similar and not usual then failed = failed .. " (the job has " .. similar .. ")" end

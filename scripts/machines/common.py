@@ -60,9 +60,14 @@ end)
 
 STAY = 'require "splay.base" events.run(function() print("staying") events.sleep(1000) end)'
 
+# The leader is cut off, and then all replicas restart, so the register survives only on their disks.
+SPLIT = "from 3s to 5s partition {1} from rest\nat 7s restart {1..3}\n"
 
-class Machines(unittest.TestCase):
-    # The option that selects three machines.
+
+class Study(unittest.TestCase):
+    """A user's folder with some programs."""
+
+    # The option that selects the machines.
     on = ""
 
     @classmethod
@@ -76,6 +81,8 @@ class Machines(unittest.TestCase):
         self.cluster.run("mkdir data; echo 2 >'data/weight 0'; echo 3 >'data/weight 1'; echo 'return 7' >step.lua")
         for name, text in {"swept.lua": SWEPT, "sweep.toml": SWEEP, "count.lua": COUNTER, "stay.lua": STAY}.items():
             self.cluster.write(name, text)
+        for file in (ROOT / "docs/guide/code/testbed").iterdir():
+            self.cluster.write(file.name, file.read_text())
 
     def allocations(self):
         return []
@@ -105,6 +112,24 @@ class Machines(unittest.TestCase):
         self.assertEqual(self.cluster.run(f"splay experiment show {file} --format csv 2>/dev/null"), alone)
         self.assertEqual(len(self.stored_runs()), 16)
         self.assertEqual(self.stored_runs(), self.stored_runs("alone"))
+
+    def summary(self, name):
+        return json.loads(self.cluster.read(f"runs/{name}/latest/summary.json"))
+
+
+class Machines(Study):
+    def test_a_detached_raft_through_a_partition_and_a_restart(self):
+        self.cluster.write("split.faults", SPLIT)
+        self.cluster.run(f"splay run failover.lua -n 5 --for 13s --faults split.faults {self.on} --detach")
+        self.assertFalse((self.cluster.study / "runs").exists())
+        self.assertIn("checks held: `the register`", self.cluster.run("splay follow"))
+        self.assertEqual([row["starts"] for row in self.summary("failover")["per_instance"]], [2, 2, 2, 1, 1])
+        self.assertEqual(len(self.rows("runs/failover/latest/faults.csv")), 3 * 3)
+        samples = [list(row.values()) for row in self.rows("runs/failover/latest/samples.csv")]
+        answers = [float(at) for at, _, name, *_ in samples if name == "latency"]
+        self.assertTrue(min(answers) < 7 and max(answers) > 8)
+        self.assertEqual(self.cluster.run("splay follow --list"), "")
+        self.assert_nothing_remains()
 
     def test_ring(self):
         self.assertIn("ring correct", self.cluster.run(f"splay run chord -n 30 {self.on} --plot ring"))

@@ -51,6 +51,15 @@ class Kubernetes(common.Machines):
             self.assertIn(reason, self.cluster.run(f"splay up --on 'kubernetes:--pods 1 {options}'", status=14))
         self.assert_nothing_remains()
 
+    def test_a_late_image_and_a_group_on_both_nodes(self):
+        on = self.on.replace("plain:1", "late:1 --pods 4")
+        self.cluster.start(f"splay run stay.lua -n 4 --groups replicas=2 --for 1s {on}")
+        self.cluster.wait_for_output("ImagePull")
+        self.load_image("late:1", ["/usr/bin/apt-config"])
+        self.cluster.wait_for_status(0)
+        replicas = self.rows("runs/stay/latest/machines.csv")[:2]
+        self.assertEqual({row["machine"].split("@")[1] for row in replicas}, {"node1", "node2"})
+
     def add_volume(self, name, mode):
         """The cluster has no provisioner."""
         anywhere = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}

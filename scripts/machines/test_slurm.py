@@ -33,6 +33,14 @@ class Slurm(common.Machines):
         self.cluster.run("kill -KILL $(cat pid)")
         self.assert_nothing_remains()
 
+    def test_a_run_stops_before_the_time_limit(self):
+        self.cluster.write("save.lua", 'io.open("results/kept", "w"):write("yes") ' + common.STAY)
+        output = self.cluster.run(
+            "SLURM_LABELIO=1 splay run save.lua -n 2 --for 150s --on 'slurm:-N 2 -t 1'", status=16
+        )
+        self.assertRegex(output, "(?s)--for doesn't fit.*staying.*ahead of the allocation's time limit")
+        self.assertEqual(self.cluster.read("runs/save/latest/files/2/results/kept"), "yes")
+
     def test_job_array(self):
         array = "sbatch --wait --array=0-6:2 --cpus-per-task=1 /mnt/packaging/slurm/experiment.sh sweep.toml"
         self.cluster.run(f"cp -r . ~/array; (cd ~/array; {array}); cp -r ~/array/runs .")

@@ -29,6 +29,7 @@ function messages.on.hello(from)
   if from.position and not known[from] then print("met", from.position) end
   known[from] = from.position
 end
+print("drew", math.random(1e9))
 print("staying")
 events.run(function() messages.every(0.5, function() messages.broadcast(messages.nodes(), "hello") end) end)
 """
@@ -79,8 +80,7 @@ class Ssh(common.Machines):
         self.assert_nothing_remains()
 
     def test_local_options_are_refused_before_a_login(self):
-        self.cluster.write("crash", "at 1s crash node 1")
-        for option in ["--faults crash", "--attach", "--trace t", "--profile", "--jit on", "--first-port 5000"]:
+        for option in ["--attach", "--trace t", "--profile", "--jit on", "--first-port 5000"]:
             output = self.cluster.run(f"splay run stay.lua --on ssh:nowhere {option}", status=2)
             self.assertIn("does not work with --on", output)
         output = self.cluster.run("cp /mnt/bin/splay .; ./splay run stay.lua --on ssh:nowhere", status=14)
@@ -124,6 +124,8 @@ class Ssh(common.Machines):
         wait_until(lambda: meetings() == 12, "the positions of the four new addresses", 60)
         self.cluster.run("kill -INT $(cat pid)")
         self.assertNotIn("no seat", self.cluster.wait_for_status(130))
+        drawn = {line.split()[-1] for line in self.cluster.read("log").splitlines() if "drew" in line}
+        self.assertEqual(len(drawn), 12)
         self.assertRegex(self.cluster.read("runs/greet/latest/summary.txt"), "lost +4 instances")
 
     def test_a_lost_machine_does_not_lengthen_a_run(self):
@@ -147,7 +149,8 @@ class Ssh(common.Machines):
         wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
         self.drop("node2", "iifname eth0")
         self.cluster.as_root("sleep 9; nft flush ruleset", "node2")
-        self.assertRegex(self.cluster.wait_for_status(0), r"2 instances in [5-7]\.\d+ s")
+        self.assertRegex(self.cluster.wait_for_status(16), r"2 instances in [5-7]\.\d+ s")
+        self.assertEqual([outage["machine"] for outage in self.summary("stay")["outages"]], ["node2"])
 
     def test_churn_that_an_outage_prevents_is_reported(self):
         self.cluster.write("trace", "0 8 9\n0 8 9\n")
@@ -157,7 +160,6 @@ class Ssh(common.Machines):
         self.cluster.as_root("sleep 15; nft flush ruleset", "node2")
         output = self.cluster.wait_for_status(16)
         self.assertIn("the churn differed from its schedule", output)
-        self.assertIn("has lost its files", output)
 
     def test_failures_end_a_run(self):
         for fault, message in [

@@ -1,9 +1,14 @@
-//! Estimates the offset between this machine's clock and the controller's from probes (NTP, RFC
-//! 5905, section 8). Of the last samples, the one with the shortest round trip counts. A step of
-//! the local wall clock shows against the monotonic clock and is corrected at once.
+//! Estimates the offset between this machine's clock and a reference clock from probes (NTP, RFC 5905, section 8). Of the last
+//! samples, the one with the shortest round trip counts. A step of the local wall clock shows against the monotonic clock and is
+//! corrected at once.
+//!
+//! The reference is the controller, or one of the machines (see [`peers`]). A distant controller makes a poor reference, because
+//! each machine would adopt its time with a different error.
+
+pub mod peers;
 
 use std::collections::VecDeque;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use splay_protocol::session::{Clock, ProbeReply};
 
@@ -22,57 +27,84 @@ pub fn local_us() -> u64 {
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Estimate of the controller's clock.
+/// Two quartz clocks without NTP drift apart by up to 100 µs a second.
+const DRIFT_DIVISOR: u64 = 10_000;
+
+/// The reference machine follows the controller only this closely. The controller's time merely labels reports and orders, and
+/// the machines disagree for a moment whenever the difference changes.
+const CONTROLLER_TOLERANCE_US: u64 = 80_000;
+
+/// The clock that programs follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reference {
+    Controller,
+    /// This machine, which answers the probes of the others.
+    Own,
+    /// Another machine.
+    Peer,
+}
+
+/// Converts between this machine's clock, the one that programs see, and the controller's.
 #[derive(Debug)]
-pub struct ControllerClock {
-    samples: VecDeque<Clock>,
+pub struct MachineClock {
+    pub reference: Reference,
+    controller: OffsetEstimate,
+    peer: OffsetEstimate,
+    /// Microseconds to add to the reference clock to get the controller's.
+    controller_ahead_us: i64,
     /// Offset from the time in the last `Welcome`. It is wrong by the time that the message took.
     welcome_offset_us: i64,
     start: Instant,
     /// Wall clock minus monotonic clock at the last check.
     wall_offset_us: i64,
-    /// Correction of the clock that programs see.
-    correction_us: i64,
+    /// The last message from the reference.
+    heard: Instant,
 }
 
-impl ControllerClock {
-    /// Starts with an offset of 0.
-    pub fn new() -> ControllerClock {
+impl MachineClock {
+    pub fn new(reference: Reference) -> MachineClock {
         let start = Instant::now();
-        ControllerClock {
-            samples: VecDeque::new(),
+        MachineClock {
+            reference,
+            controller: OffsetEstimate::default(),
+            peer: OffsetEstimate::default(),
+            controller_ahead_us: 0,
             welcome_offset_us: 0,
             start,
             wall_offset_us: local_us() as i64,
-            correction_us: 0,
+            heard: start,
         }
     }
 
-    /// Microseconds to add to local time for programs. They see the controller's clock, so that times of two machines
-    /// can be compared.
+    fn of_reference(&self) -> Option<&OffsetEstimate> {
+        match self.reference {
+            Reference::Controller => Some(&self.controller),
+            Reference::Own => None,
+            Reference::Peer => Some(&self.peer),
+        }
+    }
+
+    /// Microseconds to add to local time for programs, so that they can compare the times of two machines.
     pub fn correction_us(&self) -> i64 {
-        self.correction_us
+        self.of_reference().map_or(0, |estimate| estimate.correction_us)
     }
 
-    /// Brings the correction up to date. It stays while the measurement cannot tell it from the right one, so that the
-    /// clock of a program seldom jumps. Returns true if it has changed.
-    pub fn correct(&mut self) -> bool {
-        let Some(Clock { offset_us, round_trip_us }) = self.best_sample() else { return false };
-        let changed = offset_us.abs_diff(self.correction_us) > (round_trip_us / 2).max(MIN_CORRECTION_US);
-        if changed {
-            self.correction_us = offset_us;
-        }
-        changed
+    /// How far the programs' clock may be from the reference; `None`: no probe has been answered yet.
+    pub fn uncertainty_us(&self) -> Option<u64> {
+        self.of_reference().map_or(Some(0), OffsetEstimate::uncertainty_us)
     }
 
-    /// Microseconds to add to local time.
+    /// Microseconds to add to local time to get the controller's.
     pub fn offset_us(&self) -> i64 {
-        self.best_sample().map_or(self.welcome_offset_us, |sample| sample.offset_us)
+        if self.of_reference().unwrap_or(&self.controller).samples.is_empty() {
+            return self.welcome_offset_us;
+        }
+        self.correction_us() + self.controller_ahead_us
     }
 
-    /// Sample with the shortest round trip.
+    /// The best probe of the controller.
     pub fn best_sample(&self) -> Option<Clock> {
-        self.samples.iter().copied().min_by_key(|sample| sample.round_trip_us)
+        self.controller.best_sample()
     }
 
     /// Converts local time to the controller's clock.
@@ -90,29 +122,43 @@ impl ControllerClock {
         self.welcome_offset_us = controller_us as i64 - local_us() as i64;
     }
 
-    /// Adds the sample of a probe that was answered at local time `now_us`.
+    /// Adds a probe that the controller answered at local time `now_us`.
     pub fn add_sample(&mut self, reply: ProbeReply, now_us: u64) {
-        let [sent, received, replied, now] =
-            [reply.sent_us, reply.received_us, reply.replied_us, now_us].map(i128::from);
-        let round_trip = (now - sent) - (replied - received);
-        let offset = ((received - sent) + (replied - now)) / 2;
-        let (Ok(round_trip_us), Ok(offset_us)) = (u64::try_from(round_trip), i64::try_from(offset)) else {
-            return;
-        };
-        if now < sent {
-            return;
-        }
-        self.samples.push_back(Clock { offset_us, round_trip_us });
-        if self.samples.len() > MAX_SAMPLES {
-            self.samples.pop_front();
+        let is_first = self.controller.samples.is_empty();
+        self.controller.add_sample(reply, now_us);
+        let ahead_us = self.controller.correction_us;
+        if self.reference == Reference::Own
+            && (is_first || ahead_us.abs_diff(self.controller_ahead_us) > CONTROLLER_TOLERANCE_US)
+        {
+            self.controller_ahead_us = ahead_us;
         }
     }
 
-    /// Detects and corrects a step of the local wall clock. The host calls this with each status
-    /// message.
+    /// Notes any message from the controller.
+    pub fn hear_controller(&mut self) {
+        if self.reference == Reference::Controller {
+            self.heard = Instant::now();
+        }
+    }
+
+    /// The time of the reference's last message, if the silence since then is an outage.
+    pub fn cut_off_since(&self) -> Option<Instant> {
+        // Eight probes of a peer, or three of the controller, which can be busy.
+        let seconds = match self.reference {
+            Reference::Own => return None,
+            Reference::Peer => 2,
+            Reference::Controller => 6,
+        };
+        (self.heard.elapsed() > Duration::from_secs(seconds)).then_some(self.heard)
+    }
+
+    /// Detects and corrects a step of the local wall clock.
     pub fn detect_step(&mut self) {
-        let monotonic = self.start.elapsed().as_micros() as i64;
-        self.correct_step(local_us() as i64 - monotonic);
+        let (before, wall_us, after) = (self.start.elapsed(), local_us(), self.start.elapsed());
+        // A thread that was preempted between the readings would mistake that for a step.
+        if ((after - before).as_micros() as i64) < MIN_STEP_US / 2 {
+            self.correct_step(wall_us as i64 - before.as_micros() as i64);
+        }
     }
 
     fn correct_step(&mut self, wall_offset_us: i64) {
@@ -123,7 +169,64 @@ impl ControllerClock {
         }
         tracing::warn!(step_us = step, "this machine's clock has stepped");
         self.welcome_offset_us -= step;
-        self.samples.iter_mut().for_each(|sample| sample.offset_us -= step);
+        if self.reference == Reference::Own {
+            self.controller_ahead_us -= step;
+        }
+        for estimate in [&mut self.controller, &mut self.peer] {
+            estimate.samples.iter_mut().for_each(|(sample, _)| sample.offset_us -= step);
+            estimate.correct();
+        }
+    }
+}
+
+/// The offset from one other clock.
+#[derive(Debug, Default)]
+struct OffsetEstimate {
+    samples: VecDeque<(Clock, Instant)>,
+    /// Microseconds to add to local time.
+    correction_us: i64,
+}
+
+impl OffsetEstimate {
+    fn best_sample(&self) -> Option<Clock> {
+        self.samples.iter().map(|(sample, _)| *sample).min_by_key(|sample| sample.round_trip_us)
+    }
+
+    /// The correction stays while the measurement cannot tell it from the right one. So a clock that is synchronised already is
+    /// left alone, and others seldom jump.
+    fn correct(&mut self) {
+        if let Some(Clock { offset_us, round_trip_us }) = self.best_sample()
+            && offset_us.abs_diff(self.correction_us) > (round_trip_us / 2).max(MIN_CORRECTION_US)
+        {
+            self.correction_us = offset_us;
+        }
+    }
+
+    fn uncertainty_us(&self) -> Option<u64> {
+        let bound = |(sample, taken): &(Clock, Instant)| {
+            let drift_us = taken.elapsed().as_micros() as u64 / DRIFT_DIVISOR;
+            sample.offset_us.abs_diff(self.correction_us) + sample.round_trip_us.div_ceil(2) + drift_us
+        };
+        self.samples.iter().map(bound).min()
+    }
+
+    /// Adds the sample of a probe that was answered at local time `now_us`.
+    fn add_sample(&mut self, reply: ProbeReply, now_us: u64) {
+        let [sent, received, replied, now] =
+            [reply.sent_us, reply.received_us, reply.replied_us, now_us].map(i128::from);
+        let round_trip = (now - sent) - (replied - received);
+        let offset = ((received - sent) + (replied - now)) / 2;
+        let (Ok(round_trip_us), Ok(offset_us)) = (u64::try_from(round_trip), i64::try_from(offset)) else {
+            return;
+        };
+        if now < sent {
+            return;
+        }
+        self.samples.push_back((Clock { offset_us, round_trip_us }, Instant::now()));
+        if self.samples.len() > MAX_SAMPLES {
+            self.samples.pop_front();
+        }
+        self.correct();
     }
 }
 
@@ -137,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_shortest_round_trip_counts() {
-        let mut clock = ControllerClock::new();
+        let mut clock = MachineClock::new(Reference::Controller);
         // The controller is 1,000 us ahead. Both directions take 10 us, then 10 and 90 us.
         clock.add_sample(reply(100, 1110, 1115), 125);
         assert_eq!(clock.best_sample(), Some(Clock { offset_us: 1000, round_trip_us: 20 }));
@@ -148,7 +251,7 @@ mod tests {
 
     #[test]
     fn impossible_answers_are_ignored() {
-        let mut clock = ControllerClock::new();
+        let mut clock = MachineClock::new(Reference::Controller);
         clock.add_sample(reply(100, 5000, 9000), 200);
         clock.add_sample(reply(100, 50, 50), 99);
         clock.add_sample(reply(0, u64::MAX, u64::MAX), 9);
@@ -157,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_step_of_the_local_clock_is_corrected() {
-        let mut clock = ControllerClock::new();
+        let mut clock = MachineClock::new(Reference::Controller);
         clock.add_sample(reply(100, 1110, 1115), 125);
         let base = clock.wall_offset_us;
         clock.correct_step(base + 50);
@@ -168,22 +271,28 @@ mod tests {
 
     #[test]
     fn programs_see_a_clock_that_is_corrected_only_if_it_is_wrong() {
-        let mut clock = ControllerClock::new();
-        assert!(!clock.correct());
+        let mut clock = MachineClock::new(Reference::Controller);
         // 400 us ahead by a probe that took 1,000 us: both clocks may be right.
         clock.add_sample(reply(100, 1000, 1000), 1100);
-        assert!(!clock.correct());
+        assert_eq!((clock.correction_us(), clock.offset_us()), (0, 0));
+        assert!(clock.uncertainty_us() >= Some(900));
         // This machine is three hours ahead.
         let hours = 3 * 3_600_000_000;
-        let mut clock = ControllerClock::new();
+        let mut clock = MachineClock::new(Reference::Controller);
         clock.add_sample(reply(hours, 500, 500), hours + 1000);
-        assert!(clock.correct() && !clock.correct());
         assert_eq!(clock.correction_us(), -(hours as i64));
     }
 
     #[test]
+    fn a_wrong_controller_does_not_move_the_reference_machine() {
+        let mut clock = MachineClock::new(Reference::Own);
+        clock.add_sample(reply(0, 41_000, 41_000), 2_000);
+        assert_eq!((clock.correction_us(), clock.offset_us()), (0, 40_000));
+    }
+
+    #[test]
     fn old_samples_are_dropped() {
-        let mut clock = ControllerClock::new();
+        let mut clock = MachineClock::new(Reference::Controller);
         clock.add_sample(reply(0, 1000, 1000), 1);
         for at in 1..=8 {
             clock.add_sample(reply(at * 100, at * 100 + 2000, at * 100 + 2000), at * 100 + 50);

@@ -2,6 +2,7 @@
 //! parsed and checked once; the rest of the program trusts the type.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -75,6 +76,10 @@ pub struct Config {
     pub status_seconds: u32,
     /// Seconds that jobs have to end when splayd ends.
     pub grace_seconds: u32,
+    /// UDP port at which this machine serves its clock as the reference.
+    pub clock_port: Option<u16>,
+    /// The `clock_port` of the machine with the reference clock. Without either, the controller is the reference.
+    pub clock_reference: Option<SocketAddrV4>,
     /// User that runs the jobd processes, if splayd is root.
     pub worker_user: Option<String>,
 }
@@ -174,6 +179,8 @@ struct ConfigFile {
     status_seconds: Option<u32>,
     #[serde(deserialize_with = "fields::optional_whole_seconds")]
     grace_seconds: Option<u32>,
+    clock_port: Option<u16>,
+    clock_reference: Option<SocketAddrV4>,
     worker_user: Option<String>,
 }
 
@@ -388,6 +395,8 @@ impl Config {
             cache_bytes: raw.cache_bytes.unwrap_or(DEFAULT_CACHE_BYTES),
             status_seconds: raw.status_seconds.unwrap_or(10).max(1),
             grace_seconds: raw.grace_seconds.unwrap_or(5),
+            clock_port: raw.clock_port,
+            clock_reference: raw.clock_reference,
             worker_user: options.worker_user.clone().or(raw.worker_user),
         })
     }

@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::clock::ControllerClock;
+use crate::clock::{MachineClock, Reference, peers};
 use crate::config::Config;
 use crate::confine;
 use crate::host::{HostChannels, JobHost};
@@ -22,6 +22,7 @@ use crate::session::{
     self, ControllerAddress, SessionConfig, SessionError, SessionEvent, SessionTask, SharedState,
 };
 use crate::spool::Spool;
+use crate::unstored::UnstoredResults;
 
 /// Interval at which deadlines are checked.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,6 +81,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         degraded: confine::degraded(config),
         proofs: 1,
         access: 1,
+        faults: 1,
         seeding: Seeding::default().into(),
         ephemeral: 0,
     }
@@ -214,13 +216,26 @@ pub async fn run(
     }
     let spool = Spool::open(&data.path().join("spool"), config.spool_bytes)
         .map_err(|error| DaemonError::Io("spool", error))?;
+    let reference = match (config.clock_port, config.clock_reference) {
+        (Some(_), _) => Reference::Own,
+        (None, Some(_)) => Reference::Peer,
+        (None, None) => Reference::Controller,
+    };
     let shared = Arc::new(SharedState {
         spool: Mutex::new(spool),
         spooled: Notify::new(),
         acknowledged: Notify::new(),
-        clock: Mutex::new(ControllerClock::new()),
+        unstored: Mutex::new(UnstoredResults::new(data.path().join("unstored"), config.spool_bytes)),
+        clock: Mutex::new(MachineClock::new(reference)),
         controller: Mutex::default(),
     });
+    if let Some(port) = config.clock_port {
+        peers::serve(port, shared.clone()).map_err(|error| DaemonError::Io("clock_port", error))?;
+    } else if let Some(address) = config.clock_reference {
+        peers::follow(address.into(), shared.clone())
+            .await
+            .map_err(|error| DaemonError::Io("clock_reference", error))?;
+    }
     let (messages, outgoing) = mpsc::channel(QUEUE_LENGTH);
     let (hosted_sender, hosted) = watch::channel(Vec::new());
     let (jobd_sender, mut jobd_events) = mpsc::channel(QUEUE_LENGTH);

@@ -1,6 +1,7 @@
 //! The jobs on this splayd: executes the controller's orders, handles messages from jobd
 //! processes, and reports events. One task owns all jobs and never blocks.
 
+mod conditions;
 mod counters;
 mod deploy;
 mod job;
@@ -16,8 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splay_protocol::session::{
-    CounterRow, Counters, Event, HostedJob, InstanceView, JobUsage, Phase, Settings, ShippedFile, Status,
-    ToController, ToSplayd, Views, Welcome,
+    CounterRow, Counters, Event, HostedJob, InstanceView, JobUsage, Phase, Probe, Settings, ShippedFile,
+    Status, ToController, ToSplayd, Views, Welcome,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -35,6 +36,9 @@ pub use results::ResultsCollected;
 
 /// A power failure can lose the reports of this time that have not reached the controller.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// While it hosts jobs, a splayd probes the controller this often, to keep its clock close and to notice outages.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Ends of the channels that connect the host with the other parts.
 #[derive(Debug)]
@@ -71,6 +75,9 @@ pub struct JobHost {
     generation: u64,
     next_status: Instant,
     next_sync: Instant,
+    next_probe: Instant,
+    /// The correction of the clock that the jobs have.
+    correction_us: i64,
     /// Parent of the jobs' control groups.
     groups: Option<ControlGroups>,
     /// True if splayd ends and accepts no more jobs.
@@ -99,6 +106,8 @@ impl JobHost {
             generation: 0,
             next_status: Instant::now(),
             next_sync: Instant::now(),
+            next_probe: Instant::now(),
+            correction_us: 0,
             groups: ControlGroups::open(),
             ending: false,
         })
@@ -168,6 +177,7 @@ impl JobHost {
             ToSplayd::Start(start) => self.with_job(&start.job.clone(), |host, job| {
                 let local = host.shared.clock().to_local(start.at_us);
                 job.start(start, local);
+                host.report_conditions(job);
                 // Until the start, the other seats were in reserve.
                 for seat in job.unused_seats() {
                     if let Some(port) = job.seats.remove(&seat) {
@@ -189,6 +199,7 @@ impl JobHost {
             | ToSplayd::Refused(_)
             | ToSplayd::Ack(_)
             | ToSplayd::Notice(_)
+            | ToSplayd::NoRoom(_)
             | ToSplayd::ProbeReply(_) => {}
         }
         self.publish_hosted_jobs();
@@ -256,6 +267,7 @@ impl JobHost {
                     job.stop(Duration::from_millis(job.order.grace_ms), &reason);
                 }
                 job.enforce_stop(now);
+                host.report_conditions(job);
             });
         }
         self.publish_hosted_jobs();
@@ -264,6 +276,10 @@ impl JobHost {
         }
         if now >= self.next_status {
             self.send_status(now);
+        }
+        if now >= self.next_probe && !self.is_idle() {
+            self.next_probe = now + PROBE_INTERVAL;
+            self.send_unnumbered(ToController::Probe(Probe { sent_us: local_us() }));
         }
         if now >= self.next_sync {
             self.next_sync = now + SYNC_INTERVAL;
@@ -275,16 +291,17 @@ impl JobHost {
             self.shared.spool().resume_if_idle(at_us);
             self.shared.spooled.notify_waiters();
             self.sync_spool();
+            results::offer_again(&self.shared);
         }
     }
 
-    /// Gives programs the controller's time.
+    /// Gives programs the time of the reference clock.
     fn correct_clocks(&mut self) {
         let mut clock = self.shared.clock();
         clock.detect_step();
-        let correction = clock.correct().then(|| clock.correction_us());
+        let offset_us = clock.correction_us();
         drop(clock);
-        if let Some(offset_us) = correction {
+        if std::mem::replace(&mut self.correction_us, offset_us) != offset_us {
             self.jobs.values_mut().for_each(|job| job.correct_clock(offset_us));
         }
     }

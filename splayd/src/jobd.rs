@@ -2,6 +2,8 @@
 //! standard input, writes events to standard output, and ends when its input closes. It has no
 //! connection to the controller.
 
+mod faults;
+mod histories;
 mod links;
 mod log_buffer;
 mod reports;
@@ -36,6 +38,7 @@ use splay_runtime::worker::Worker;
 use crate::confine;
 use crate::names::NamesProcess;
 use crate::pipe::{self, FromJobd, JobSetup, JobdFailed, JobdReady, ToJobd};
+use faults::JobFaults;
 use worker::{WorkerHandle, WorkerOrder};
 
 /// Messages that can wait for splayd. Beyond that, instances that write lines block.
@@ -61,6 +64,7 @@ pub(crate) struct JobContext {
     /// Rate limits and the emulated network, if there are any.
     pub traffic: Option<Arc<JobTraffic>>,
     pub perimeter: Arc<Perimeter>,
+    pub faults: Option<JobFaults>,
     /// Workers that are still loading instances.
     pub loading: AtomicUsize,
     /// Time when the job began, by this machine's clock, in microseconds since 1970; 0: it has not begun.
@@ -244,6 +248,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     let lists = RwLock::new(Arc::new(build_lists(&setup, nodes, seed)?));
     let blacklist = RwLock::new(setup.blacklist.clone());
     let traffic = build_traffic(&setup, nodes, seed)?;
+    let faults = JobFaults::read(&setup, nodes, seed)?;
     let library = |file: &ShippedFile| {
         let name = file.native.clone()?;
         Some(NativeLibrary { name, path: setup.files.join(&file.path), sha256: file.sha256.clone() })
@@ -260,6 +265,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         disk: Arc::new(JobDisk::new(setup.file_bytes, seat_fraction)),
         native,
         traffic,
+        faults,
         perimeter: Arc::new(build_perimeter(&setup, nodes)),
         loading,
         started_us: AtomicU64::new(0),
@@ -319,6 +325,10 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Optio
         }
     };
     let emulation = EmulatedNetwork::of_job(placed, &groups, &nodes.nodes, limits.ports, seed);
+    let emulation = match setup.faults {
+        0 => emulation,
+        _ => Some(EmulatedNetwork::faulty(emulation, &nodes.nodes, limits.ports, seed)),
+    };
     let rates = [
         limits.send_bytes_per_second,
         limits.receive_bytes_per_second,
@@ -352,15 +362,19 @@ fn compile_libraries() -> io::Result<()> {
     worker.run().map(drop)
 }
 
+fn worker_count(setup: &JobSetup, nodes: &JobNodes) -> usize {
+    // Reserve seats count, because an instance can move here.
+    let seats = (setup.seats as usize).max(nodes.positions.len());
+    (setup.threads.max(1) as usize).min(seats)
+}
+
 fn start_workers(
     context: Arc<JobContext>,
     nodes: &JobNodes,
     outgoing: &Sender<WriterMessage>,
 ) -> io::Result<Vec<WorkerHandle>> {
     let positions: Vec<u32> = local_positions(nodes).collect();
-    // Reserve seats count, because an instance can move here.
-    let seats = (context.setup.seats as usize).max(positions.len());
-    let count = (context.setup.threads.max(1) as usize).min(seats);
+    let count = worker_count(&context.setup, nodes);
     if count == 0 {
         let ready = JobdReady { degraded: context.degraded.clone() };
         let _ = outgoing.send(WriterMessage::Message(FromJobd::Ready(ready)));

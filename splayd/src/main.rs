@@ -21,6 +21,7 @@ mod session;
 mod shipped;
 mod spool;
 mod status;
+mod unstored;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::num::NonZeroU32;

@@ -61,6 +61,12 @@ pub struct JobSetup {
     pub job: String,
     /// Name that people see.
     pub name: String,
+    /// Name of the splayd.
+    pub machine: String,
+    /// These three are those of [`splay_protocol::session::JobOrder`].
+    pub churn: u8,
+    pub faults: u8,
+    pub grace_ms: u64,
     /// Folder of the job's files. Jobd cannot change them.
     pub files: PathBuf,
     /// Path of the program, below `files`.
@@ -136,6 +142,9 @@ pub struct StartInstance {
     /// Step of the churn schedule.
     pub step: u64,
     pub at_us: u64,
+    /// See [`splay_protocol::session::AgendaStep`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<u32>,
     /// Positions that are live at this step.
     pub live: Vec<u32>,
 }
@@ -170,6 +179,8 @@ pub enum FromJobd {
     Failed(JobdFailed),
     Started(StartReport),
     Ended(EndReport),
+    /// A fault is about to stop the instance at this position, and will start it again. So one more end follows.
+    Returns(u32),
     /// An instance reached a limit.
     Limit(LimitReport),
     Lines(LogBlock),

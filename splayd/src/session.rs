@@ -27,9 +27,10 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use crate::clock::{ControllerClock, local_us};
+use crate::clock::{MachineClock, local_us};
 use crate::identity::SplaydKey;
 use crate::spool::{Spool, SpoolCursor};
+use crate::unstored::UnstoredResults;
 
 /// Timeout for the connection and for each answer during the handshake.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -65,7 +66,8 @@ pub struct SharedState {
     pub spooled: Notify,
     /// Notified when the controller acknowledges reports.
     pub acknowledged: Notify,
-    pub clock: Mutex<ControllerClock>,
+    pub unstored: Mutex<UnstoredResults>,
+    pub clock: Mutex<MachineClock>,
     /// Address of the controller in the last session.
     pub controller: Mutex<Option<SocketAddr>>,
 }
@@ -92,7 +94,11 @@ impl SharedState {
         *self.controller.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn clock(&self) -> MutexGuard<'_, ControllerClock> {
+    pub fn unstored(&self) -> MutexGuard<'_, UnstoredResults> {
+        self.unstored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn clock(&self) -> MutexGuard<'_, MachineClock> {
         self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -361,6 +367,9 @@ async fn read_messages(
 ) -> Result<(), SessionEnd> {
     loop {
         let next = timeout(silence, stream.next()).await;
+        if let Ok(Some(Ok(_))) = next {
+            shared.clock().hear_controller();
+        }
         let bytes = match next {
             Err(_) => return Err(SessionEnd::Broken(format!("silent for {} s", silence.as_secs()))),
             Ok(None | Some(Ok(Message::Close(_)))) => return Ok(()),
@@ -375,6 +384,7 @@ async fn read_messages(
                 shared.move_backlog();
                 shared.acknowledged.notify_waiters();
             }
+            Ok(ToSplayd::NoRoom(file)) => shared.unstored().turn_away(&file),
             Ok(ToSplayd::ProbeReply(reply)) => shared.clock().add_sample(reply, local_us()),
             Ok(ToSplayd::Refused(refused)) => return Err(SessionEnd::Refused(refused)),
             Ok(ToSplayd::Notice(notice)) => {

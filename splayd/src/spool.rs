@@ -188,6 +188,11 @@ impl Spool {
         self.acknowledged + 1 >= self.next_number()
     }
 
+    /// Number of the last report that the controller has.
+    pub fn acknowledged(&self) -> u64 {
+        self.acknowledged
+    }
+
     /// During a session, result files and log lines follow the acknowledgements. Otherwise results are safer here than in the
     /// folders of instances.
     pub fn set_paced(&mut self, is_paced: bool) {

@@ -123,6 +123,7 @@ async fn running_instances_get_live_nodes_and_one_moves_here() {
         position: 2,
         action: Action::Start,
         ends_job: 0,
+        moved_to: None,
         live: vec![1, 2, 3],
     };
     session.send(ToSplayd::Agenda(Agenda { job: "j1".into(), steps: vec![step] })).await;
@@ -188,6 +189,7 @@ async fn a_leave_is_reported_with_its_start_time_despite_a_restart() {
         position,
         action,
         ends_job: 0,
+        moved_to: None,
         live: vec![],
     };
     let steps = vec![
@@ -239,6 +241,7 @@ async fn an_instance_that_has_ended_by_itself_starts_again_after_its_stop() {
         position: 1,
         action,
         ends_job: 0,
+        moved_to: None,
         live: vec![],
     };
     let steps = vec![step(1, Action::Stop), step(2, Action::Start)];
@@ -264,7 +267,15 @@ async fn a_job_outlives_many_steps_while_its_jobd_does_not_read() {
     let jobd = splayd.jobd_pids()[0];
 
     fake::signal(jobd, libc::SIGSTOP);
-    let step = |number, action| AgendaStep { number, at_us, position: 1, action, ends_job: 0, live: vec![] };
+    let step = |number, action| AgendaStep {
+        number,
+        at_us,
+        position: 1,
+        action,
+        ends_job: 0,
+        moved_to: None,
+        live: vec![],
+    };
     let mut steps: Vec<_> = (1..=STOPS).map(|number| step(number, Action::Stop)).collect();
     steps.push(step(STOPS + 1, Action::Start));
     for steps in steps.chunks(1000) {
@@ -329,6 +340,7 @@ async fn a_moved_instance_keeps_its_place_in_the_topology() {
         position: 2,
         action,
         ends_job: 0,
+        moved_to: None,
         live: vec![1, 2],
     };
     let agenda = |step| ToSplayd::Agenda(Agenda { job: "j1".into(), steps: vec![step] });

@@ -338,6 +338,7 @@ async fn churn_starts_and_ends_single_instances() {
         position,
         action,
         ends_job: 0,
+        moved_to: None,
         live: live.to_vec(),
     };
     let steps = vec![
@@ -367,7 +368,7 @@ async fn churn_starts_and_ends_single_instances() {
     };
     assert_eq!(of(2), ["up 2 with 2\tnil", "leaving"]);
     assert_eq!(of(3), ["up 3 with 1\tnil"]);
-    assert_eq!(of(1), ["up 1 with 2\tnil", "up 1 with 2\tnil"], "the folder of a new life is empty");
+    assert_eq!(of(1), ["up 1 with 2\tnil", "up 1 with 2\tfile (restricted)"], "a restart keeps the files");
 }
 
 #[tokio::test]

@@ -106,6 +106,26 @@ async fn files_under_results_are_sent() {
     assert_eq!(files["final.txt"].0, b"late name");
 }
 
+#[tokio::test]
+#[ignore = "full tier: runs in real time"]
+async fn a_result_without_room_is_offered_again_after_its_job() {
+    use splay_protocol::session::{Ack, JobRef, ResultRef, ToSplayd};
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.acknowledges = false;
+    let source = "io.open('results/a', 'w'):write('stored') io.open('results/b', 'w'):write('kept')";
+    controller.start(&mut session, &job("j1", 1, source), source, Duration::ZERO).await;
+    controller.done(&mut session, "j1").await;
+    session.send(ToSplayd::NoRoom(ResultRef { job: "j1".into(), position: 1, path: "b".into() })).await;
+    session.send(ToSplayd::Ack(Ack { sequence: controller.reports.last().unwrap().sequence })).await;
+    session.send(ToSplayd::Forget(JobRef { job: "j1".into() })).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let data = |event: &Event| if let Event::Result(part) = event { Some(part.data.to_vec()) } else { None };
+    assert_eq!(controller.event(&mut session, data).await, b"kept");
+}
+
 const BOMB: &str = r#"require "splay.base"
 if job.position == 1 then
   -- The pattern's time grows with the ninth power of the text: nothing inside the VM can cut it.

@@ -398,11 +398,17 @@ pub fn check_join_token(new: &NewJoinToken) -> Result<(), String> {
 pub async fn add_join_token(
     State(app): State<Arc<ApiState>>,
     caller: Caller,
+    headers: axum::http::HeaderMap,
     JsonBody(new): JsonBody<NewJoinToken>,
 ) -> ApiResult<(StatusCode, Json<CreatedJoinToken>)> {
     caller.admin()?;
     check_join_token(&new).map_err(ApiError::bad)?;
-    let url = new.url.clone().unwrap_or_else(|| app.config.url.clone());
+    // A controller that listens on all addresses doesn't know its own, but the administrator has just reached it at one.
+    let reached = headers.get("host").and_then(|host| Some(format!("https://{}", host.to_str().ok()?)));
+    let reached = reached.filter(|url| {
+        app.config.url.starts_with("https://localhost:") && splay_protocol::join::is_controller_url(url)
+    });
+    let url = new.url.clone().or(reached).unwrap_or_else(|| app.config.url.clone());
     let made = make_join_token(&app.store, &new, &url, &app.config.fingerprint).await?;
     app.audit(&caller, "join-token.add", &made.about.id, &format!("{} uses", new.uses)).await?;
     Ok((StatusCode::CREATED, Json(made)))

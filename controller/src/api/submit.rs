@@ -15,11 +15,12 @@ use splay_model::access::ACCESS_VARIABLE;
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
 use splay_model::quantity::{size_and_limit_text, size_text};
+use splay_model::scenario::TestbedFaults;
 use splay_model::topology::{Pins, SITES_VARIABLE};
 use splay_protocol::api::{ErrorCode, FileInfo, Role, Submit, Submitted};
 use splay_protocol::session::EtcdAccess;
 use splay_protocol::submission::Submission;
-use splay_protocol::submission::TOPOLOGY_FILE;
+use splay_protocol::submission::{CHURN_FILE, FAULTS_FILE, TOPOLOGY_FILE};
 
 use super::{ApiError, ApiResult, ApiState, Caller, JsonBody};
 use crate::clock::now_us;
@@ -67,6 +68,10 @@ pub async fn submit(
     };
     if let Some(text) = parsed_topology(&mut submit.submission).map_err(ApiError::bad)? {
         files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
+    }
+    if let Submission { faults: Some(faults), churn, .. } = &submit.submission {
+        files.push((FAULTS_FILE.to_owned(), faults.clone().into_bytes()));
+        files.extend(churn.clone().map(|text| (CHURN_FILE.to_owned(), text.into_bytes())));
     }
     let spec = build_spec(&app, &caller, submit, &files).await?;
     let digests = spec.files.iter().map(|file| file.sha256.clone());
@@ -225,6 +230,8 @@ async fn build_spec(
 ) -> ApiResult<JobSpec> {
     let mut submission = submit.submission;
     check_submission(&submission).map_err(ApiError::bad)?;
+    let faults = submission.faults.as_deref().map(TestbedFaults::parse).transpose();
+    let faults = faults.map_err(|error| ApiError::bad(format!("submission.faults: {error}")))?;
     let total: usize = files.iter().map(|(_, data)| data.len()).sum();
     check_size(files.len(), total, app.config.upload_bytes)
         .map_err(|message| ApiError::new(ErrorCode::TooLarge, message))?;
@@ -284,6 +291,7 @@ async fn build_spec(
         seed: submission.seed.unwrap_or_else(random_seed),
         seeding: submission.seeding.unwrap_or_default(),
         ends_when_broken: !submission.keep_broken,
+        last_restart_us: faults.and_then(|faults| faults.last_restart()).map(|at| at.as_micros() as u64),
         by_admin: caller.user.role == Role::Admin,
         submission,
         app: submit.app,
@@ -345,6 +353,7 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
     for (name, length) in [("name", s.name.len()), ("arguments", s.arguments.iter().map(String::len).sum())] {
         within(&format!("{name} (bytes)"), length as f64, 0.0, if name == "name" { 200.0 } else { 65536.0 })?;
     }
+    within("faults (bytes)", s.faults.as_ref().map_or(0, String::len) as f64, 0.0, 262_144.0)?;
     let environment: usize = s.environment.iter().map(|(name, value)| name.len() + value.len()).sum();
     within("environment (bytes)", environment as f64, 0.0, 65536.0)?;
     if s.mandatory.len() > s.instances as usize && s.churn.is_none() {

@@ -66,7 +66,21 @@ pub(super) fn agenda_step(
     let live = if event.action == NodeAction::Start { live_positions(job, replay) } else { Vec::new() };
     let number = (index as u64 + 1) << EXTRA_STEP_BITS;
     let ends_job = replay.schedule().ends_run(event).into();
-    AgendaStep { number, at_us: step_time(start, event.at), position: event.node, action, ends_job, live }
+    let moved_to = seat_after_move(job, event.node);
+    AgendaStep {
+        number,
+        at_us: step_time(start, event.at),
+        position: event.node,
+        action,
+        ends_job,
+        moved_to,
+        live,
+    }
+}
+
+/// The number of an instance's seat, if the instance has moved there.
+pub(super) fn seat_after_move(job: &Job, position: u32) -> Option<u32> {
+    job.seat(position).filter(|(_, _, seat)| seat.after_step > 0).map(|(_, number, _)| number)
 }
 
 /// Returns the live positions for an instance that starts.
@@ -347,4 +361,4 @@ impl State {
 }
 
 /// Time for the reports of the last steps to arrive, before a job without instances ends.
-const LAST_REPORTS_TIME: Micros = 3_000_000;
+pub(super) const LAST_REPORTS_TIME: Micros = 3_000_000;

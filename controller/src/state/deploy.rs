@@ -216,6 +216,7 @@ impl State {
             max_seconds: left.saturating_add(60).min(i64::MAX as u64),
             grace_ms: micros(spec.submission.grace_time) / 1000,
             churn: job.churn.is_some().into(),
+            faults: spec.submission.faults.is_some().into(),
             topology: spec.submission.topology.as_ref().map(|_| TopologyOrder {
                 path: TOPOLOGY_FILE.to_owned(),
                 shuffled: (spec.submission.topology_places == PlaceOrder::Shuffled).into(),

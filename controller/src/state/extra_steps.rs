@@ -7,7 +7,7 @@ use splay_model::churn::{ChurnProgress, NodeAction};
 use splay_protocol::api::{EXTRA_STEP_BITS, JobEventKind, scheduled_event};
 use splay_protocol::session::{Action as StepAction, AgendaStep};
 
-use super::churn::{agenda_step, is_initial_start, live_positions, step_time};
+use super::churn::{agenda_step, is_initial_start, live_positions, seat_after_move, step_time};
 use super::{ExtraStep, Job, Micros, State};
 
 impl ExtraStep {
@@ -21,6 +21,7 @@ impl ExtraStep {
             },
             None => AgendaStep {
                 ends_job: 0,
+                moved_to: seat_after_move(job, position),
                 number,
                 at_us,
                 position,

@@ -59,6 +59,9 @@ pub struct JobSpec {
     /// 0.1.0.
     #[serde(default)]
     pub ends_when_broken: bool,
+    /// The last time since the start at which a fault starts an instance again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_restart_us: Option<Micros>,
     /// An administrator has submitted it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_admin: bool,

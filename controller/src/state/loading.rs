@@ -6,10 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_model::groups::Groups;
 use splay_protocol::api::{InstanceState, JobState};
 use splay_protocol::session::{JobRef, ToSplayd};
+use splay_protocol::submission::HOST_LABEL;
 
 use super::deploy::join_names;
+use super::group_placement::spread_groups;
 use super::wording::counted;
 use super::*;
 
@@ -41,8 +44,12 @@ impl State {
                 None => rest.push((seat, splayd)),
             }
         }
-        for (seat, splayd) in rest {
-            let Some(position) = free.pop_first() else { break };
+        let groups = Groups::of_environment(&job.spec.submission.environment, needed);
+        let machine_of = |(_, splayd): &(u32, String)| {
+            let host = self.splayds.get(splayd).and_then(|known| known.record.info.labels.get(HOST_LABEL));
+            host.unwrap_or(splayd).clone()
+        };
+        for ((seat, splayd), position) in spread_groups(rest, free, &groups, machine_of) {
             given.push((seat, splayd, position));
         }
         let churn = job.churn.is_some();

@@ -171,6 +171,9 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
     if submission.environment.contains_key(splay_model::access::ACCESS_VARIABLE) && info.access == 0 {
         return Some("are too old for access links, NAT or this topology".to_owned());
     }
+    if submission.faults.is_some() && info.faults == 0 {
+        return Some("are too old for faults".to_owned());
+    }
     if request.spec.private && info.proofs == 0 {
         return Some("are too old for a private job".to_owned());
     }

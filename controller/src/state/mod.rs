@@ -10,6 +10,7 @@ mod deploy;
 mod exclusive;
 mod extra_steps;
 mod finished;
+mod group_placement;
 mod history;
 #[cfg(debug_assertions)]
 mod invariants;

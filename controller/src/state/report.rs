@@ -131,6 +131,11 @@ impl State {
                     host.phase = HostPhase::Deployed;
                 }
             }
+            SplaydEvent::DeployRefused(event)
+                if host.seats.values().any(|seat| seat.started_us.is_some()) =>
+            {
+                return self.lose_host(now, &id, splayd, &event.reason);
+            }
             SplaydEvent::DeployRefused(event) => self.remove_host(now, &id, splayd, &event.reason),
             SplaydEvent::Ready(_) => host.phase = host.phase.max(HostPhase::Loaded),
             SplaydEvent::Started(event) => return self.instance_started(now, at, splayd, &id, event),
@@ -198,7 +203,7 @@ impl State {
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         let late = at as i64 - event.planned_us as i64;
         let Some(seat) = job.seat_mut(splayd, event.position) else { return };
-        let first = seat.late_us.is_none();
+        let first = seat.started_us.is_none();
         *seat = Seat {
             port: seat.port,
             position: seat.position,
@@ -210,12 +215,12 @@ impl State {
             ..Seat::default()
         };
         let mut step = event.step;
-        if step == 0 {
-            seat.late_us = Some(late);
-            // The initial starts are events of the schedule too.
-            job.progress.churn_done += u64::from(first && job.churn.is_some());
-        } else {
+        if step > 0 {
             step = State::count_executed_step(job, event.position, step, true, late);
+        } else if first {
+            seat.late_us = Some(late);
+            // The initial starts are events of the schedule too. A later start without a step is that of a fault.
+            job.progress.churn_done += u64::from(job.churn.is_some());
         }
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());

@@ -3,7 +3,7 @@
 
 use splay_model::quantity::size_text;
 use splay_protocol::api::{JobEventKind, MissingResult};
-use splay_protocol::session::ResultPart;
+use splay_protocol::session::{ResultPart, ResultRef, ToSplayd};
 
 use super::job_data::{is_power_of_ten, stored_job};
 use super::{Action, Job, Micros, State, StoredJob};
@@ -34,6 +34,7 @@ impl State {
         if job.progress.removed_us.is_some() {
             return self.warn_late_data(id);
         }
+        let sent = ResultRef { job: id.to_owned(), position: part.position, path: part.path.clone() };
         let may_have_moved = job.spec.submission.churn.is_some()
             && (1..=job.seat_index.len()).contains(&(part.position as usize));
         if part.survived == 1 && may_have_moved {
@@ -44,7 +45,12 @@ impl State {
         }
         if part.offset == 0 {
             let bytes = part.total_bytes;
-            if let Some(why) = self.result_refusal(&self.jobs[id], &part) {
+            if let Some(mut why) = self.result_refusal(&self.jobs[id], &part) {
+                if is_safe_path(&part.path) && self.storage.lacks_only_disk(&self.jobs[id].spec.owner, bytes)
+                {
+                    self.send(splayd, ToSplayd::NoRoom(sent));
+                    why += " (its splayd was asked to offer it again)";
+                }
                 let file = MissingResult { position: part.position, path: part.path, bytes, why };
                 return self.leave_out_result(now, id, file);
             }

@@ -74,8 +74,20 @@ impl State {
         }
         self.send_agenda(now, id);
         self.send_membership(now, id);
+        if let Some(until) = self.awaits_restarts_until(id).filter(|until| now < *until) {
+            return self.set_timer(until, Timer::Job(id.to_owned()));
+        }
         self.end_if_over(now, id);
         self.end_if_broken(now, id);
+    }
+
+    /// Until this time, a fault may start an instance that has ended.
+    fn awaits_restarts_until(&self, id: &str) -> Option<Micros> {
+        let job = &self.jobs[id];
+        job.active_hosts().next()?;
+        Some(
+            job.progress.start_at_us? + job.spec.last_restart_us? + job.grace_us() + churn::LAST_REPORTS_TIME,
+        )
     }
 
     /// Reports a job of which only idle servers are left, and ends it unless its user wants to keep it.

@@ -312,6 +312,15 @@ impl Storage {
         })
     }
 
+    /// Whether a result file is within all configured limits, so that more free disk space would let it in.
+    pub(super) fn lacks_only_disk(&self, owner: &str, bytes: u64) -> bool {
+        let StorageLimits { result_file, user_results, total_results, .. } = self.limits;
+        bytes <= result_file
+            && self.total.results.saturating_add(bytes) <= total_results
+            && self.of_user(owner).results.saturating_add(bytes) <= user_results.unwrap_or(total_results / 2)
+            && self.result_shortage(owner, bytes).is_some()
+    }
+
     /// Takes space for a result file.
     pub(super) fn take_result_room(&mut self, bytes: u64) {
         // Both are usually on one disk.

@@ -53,6 +53,7 @@ pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
     JobSpec {
         ends_when_broken: true,
         by_admin: false,
+        last_restart_us: None,
         id: id.to_owned(),
         owner,
         submission,

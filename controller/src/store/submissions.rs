@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_protocol::submission::TOPOLOGY_FILE;
+use splay_protocol::submission::{CHURN_FILE, FAULTS_FILE, TOPOLOGY_FILE};
 use sqlx::{AnyConnection, AssertSqlSafe, Row as _};
 
 use super::{Result, Store, number, parse_record, results, set_aside, text, upsert};
@@ -42,7 +42,9 @@ pub struct KeptJob {
 /// Returns the files of a job, each content once. Native libraries count for no user.
 pub fn kept_files(spec: &JobSpec) -> Vec<KeptFile> {
     let own = spec.files.iter().map(|file| {
-        let program = file.path == spec.app || file.path.ends_with(".lua") || file.path == TOPOLOGY_FILE;
+        let program = file.path == spec.app
+            || file.path.ends_with(".lua")
+            || [TOPOLOGY_FILE, FAULTS_FILE, CHURN_FILE].contains(&file.path.as_str());
         (&file.sha256, file.bytes, program)
     });
     let mut files: BTreeMap<&String, KeptFile> = BTreeMap::new();

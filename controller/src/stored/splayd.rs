@@ -44,6 +44,8 @@ pub struct StoredSplaydInfo {
     #[serde(skip_serializing_if = "is_zero")]
     access: u8,
     #[serde(skip_serializing_if = "is_zero")]
+    faults: u8,
+    #[serde(skip_serializing_if = "is_zero")]
     ephemeral: u8,
 }
 

@@ -36,6 +36,8 @@ pub struct StoredSubmission {
     arguments: Vec<String>,
     environment: BTreeMap<String, String>,
     churn: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    faults: Option<String>,
     topology: Option<String>,
     #[serde(with = "StoredPlaceOrder")]
     topology_places: PlaceOrder,

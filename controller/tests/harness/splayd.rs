@@ -350,6 +350,7 @@ impl Runner {
             | ToSplayd::Challenge(_)
             | ToSplayd::Links(_)
             | ToSplayd::Notice(_)
+            | ToSplayd::NoRoom(_)
             | ToSplayd::Welcome(_) => {}
         }
     }

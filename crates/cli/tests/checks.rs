@@ -175,12 +175,6 @@ fn a_violation_fails_a_job_of_a_testbed_however_its_instance_ends() {
         splay experiment run e.toml >&2 || echo $?";
     let outcome = crate::support::testbed::inside(&workspace, 1, script).ended(0);
     assert_eq!(outcome.out, "1\n1\n1\n", "{outcome:#?}");
-    assert!(
-        outcome.err.lines().any(
-            |line| line.starts_with("splay: warning in run") && line.contains("does not check histories")
-        ),
-        "{outcome:#?}"
-    );
     let log = workspace.read("log");
-    assert!(log.contains("1 finished, 1 failed") && log.contains("does not check histories"), "{log}");
+    assert!(log.contains("1 finished, 1 failed"), "{log}");
 }

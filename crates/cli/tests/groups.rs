@@ -172,3 +172,15 @@ fn members_are_the_same_under_churn() {
         assert_eq!(out.matches("1\t2\t3\t4\ttrue").count(), 5, "{out}");
     }
 }
+
+#[test]
+fn a_share_that_rounds_to_zero_gets_a_warning() {
+    let workspace = Workspace::with("print(1)");
+    let warns = |groups| {
+        Outcome::of(workspace.splay(&["sim", "app.lua", "-n10", groups]))
+            .ended(0)
+            .err
+            .contains("rounds to zero")
+    };
+    assert_eq!(["--groups=a=4%", "--groups=a=5%"].map(warns), [true, false]);
+}

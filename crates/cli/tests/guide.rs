@@ -50,7 +50,8 @@ fn pages() -> Vec<Page> {
 
 #[test]
 fn every_page_and_every_program_has_its_place() {
-    let pages = pages();
+    let mut pages = pages();
+    pages.extend(ELSEWHERE.map(|page| Page::read(&docs().join(page))));
     let guide = docs().join("guide");
     let mut paths: BTreeSet<PathBuf> = pages.iter().map(|page| page.path.clone()).collect();
     for page in &pages {
@@ -59,7 +60,6 @@ fn every_page_and_every_program_has_its_place() {
         // Pictures and what commands are given besides listings.
         paths.extend(page.links.iter().map(|link| guide.join(link)));
     }
-    paths.extend(ELSEWHERE.iter().map(|page| docs().join(page)));
     let mut folders = vec![guide];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).expect("a folder of the guide") {

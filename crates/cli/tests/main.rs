@@ -65,6 +65,7 @@ mod support;
 mod swarm;
 mod test;
 mod testbed;
+mod testbed_faults;
 mod testbed_mishaps;
 mod testbed_network;
 mod testbed_reports;

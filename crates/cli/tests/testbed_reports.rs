@@ -7,18 +7,18 @@ use serde_json::{Value, json};
 use crate::support::testbed::inside;
 use crate::support::{Outcome, Workspace};
 
-const SUBMIT: &str = "splay submit app.lua --wait --kill-on-exit --quiet --no-progress --runs runs";
+pub const SUBMIT: &str = "splay submit app.lua --wait --kill-on-exit --quiet --no-progress --runs runs";
 
 const PRELUDE: &str = r#"require "splay.base"
 local check, measure = require "splay.check", require "splay.measure"
 "#;
 
-fn program(body: &str) -> Workspace {
+pub fn program(body: &str) -> Workspace {
     Workspace::with(&format!("{PRELUDE}events.run(function()\n{body}\nend)"))
 }
 
 /// Runs app.lua as a job on two splayds.
-fn submit(workspace: &Workspace, options: &str) -> Outcome {
+pub fn submit(workspace: &Workspace, options: &str) -> Outcome {
     inside(workspace, 2, &format!("{SUBMIT} {options}"))
 }
 
@@ -27,7 +27,7 @@ fn events(workspace: &Workspace) -> Vec<Value> {
 }
 
 /// A field of all events of one kind.
-fn fields(workspace: &Workspace, kind: &str, field: &str) -> Vec<Value> {
+pub fn fields(workspace: &Workspace, kind: &str, field: &str) -> Vec<Value> {
     events(workspace)
         .iter()
         .filter(|event| event["event"] == kind)
@@ -36,7 +36,7 @@ fn fields(workspace: &Workspace, kind: &str, field: &str) -> Vec<Value> {
 }
 
 /// The rows of a table without their first column, which is the time.
-fn rows(workspace: &Workspace, name: &str) -> Vec<String> {
+pub fn rows(workspace: &Workspace, name: &str) -> Vec<String> {
     let table = workspace.result(name);
     table.lines().skip(1).map(|row| row.split_once(',').expect(row).1.to_owned()).collect()
 }
@@ -68,7 +68,8 @@ fn shape(workspace: &Workspace) -> Value {
     }
     let summary = workspace.summary();
     let keys = summary.as_object().unwrap().keys();
-    let keys: Vec<&String> = keys.filter(|key| !["flaws", "machines"].contains(&key.as_str())).collect();
+    let keys: Vec<&String> =
+        keys.filter(|key| !["flaws", "machines", "clocks", "outages"].contains(&key.as_str())).collect();
     let instances = summary["per_instance"].as_array().unwrap().iter();
     let instances: Vec<Value> =
         instances.map(|row| json!([row["ending"], row["starts"], row["lines"]])).collect();
@@ -204,11 +205,12 @@ fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn warnings_reach_the_summary() {
-    let workspace = program("print('up') events.sleep(60)");
-    workspace.write("day.trace", "0 0.5 1\n0\n");
-    submit(&workspace, "--churn day.trace --max-time 2s").ended(0);
-    let lost_files = "an instance that churn starts again has lost its files, unlike in a local run";
-    assert_eq!(workspace.summary()["warnings"], json!([lost_files]));
+    let workspace =
+        program("io.open('hops.csv', 'w'):close() io.open('draft', 'w'):close() os.remove('draft')");
+    submit(&workspace, "-n 1").ended(0);
+    let left =
+        "the instances wrote `hops.csv`, but only files under results/ are copied back from other machines";
+    assert_eq!(workspace.summary()["warnings"], json!([left]));
     let workspace = program("check.converges('all', 5)");
     let outcome = workspace.run(2, &[]).ended(0);
     let warnings: Vec<String> = serde_json::from_value(workspace.summary()["warnings"].clone()).unwrap();

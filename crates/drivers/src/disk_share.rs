@@ -51,6 +51,12 @@ impl JobDisk {
         }
     }
 
+    /// Hands the bytes that an ended instance has left in a folder to the instance that takes the folder over.
+    pub fn take_over(&self, folder: &Path) -> u64 {
+        let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
+        left.extract_if(.., |(other, _)| other == folder).map(|(_, bytes)| bytes).sum()
+    }
+
     fn forget_removed_folders(&self) {
         let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
         for (_, bytes) in left.extract_if(.., |(folder, _)| !folder.exists()) {

@@ -6,17 +6,20 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
+
+use rustix::fs::{Mode, OFlags};
 
 use crate::caller;
 
 /// The environment variable with the agent's folder.
 pub const VARIABLE: &str = "SPLAY_AGENT";
 /// The agent's socket in that folder. A question is one of the two bytes below and a text. The answer 1 selects the mirror.
-pub const SOCKET: &str = "socket";
+const SOCKET: &str = "socket";
 /// The program is about to use this path.
 pub const ABOUT_FILE: u8 = b'f';
 /// The program is about to start this command.
@@ -66,9 +69,16 @@ pub fn note_command(command: &[u8]) {
     }
 }
 
+/// Passes a short path of the agent's socket to `open`. The path of a socket has at most 107 bytes, which a cluster's `TMPDIR` can
+/// exceed.
+pub fn at_socket<T>(agent_folder: &Path, open: impl FnOnce(String) -> io::Result<T>) -> io::Result<T> {
+    let folder = rustix::fs::open(agent_folder, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    open(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))
+}
+
 fn ask(folder: &Path, about: u8, text: &[u8]) -> bool {
     let exchange = || -> io::Result<bool> {
-        let mut agent = UnixStream::connect(folder.join(SOCKET))?;
+        let mut agent = at_socket(folder, UnixStream::connect)?;
         agent.write_all(&[&[about], text].concat())?;
         agent.shutdown(Shutdown::Write)?;
         let mut answer = [0];

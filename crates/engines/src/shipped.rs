@@ -15,6 +15,7 @@ use splay_model::similarity::most_similar;
 use splay_runtime::requires::{defines_layer, required};
 
 use contents::{APPLICATIONS, FIGURE_FILES, FILES, digest};
+pub use contents::{COPIED_FOLDER, checkout_folder};
 
 /// An application that comes with the command.
 #[derive(Debug)]

@@ -27,11 +27,15 @@ pub trait CommandLine {
     /// Checks the values of a command line and the files that they name. Accepts words that cannot be parsed.
     fn check_files(&self, words: &[String]) -> Result<(), Failure>;
 
+    /// The seats that a command line of `submit` needs; `None`: it has an error.
+    fn seats_of(&self, words: &[String]) -> Option<u32>;
+
     /// Starts a testbed, as `splay up --on` does.
     fn start_testbed(
         &self,
         target: &Target,
         network: &NetworkArgs,
+        seats: u32,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<Box<dyn TemporaryTestbed>, Failure>;
 }

@@ -60,7 +60,8 @@ use std::str::FromStr;
 use clap::{Args, Subcommand, ValueHint};
 use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_engines::report::options::shell_line;
-use splay_machines::{MachineArgs, NetworkArgs};
+use splay_machines::detached::{DetachArgs, Detached};
+use splay_machines::{MachineArgs, NetworkArgs, Servers};
 use splay_model::seed::Seeding;
 
 use engine::Engine;
@@ -195,6 +196,8 @@ struct RunMissingArgs {
     output: Output,
     #[command(flatten)]
     options: RunOptions,
+    #[command(flatten)]
+    detach: DetachArgs,
 }
 
 /// How missing runs are carried out.
@@ -275,6 +278,18 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     };
     if args.dry_run {
         return list(&loaded, &loaded.missing(&own, &args.options), &args.options);
+    }
+    if let Some(target) = args.options.machines.on.as_ref().filter(|_| args.detach.is_wanted()) {
+        let servers = if loaded.engines().contains(&Engine::Testbed) { Servers::All } else { Servers::None };
+        let protocol = loaded.protocol(&args.file)?;
+        let stored = protocol.iter().chain([&loaded]).map(|one| one.store.folder().to_owned()).collect();
+        return args.detach.start(&Detached {
+            target,
+            network: &args.options.network,
+            servers,
+            runs: &args.file.runs,
+            stored,
+        });
     }
     let signals = Signals::listen()?;
     let mut sweep = Sweep::new(&args.options, &signals);

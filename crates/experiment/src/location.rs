@@ -24,6 +24,7 @@ impl Location {
     pub fn open(
         loaded: &Loaded,
         engine: Engine,
+        seats: u32,
         options: &RunOptions,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<Location, Failure> {
@@ -32,6 +33,7 @@ impl Location {
             return Ok(Location::Testbed(loaded.cli.start_testbed(
                 target,
                 &options.network,
+                seats,
                 is_interrupted,
             )?));
         }

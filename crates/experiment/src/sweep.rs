@@ -17,8 +17,8 @@ use crate::{RunOptions, clean, traffic};
 pub struct Sweep<'a> {
     options: &'a RunOptions,
     signals: &'a Signals,
-    /// The machines of the last engine. They are reached when its first run is missing.
-    location: Option<(Engine, Location)>,
+    /// The machines of the last engine, with the seats of a testbed. They are reached when its first run is missing.
+    location: Option<(Engine, u32, Location)>,
 }
 
 impl Loaded {
@@ -119,7 +119,7 @@ impl<'a> Sweep<'a> {
             if runs.is_empty() {
                 continue;
             }
-            let location = self.location_for(loaded, engine)?;
+            let location = self.location_for(loaded, engine, self.seats_for(loaded, &runs))?;
             let runner = Runner {
                 loaded,
                 frozen: &frozen,
@@ -144,14 +144,32 @@ impl<'a> Sweep<'a> {
         Ok(executed)
     }
 
-    fn location_for(&mut self, loaded: &Loaded, engine: Engine) -> Result<&mut Location, Failure> {
+    /// The seats that a temporary testbed needs for these runs. Each takes ports away from other users of the machines.
+    fn seats_for(&self, loaded: &Loaded, runs: &[&PlannedRun]) -> u32 {
+        let mut seen = BTreeSet::new();
+        let jobs =
+            runs.iter().filter(|run| run.engine == Engine::Testbed && self.options.machines.on.is_some());
+        // With a churn script, the size depends on the seed.
+        let has_churn = |run: &PlannedRun| run.options.iter().any(|word| word.starts_with("--churn"));
+        let distinct = jobs.filter(|run| has_churn(run) || seen.insert((&run.app, &run.options)));
+        let largest = distinct.filter_map(|run| loaded.cli.seats_of(&loaded.words(run))).max();
+        largest.unwrap_or_default().saturating_mul(self.options.jobs(Engine::Testbed) as u32)
+    }
+
+    fn location_for(
+        &mut self,
+        loaded: &Loaded,
+        engine: Engine,
+        seats: u32,
+    ) -> Result<&mut Location, Failure> {
         // An allocation is released before the next one is requested.
-        self.location.take_if(|(last, _)| *last != engine);
+        self.location.take_if(|(last, had, _)| *last != engine || *had < seats);
         if self.location.is_none() {
-            let location = Location::open(loaded, engine, self.options, &|| self.signals.is_interrupted())?;
-            self.location = Some((engine, location));
+            let location =
+                Location::open(loaded, engine, seats, self.options, &|| self.signals.is_interrupted())?;
+            self.location = Some((engine, seats, location));
         }
-        Ok(&mut self.location.as_mut().expect("it was just opened").1)
+        Ok(&mut self.location.as_mut().expect("it was just opened").2)
     }
 }
 

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use clap::Args;
 use ipnet::Ipv4Net;
 
+use crate::detached::{self, Plan};
 use crate::providers::Provider;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -36,20 +37,15 @@ fn subnet(text: &str) -> Result<Ipv4Net, &'static str> {
 pub struct Target {
     text: String,
     pub(crate) provider: Provider,
+    /// See [`Target::identity`].
+    machines: String,
 }
 
 impl Target {
     /// Names these machines in a way that does not depend on how they were written: a file of hosts can change, and their order
     /// does not matter.
     pub fn identity(&self, network: &NetworkArgs) -> String {
-        let machines = match &self.provider {
-            Provider::Ssh(hosts) => {
-                let mut hosts = hosts.clone();
-                hosts.sort();
-                format!("ssh:{}", hosts.join(","))
-            }
-            _ => self.text.split_whitespace().collect::<Vec<_>>().join(" "),
-        };
+        let machines = self.machines.clone();
         match network.network {
             Some(network) => format!("{machines} in {network}"),
             None => machines,
@@ -61,7 +57,20 @@ impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Target, String> {
-        Ok(Target { text: text.to_owned(), provider: Provider::parse(text)? })
+        if let Some(folder) = detached::folder() {
+            let plan = Plan::read(&folder).map_err(|error| error.to_string())?;
+            return Ok(Target { text: text.to_owned(), provider: plan.provider(), machines: plan.machines });
+        }
+        let provider = Provider::parse(text)?;
+        let machines = match &provider {
+            Provider::Ssh(hosts) => {
+                let mut hosts = hosts.clone();
+                hosts.sort();
+                format!("ssh:{}", hosts.join(","))
+            }
+            _ => text.split_whitespace().collect::<Vec<_>>().join(" "),
+        };
+        Ok(Target { text: text.to_owned(), provider, machines })
     }
 }
 

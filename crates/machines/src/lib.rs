@@ -3,9 +3,11 @@
 //! Each of the `providers` offers one operation: start `sh` there, with its input and output. `shell` copies the programs through
 //! that connection and starts the [`agent`]. All later traffic uses the same connection, so the machines need no route to this
 //! one, and the agent cleans up when the connection ends. [`RemotePool`] executes runs there, and [`RemoteSplayds`] hosts a testbed.
+//! A [`detached`] command does all this from the first of the machines.
 
 pub mod agent;
 mod args;
+pub mod detached;
 mod link;
 mod machines;
 mod messages;
@@ -18,6 +20,7 @@ mod splayds;
 mod tunnel;
 
 pub use args::{MachineArgs, NetworkArgs, Target};
+pub use machines::Servers;
 pub use messages::{ERRORS, OPENED_FILES, ReturnedFiles};
 pub use pool::{RemoteEvent, RemotePool};
 pub use program::installed_program;

@@ -1,7 +1,10 @@
-//! The two directions of the connection between a command and an agent. A message is a line of JSON, because srun passes output
-//! on by lines. An empty line shows that the sender is alive.
+//! The two directions of the connection between a command and an agent. A message is JSON, sent in lines because srun passes
+//! output on by lines. An empty message shows that the sender is alive.
+//!
+//! A background job of a login script can print to the same connection at any time. So each line begins with a byte that JSON
+//! never contains, and is short enough to be written atomically.
 
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
@@ -17,6 +20,21 @@ pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// A line with more of its message to follow, and the last line of a message.
+const PART: u8 = 0x1f;
+const LAST_PART: u8 = 0x1e;
+
+/// With its mark and its newline, a part fits into `PIPE_BUF`.
+const PART_BYTES: usize = 4000;
+
+pub fn write_message(output: &mut impl Write, mut json: &[u8]) -> io::Result<()> {
+    while let Some((part, rest)) = json.split_at_checked(PART_BYTES) {
+        output.write_all(&[&[PART], part, b"\n"].concat())?;
+        json = rest;
+    }
+    output.write_all(&[&[LAST_PART], json, b"\n"].concat())
+}
+
 /// Sends messages without waiting.
 pub struct Outbox<T>(Sender<T>);
 
@@ -27,19 +45,14 @@ impl<T> Clone for Outbox<T> {
 }
 
 impl<T: Serialize + Send + 'static> Outbox<T> {
-    pub fn new(output: impl Write + Send + 'static) -> Outbox<T> {
+    pub fn new(mut output: impl Write + Send + 'static) -> Outbox<T> {
         let (sender, messages) = crossbeam_channel::unbounded::<T>();
-        let mut output = BufWriter::with_capacity(BUFFER_BYTES, output);
         std::thread::spawn(move || -> io::Result<()> {
             loop {
                 match messages.recv_timeout(HEARTBEAT_INTERVAL) {
-                    Ok(message) => serde_json::to_writer(&mut output, &message)?,
-                    Err(RecvTimeoutError::Timeout) => {}
+                    Ok(message) => write_message(&mut output, &serde_json::to_vec(&message)?)?,
+                    Err(RecvTimeoutError::Timeout) => write_message(&mut output, b"")?,
                     Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                }
-                output.write_all(b"\n")?;
-                if messages.is_empty() {
-                    output.flush()?;
                 }
             }
         });
@@ -52,7 +65,11 @@ impl<T: Serialize + Send + 'static> Outbox<T> {
     }
 }
 
-pub struct Inbox<R>(BufReader<TimedReader<R>>);
+pub struct Inbox<R> {
+    input: BufReader<TimedReader<R>>,
+    /// The last line that was no message. It may say why the connection has ended.
+    pub other_line: Vec<u8>,
+}
 
 struct TimedReader<R> {
     input: R,
@@ -72,22 +89,46 @@ impl<R: AsFd> Read for TimedReader<R> {
 
 impl<R: AsFd> Inbox<R> {
     pub fn new(input: R) -> Inbox<R> {
-        Inbox(BufReader::with_capacity(BUFFER_BYTES, TimedReader { input, timeout: SILENCE_TIMEOUT }))
+        let input = BufReader::with_capacity(BUFFER_BYTES, TimedReader { input, timeout: SILENCE_TIMEOUT });
+        Inbox { input, other_line: Vec::new() }
     }
 
     pub fn line(&mut self, timeout: Duration) -> io::Result<Vec<u8>> {
-        self.0.get_mut().timeout = timeout;
+        self.input.get_mut().timeout = timeout;
         let mut line = Vec::new();
-        self.0.read_until(b'\n', &mut line)?;
+        self.input.read_until(b'\n', &mut line)?;
         if line.pop() == Some(b'\n') { Ok(line) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     }
 
     pub fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        let mut json = Vec::new();
         loop {
             let line = self.line(SILENCE_TIMEOUT)?;
-            if !line.is_empty() {
-                return Ok(serde_json::from_slice(&line)?);
+            let Some(mark) = line.iter().position(|byte| matches!(*byte, PART | LAST_PART)) else {
+                self.other_line = line;
+                continue;
+            };
+            json.extend_from_slice(&line[mark + 1..]);
+            if line[mark] == LAST_PART && !json.is_empty() {
+                return Ok(serde_json::from_slice(&json)?);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_output_between_the_lines_of_a_message_is_ignored() {
+        let (message, mut lines) = ("x".repeat(2 * PART_BYTES - 2), Vec::new());
+        write_message(&mut lines, b"").unwrap();
+        write_message(&mut lines, &serde_json::to_vec(&message).unwrap()).unwrap();
+        let (reader, mut writer) = io::pipe().unwrap();
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            writer.write_all(&[b"Your quota is 91% full\nPress Enter: ", line].concat()).unwrap();
+        }
+        assert_eq!(Inbox::new(reader).receive::<String>().unwrap(), message);
     }
 }

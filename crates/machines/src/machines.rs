@@ -6,19 +6,29 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use splay_engines::failure::{Failure, print_status};
+use splay_model::quantity::size_text;
 
 use crate::args::Target;
 use crate::link::Outbox;
 use crate::messages::{Hello, Order, Report};
-use crate::program::Program;
-use crate::providers::{Allocation, Host, Lease, POLL_INTERVAL};
-use crate::shell::{COPY_TIMEOUT, Installation, Shell};
+use crate::program::{Program, installed_program};
+use crate::providers::{Allocation, Host, Lease, POLL_INTERVAL, Site};
+use crate::shell::{Installation, Shell};
 
 /// Time for the agents to stop their processes and remove their files.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A start that takes longer names the machines for which it waits.
-const SLOW_START: Duration = Duration::from_secs(10);
+/// A slow start reports its progress this often.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What the machines need besides `splay`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Servers {
+    None,
+    Splayds,
+    /// The first machine gets the controller too.
+    All,
+}
 
 pub struct Agent {
     pub hello: Hello,
@@ -49,49 +59,67 @@ pub struct Machines {
     inputs: Receiver<(usize, Input)>,
     /// Keeps the channel open after the last connection has ended.
     _sender: Sender<(usize, Input)>,
-    _lease: Option<Lease>,
+    /// For the machines that have started, which come first.
+    pub sites: Vec<Site>,
+    /// See [`Allocation::deadline`].
+    pub deadline: Option<Instant>,
+    pub lease: Option<Lease>,
 }
 
 impl Machines {
-    /// Returns when each machine has an agent, or has failed. `splayd` is copied too, if it is given.
+    /// Returns when each machine has an agent, or has failed.
     pub fn connect(
         target: &Target,
-        splayd: Option<&Path>,
+        servers: Servers,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<Machines, Failure> {
         let mut programs = vec![Program::read("splay", Path::new("/proc/self/exe"))?];
-        programs.extend(splayd.map(|path| Program::read("splayd", path)).transpose()?);
+        if servers >= Servers::Splayds {
+            programs.push(Program::read("splayd", &installed_program("splayd")?)?);
+        }
+        if servers == Servers::All {
+            programs.push(Program::read("controller", &installed_program("splay-controller")?)?);
+        }
         let installation = Arc::new(Installation::new(programs));
         splay_drivers::real::raise_descriptor_limit();
-        let Allocation { hosts, failed, lease } = target.provider.allocate(is_interrupted)?;
+        let Allocation { hosts, failed, lease, deadline } = target.provider.allocate(is_interrupted)?;
         let (sender, inputs) = crossbeam_channel::unbounded();
-        let mut machines = Machines { all: Vec::new(), inputs, _sender: sender.clone(), _lease: lease };
+        let sites = hosts.iter().map(|host| host.site.clone()).collect();
+        let mut machines =
+            Machines { all: Vec::new(), inputs, _sender: sender.clone(), sites, deadline, lease };
         for (index, host) in hosts.into_iter().enumerate() {
             machines.all.push((host.name.clone(), State::Connecting));
             let (sender, installation) = (sender.clone(), installation.clone());
-            let follow = move || follow(host, installation, |input| drop(sender.send((index, input))));
+            let follow =
+                move || follow(host, installation, index == 0, |input| drop(sender.send((index, input))));
             std::thread::Builder::new().spawn(follow).map_err(Failure::system("start a thread"))?;
         }
         machines.all.extend(failed.into_iter().map(|(name, why)| (name, State::Failed(why))));
-        machines.await_agents(is_interrupted)?;
+        machines.await_agents(&installation, is_interrupted)?;
         Ok(machines)
     }
 
-    fn await_agents(&mut self, is_interrupted: &dyn Fn() -> bool) -> Result<(), Failure> {
-        let (begun, mut is_slow) = (Instant::now(), false);
+    fn await_agents(
+        &mut self,
+        installation: &Installation,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<(), Failure> {
+        let mut shown = Instant::now();
         while !is_interrupted() {
-            let waiting = self.all.iter_mut().filter(|(_, state)| matches!(state, State::Connecting));
-            if begun.elapsed() > COPY_TIMEOUT {
-                let why = format!("the programs were not copied within {} s", COPY_TIMEOUT.as_secs());
-                waiting.for_each(|(_, state)| *state = State::Failed(why.clone()));
-                return Ok(());
-            }
+            let waiting = self.all.iter().filter(|(_, state)| matches!(state, State::Connecting));
             let names: Vec<&str> = waiting.map(|(name, _)| name.as_str()).collect();
             if names.is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() > SLOW_START && !std::mem::replace(&mut is_slow, true) {
-                print_status(&format!("still connecting or copying to {}", names.join(", ")));
+            if shown.elapsed() > PROGRESS_INTERVAL {
+                shown = Instant::now();
+                let machines = if names.len() > 3 { counted_machines(names.len()) } else { names.join(", ") };
+                print_status(&match installation.progress() {
+                    [sent, total] if sent < total => {
+                        format!("copying to {machines}: {} of {}", size_text(sent), size_text(total))
+                    }
+                    _ => format!("waiting for {machines}"),
+                });
             }
             self.next_event();
         }
@@ -171,8 +199,8 @@ pub fn counted_machines(count: usize) -> String {
 }
 
 /// Connects to a host, and passes on its reports until the connection ends.
-fn follow(mut host: Host, installation: Arc<Installation>, send: impl Fn(Input)) {
-    let (mut shell, hello, orders) = match Shell::connect(&mut host, &installation) {
+fn follow(mut host: Host, installation: Arc<Installation>, is_first: bool, send: impl Fn(Input)) {
+    let (mut shell, hello, orders) = match Shell::connect(&mut host, &installation, is_first) {
         Ok(connected) => connected,
         Err(why) => return send(Input::State(State::Failed(why))),
     };

@@ -10,6 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::detached::{Credentials, Plan};
+
 /// The standard error of a task, in its folder.
 pub const ERRORS: &str = "errors";
 /// The list of the files that a task has read, in its folder.
@@ -79,6 +81,15 @@ pub enum Order {
         token: String,
     },
     Tunnel(Segment),
+    /// Answer with [`Report::CaughtUp`], which shows that all earlier orders have arrived.
+    CatchUp,
+    /// Let the first machine log in at one of these ports, even after this agent has ended.
+    AdmitPeer {
+        ports: (u16, u16),
+        credentials: Credentials,
+    },
+    /// Start a detached command, whose files are in the mirror.
+    Detach(Box<Plan>),
     End,
 }
 
@@ -97,6 +108,11 @@ pub enum Report {
     /// A program starts this shell command.
     NeedsShell(String),
     Listening(Listening),
+    CaughtUp,
+    /// The port for [`Order::AdmitPeer`].
+    Admitting(u16),
+    /// The folder of the detached command.
+    Detached(String),
     /// The probes that have failed: the index of the address, and the reason.
     Probed(Vec<(usize, String)>),
     Tunnel(Segment),

@@ -14,7 +14,7 @@ use splay_engines::input::opened_files;
 use splay_engines::pool::ChildEvent;
 
 use crate::args::Target;
-use crate::machines::{Agent, MachineEvent, Machines, counted_machines};
+use crate::machines::{Agent, MachineEvent, Machines, Servers, counted_machines};
 use crate::messages::{OPENED_FILES, Order, Report, ReturnedFiles, TaskId, task_folder};
 use crate::shared_files::SharedFiles;
 
@@ -50,7 +50,7 @@ impl RemotePool {
     ) -> Result<RemotePool, Failure> {
         let files =
             SharedFiles::new(std::env::current_dir().map_err(Failure::system("find the working folder"))?);
-        let machines = Machines::connect(target, None, is_interrupted)?;
+        let machines = Machines::connect(target, Servers::None, is_interrupted)?;
         let pool = RemotePool { machines, jobs, files, tasks: BTreeMap::new(), last_task: 0 };
         pool.require_a_machine()?;
         if let Some(failures) = pool.machines.failures() {
@@ -180,7 +180,12 @@ impl RemotePool {
                     command.escape_debug()
                 )));
             }
-            Report::Listening(_) | Report::Probed(_) | Report::Tunnel(_) => {}
+            Report::Listening(_)
+            | Report::Probed(_)
+            | Report::CaughtUp
+            | Report::Admitting(_)
+            | Report::Detached(_)
+            | Report::Tunnel(_) => {}
         }
         Ok(None)
     }

@@ -1,9 +1,13 @@
 //! A program of SPLAY as it is copied to other machines, and what it needs there.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
 use splay_engines::failure::Failure;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -14,6 +18,7 @@ pub struct Program {
     pub name: &'static str,
     /// Without symbols and debugging data, which can be most of the file.
     pub bytes: Vec<u8>,
+    compressed: OnceLock<Vec<u8>>,
     /// Names this build in a machine's cache.
     pub hash: String,
     /// Path of glibc's loader.
@@ -50,13 +55,34 @@ impl Program {
             let (data, _) = file.section_data(&file.section_header_by_name(section).ok()??).ok()?;
             Some(str::from_utf8(data).ok()?.split('\0'))
         };
-        let loader = strings(".interp")?.next()?.to_owned();
+        let interpreter = file.segments()?.iter().find(|segment| segment.p_type == elf::abi::PT_INTERP)?;
+        let loader =
+            str::from_utf8(file.segment_data(&interpreter).ok()?).ok()?.trim_end_matches('\0').to_owned();
+        // The copy that runs a detached command has no sections.
+        let symbols = strings(".dynstr").into_iter().flatten();
         let glibc =
-            strings(".dynstr")?.filter_map(|text| minor_version(text.strip_prefix("GLIBC_")?)).max()?;
+            symbols.filter_map(|text| minor_version(text.strip_prefix("GLIBC_")?)).max().unwrap_or_default();
         let end = file.segments()?.iter().map(|segment| segment.p_offset + segment.p_filesz).max()?;
         bytes.truncate(end as usize);
         SECTION_FIELDS.into_iter().for_each(|field| bytes[field].fill(0));
-        Some(Program { name, hash: format!("{:032x}", xxh3_128(&bytes)), bytes, loader, glibc })
+        Some(Program {
+            name,
+            hash: format!("{:032x}", xxh3_128(&bytes)),
+            bytes,
+            compressed: OnceLock::new(),
+            loader,
+            glibc,
+        })
+    }
+
+    pub fn gzipped(&self) -> &[u8] {
+        self.compressed.get_or_init(|| {
+            let mut compressed = Vec::new();
+            GzEncoder::new(&self.bytes[..], Compression::fast())
+                .read_to_end(&mut compressed)
+                .expect("both ends are memory");
+            compressed
+        })
     }
 
     /// Checks the output of `uname -sm`, and that of `getconf GNU_LIBC_VERSION`. Without getconf, only the loader can tell.

@@ -75,6 +75,13 @@ impl SharedFiles {
         let stamp = Stamp::of(&path);
         // They differ if `..` follows a symbolic link.
         let is_shared = self.is_shared(&path) && stamp == Stamp::of(&opened);
+        // A detached command can't tell whether the user's machine has the file.
+        if !is_shared && crate::detached::folder().is_some() {
+            return Err(Failure::Usage(format!(
+                "--detach: the program uses {}, but only the visible files in the working folder are copied",
+                name.display()
+            )));
+        }
         if !is_shared && opened.is_file() {
             return Err(Failure::Usage(format!(
                 "--on: the program uses {}, which other machines may not read; move it below the working folder, \

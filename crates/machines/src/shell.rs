@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, Signal, kill_process};
 use splay_engines::report::options::shell_line;
 
@@ -20,7 +22,16 @@ use crate::providers::{Host, start_error};
 const MARK: &str = "@splay ";
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-pub const COPY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A copy fails after this time without progress. It's long, because ssh buffers megabytes, which many hosts on a slow link take
+/// minutes to receive.
+const STALL_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// On a link that carries this many bytes within this time, compressing takes about as long as it saves.
+const FAST_LINK: (usize, Duration) = (1 << 20, Duration::from_millis(80));
+
+/// A writable pipe takes this much without blocking.
+const PIPE_BYTES: usize = 4096;
 
 /// Time for the tool to print why it ends.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,25 +40,39 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 const DROPPED_LOGIN: &str = "_exchange_identification";
 const MAX_LOGINS: u32 = 6;
 
-/// Sets `cache` to a private folder, and removes the programs that were not used for 30 days.
-const FIND_CACHE: &str = r#"umask 077; cache=${XDG_CACHE_HOME:-$HOME/.cache}/splay/programs
-if ! mkdir -p "$cache" 2>/dev/null || [ ! -O "$cache" ] || [ ! -w "$cache" ]; then
-  cache=${TMPDIR:-/tmp}/splay-programs-$(id -u)
-  mkdir -p "$cache" && [ -O "$cache" ] && [ ! -L "$cache" ] || { echo "cannot use $cache" >&2; exit 1; }
-fi
+/// Sets `cache` to a private folder in which programs can run, and which has `$program` already or `$needed` kB of room. Removes
+/// the programs that were not used for 30 days.
+const FIND_CACHE: &str = r#"umask 077; own=splay-programs-$(id -u)
+is_usable() {
+  mkdir -p "$cache" && [ -O "$cache" ] && [ ! -L "$cache" ] || return
+  [ ! -x "$cache/$program" ] || return 0
+  trial=$(mktemp "$cache/trial-XXXXXX") || return
+  echo '#!/bin/sh' >"$trial" && chmod +x "$trial" && "$trial"; runs=$?; rm -f "$trial"
+  set -- $(df -Pk "$cache" | tail -n 1); [ $runs = 0 ] && ! [ "$4" -lt $needed ]
+}
+for cache in "${XDG_CACHE_HOME:-$HOME/.cache}/splay/programs" "${TMPDIR:-/tmp}/$own" "/tmp/$own" "/var/tmp/$own" ""; do
+  [ -n "$cache" ] || { echo "~/.cache, TMPDIR, /tmp and /var/tmp are all full, read-only or noexec" >&2; exit 1; }
+  if is_usable 2>/dev/null; then break; fi
+done
 find "$cache" -mindepth 1 -maxdepth 1 -name 'splay*-*' -mtime +30 -exec rm -rf {} + 2>/dev/null"#;
 
 /// The programs for all machines.
 pub struct Installation {
     /// `splay` comes first.
     programs: Vec<Program>,
+    /// The bytes that were sent so far, and those of all copies that have begun.
+    progress: [AtomicU64; 2],
     /// A lock for each folder of a program. Machines that share a home need only one copy.
     folders: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
 }
 
 impl Installation {
     pub fn new(programs: Vec<Program>) -> Installation {
-        Installation { programs, folders: Mutex::default() }
+        Installation { programs, progress: Default::default(), folders: Mutex::default() }
+    }
+
+    pub fn progress(&self) -> [u64; 2] {
+        self.progress.each_ref().map(|bytes| bytes.load(Ordering::Relaxed))
     }
 }
 
@@ -63,12 +88,13 @@ impl Shell {
     pub fn connect(
         host: &mut Host,
         installation: &Installation,
+        is_first: bool,
     ) -> Result<(Shell, Hello, Outbox<Order>), String> {
         let mut logins = 0;
         loop {
             logins += 1;
-            let mut shell = Shell::open(host)?;
-            let error = match shell.start_agent(host, installation) {
+            let mut shell = Shell::open(&mut host.command)?;
+            let error = match shell.start_agent(host, installation, is_first) {
                 Ok(hello) => {
                     let orders = Outbox::new(shell.tool.stdin.take().expect("it is a pipe"));
                     return Ok((shell, hello, orders));
@@ -83,10 +109,9 @@ impl Shell {
         }
     }
 
-    fn open(host: &mut Host) -> Result<Shell, String> {
-        let started =
-            host.command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut tool = started.map_err(|error| start_error(&host.command, &error))?;
+    pub fn open(command: &mut Command) -> Result<Shell, String> {
+        let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut tool = started.map_err(|error| start_error(command, &error))?;
         let (sender, errors) = crossbeam_channel::bounded(1);
         let mut pipe = tool.stderr.take().expect("it is a pipe");
         std::thread::spawn(move || {
@@ -111,7 +136,7 @@ impl Shell {
             self.errors.recv_timeout(EXIT_TIMEOUT)
         });
         let _ = self.tool.kill().and_then(|()| self.tool.wait());
-        match last_lines(&errors.unwrap_or_default()) {
+        match last_lines(&errors.ok().filter(|text| !text.is_empty()).unwrap_or(self.output.other_line)) {
             _ if error.kind() != io::ErrorKind::BrokenPipe => error.to_string(),
             lines if lines.is_empty() => "the connection has ended".to_owned(),
             lines => lines,
@@ -122,7 +147,24 @@ impl Shell {
         self.tool.stdin.as_mut().expect("the agent has not started").write_all(bytes)
     }
 
-    fn answer(&mut self, timeout: Duration) -> io::Result<String> {
+    fn copy(&mut self, bytes: &[u8], [sent, total]: &[AtomicU64; 2]) -> io::Result<()> {
+        let input = self.tool.stdin.as_mut().expect("the agent has not started");
+        let timeout = STALL_TIMEOUT.try_into().expect("it is minutes");
+        total.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        for part in bytes.chunks(PIPE_BYTES) {
+            if poll(&mut [PollFd::new(input, PollFlags::OUT)], Some(&timeout))? == 0 {
+                return Err(io::Error::other(format!(
+                    "the copy has made no progress for {} s",
+                    STALL_TIMEOUT.as_secs()
+                )));
+            }
+            input.write_all(part)?;
+            sent.fetch_add(part.len() as u64, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    pub fn answer(&mut self, timeout: Duration) -> io::Result<String> {
         loop {
             if let Some((_, answer)) = String::from_utf8_lossy(&self.output.line(timeout)?).split_once(MARK) {
                 return Ok(answer.to_owned());
@@ -131,13 +173,13 @@ impl Shell {
     }
 
     /// Executes commands, and returns the first text that they pass to `answer`.
-    fn ask(&mut self, commands: &str) -> io::Result<String> {
+    pub fn ask(&mut self, commands: &str) -> io::Result<String> {
         // The braces make the shell read all lines before it executes one.
         self.write(format!("{{ answer() {{ echo \"{MARK}$*\"; }}\n{commands}\n}}\n").as_bytes())?;
         self.answer(ANSWER_TIMEOUT)
     }
 
-    fn start_agent(&mut self, host: &Host, installation: &Installation) -> io::Result<Hello> {
+    fn start_agent(&mut self, host: &Host, installation: &Installation, is_first: bool) -> io::Result<Hello> {
         let facts = self.ask(r#"answer "$(uname -sm),$(getconf GNU_LIBC_VERSION 2>/dev/null)""#)?;
         let (system, glibc) = facts.split_once(',').unwrap_or_default();
         for program in &installation.programs {
@@ -147,18 +189,32 @@ impl Shell {
         if self.ask(&format!("[ -e {loader} ]; answer $?"))? != "0" {
             return Err(io::Error::other(format!("it has no glibc: {loader} is missing")));
         }
-        self.ask(&format!("{FIND_CACHE}; cores= splayd=; answer"))?;
-        for program in &installation.programs {
+        let programs =
+            installation.programs.iter().filter(|program| is_first || program.name != "controller");
+        let needed = programs.clone().map(|program| program.bytes.len() / 1024).sum::<usize>();
+        let Program { name, hash, .. } = programs.clone().next_back().expect("every machine gets splay");
+        self.ask(&format!(
+            "needed={needed} program={name}-{hash}/{name}; {FIND_CACHE}; cores= splayd= controller=; answer"
+        ))?;
+        for program in programs {
             self.install(program, installation)?;
         }
         let Host { prologue, if_orphaned, .. } = host;
         // The shell removes the folder of an agent that was killed.
         self.ask(&format!(
             r#"{prologue}; folder=$(mktemp -d "${{TMPDIR:-/tmp}}/splay-agent-XXXXXX") || exit; answer
-            "$splay" agent "$folder" ${{cores:+"--cores=$cores"}} ${{splayd:+"--splayd=$splayd"}}
+            "$splay" agent "$folder" ${{cores:+"--cores=$cores"}} ${{splayd:+"--splayd=$splayd"}} ${{controller:+"--controller=$controller"}}
             status=$?; rm -rf "$folder"; [ $status != {STATUS_ORPHANED} ] || {if_orphaned}; exit 0"#
         ))?;
         self.output.receive()
+    }
+
+    fn is_link_fast(&mut self, program: &[u8], installation: &Installation) -> io::Result<bool> {
+        let sample = &program[..FAST_LINK.0.min(program.len())];
+        self.ask(&format!("answer; head -c {} >/dev/null; answer", sample.len()))?;
+        let begun = Instant::now();
+        self.copy(sample, &installation.progress)?;
+        self.answer(STALL_TIMEOUT).map(|_| begun.elapsed() < FAST_LINK.1)
     }
 
     /// Copies a program unless it is there, and puts its path into the variable of its name.
@@ -181,20 +237,24 @@ impl Shell {
             .or_default()
             .clone();
         let _copying = lock.lock();
-        let (length, seconds) = (bytes.len(), COPY_TIMEOUT.as_secs());
-        // NFS remembers a missing name until its folder changes. A link never replaces a program that runs.
-        let state = self.ask(&format!(
-            r#"touch "$folder"; if [ -x "${name}" ]; then answer present; else
-              part=$folder/part-{random}; answer missing
-              timeout {seconds} head -c {length} >"$part" && [ $(wc -c <"$part") = {length} ] && chmod +x "$part" ||
-                {{ rm -f "$part"; exit 1; }}
-              ln "$part" "${name}" 2>/dev/null || [ -x "${name}" ] || mv "$part" "${name}"; rm -f "$part"; answer
-            fi"#
+        // NFS remembers a missing name until its folder changes.
+        let (sent, unpack) = match &*self.ask(&format!(
+            r#"touch "$folder"; [ -x "${name}" ] && answer present || answer "$(command -v gzip)""#
+        ))? {
+            "present" => return Ok(()),
+            "" => (&bytes[..], "cat"),
+            _ if self.is_link_fast(bytes, installation)? => (&bytes[..], "cat"),
+            _ => (program.gzipped(), "gzip -d"),
+        };
+        let (length, sent_length) = (bytes.len(), sent.len());
+        // A link never replaces a program that runs.
+        self.ask(&format!(
+            r#"part=$folder/part-{random}; answer
+            head -c {sent_length} | {unpack} >"$part" && [ $(wc -c <"$part") = {length} ] && chmod +x "$part" ||
+              {{ rm -f "$part"; echo "cannot copy {name} to $cache" >&2; exit 1; }}
+            ln "$part" "${name}" 2>/dev/null || [ -x "${name}" ] || mv "$part" "${name}"; rm -f "$part"; answer"#
         ))?;
-        if state == "missing" {
-            self.write(bytes)?;
-            self.answer(COPY_TIMEOUT)?;
-        }
-        Ok(())
+        self.copy(sent, &installation.progress)?;
+        self.answer(STALL_TIMEOUT).map(drop)
     }
 }

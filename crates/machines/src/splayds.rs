@@ -2,27 +2,29 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::path::Path;
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
 use splay_engines::failure::Failure;
 
 use crate::args::{NetworkArgs, Target};
-use crate::machines::{MachineEvent, Machines};
+use crate::machines::{MachineEvent, Machines, Servers};
 use crate::messages::{Listening, Order, Report, Segment};
 use crate::tunnel::Tunnel;
 
 /// Machines that reach each other.
 pub struct TestbedMachines {
-    machines: Machines,
+    pub(crate) machines: Machines,
     pub all: Vec<TestbedMachine>,
 }
 
 pub struct TestbedMachine {
     pub name: String,
     pub address: IpAddr,
-    /// First and last port for instances.
+    /// The Kubernetes node of a pod.
+    pub node: Option<String>,
+    /// First and last port. The agent answers probes at the first.
     pub ports: (u16, u16),
     pub seats: u32,
     /// A port of its loopback address that leads to the controller.
@@ -34,11 +36,11 @@ impl TestbedMachines {
     pub fn connect(
         target: &Target,
         network: &NetworkArgs,
-        splayd: &Path,
+        servers: Servers,
         seats: impl FnOnce(u32) -> u32,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<TestbedMachines, Failure> {
-        let mut machines = Machines::connect(target, Some(splayd), is_interrupted)?;
+        let mut machines = Machines::connect(target, servers, is_interrupted)?;
         let seats = seats(machines.count() as u32);
         let nonces: Vec<u64> = (0..machines.count()).map(|_| rand::random()).collect();
         let network = network.network.map(|network| network.to_string());
@@ -48,21 +50,25 @@ impl TestbedMachines {
             Report::Listening(listening) => Some(listening),
             _ => None,
         })?;
-        let addresses: Vec<_> = listening.iter().map(|listening| listening.address).zip(nonces).collect();
-        let probe = |_| Order::Probe(addresses.clone());
-        let failed = ask_all(&mut machines, probe, is_interrupted, |report| match report {
-            Report::Probed(failed) => Some(failed),
-            _ => None,
-        })?;
-        let describe = |(machine, Listening { address, last_port, tunnel_port })| TestbedMachine {
-            name: machines.name(machine).to_owned(),
-            address: address.ip(),
-            ports: (address.port(), last_port),
-            seats,
-            controller_port: tunnel_port,
-        };
-        let all: Vec<_> = listening.into_iter().enumerate().map(describe).collect();
-        check_probes(&all, &failed).map_err(Failure::Testbed)?;
+        let describe =
+            |(machine, Listening { address, last_port, tunnel_port }): (usize, _)| TestbedMachine {
+                name: machines.name(machine).to_owned(),
+                address: address.ip(),
+                node: machines.sites[machine].node.clone(),
+                ports: (address.port(), last_port),
+                seats,
+                controller_port: tunnel_port,
+            };
+        let mut all: Vec<_> = listening.into_iter().enumerate().map(describe).collect();
+        let mut failures = probe_all(&mut machines, &all, &nonces, is_interrupted)?;
+        if !failures.is_empty() && network.is_none() && use_outside_addresses(target, &mut all) {
+            let outside = probe_all(&mut machines, &all, &nonces, is_interrupted)?;
+            failures = if outside.is_empty() { outside } else { failures + &outside };
+        }
+        if !failures.is_empty() {
+            let advice = "the machines do not reach each other; open the ports, or choose another --network";
+            return Err(Failure::Testbed(format!("{advice}:{failures}")));
+        }
         Ok(TestbedMachines { machines, all })
     }
 
@@ -76,15 +82,16 @@ impl TestbedMachines {
         for (machine, (config, token)) in all.iter().map(configure).enumerate() {
             machines.send(machine, Order::StartSplayd { task: 0, config, token });
         }
+        let deadline = machines.deadline;
         let (lose, losses) = crossbeam_channel::unbounded();
         let (stop, stopped) = crossbeam_channel::bounded(0);
         let thread = std::thread::spawn(move || forward(machines, controller, &lose, &stopped));
-        RemoteSplayds { left: all.len(), losses, forwarding: Some((stop, thread)) }
+        RemoteSplayds { left: all.len(), deadline, losses, forwarding: Some((stop, thread)) }
     }
 }
 
 /// Sends an order to each machine, and returns their answers.
-fn ask_all<T>(
+pub(crate) fn ask_all<T>(
     machines: &mut Machines,
     order: impl Fn(usize) -> Order,
     is_interrupted: &dyn Fn() -> bool,
@@ -105,11 +112,34 @@ fn ask_all<T>(
         .map_or(Ok(answers.into_values().collect()), |failures| Err(Failure::Testbed(failures)))
 }
 
-/// Names each machine that others do not reach. `failed` has the failed probes of each sender.
-fn check_probes(all: &[TestbedMachine], failed: &[Vec<(usize, String)>]) -> Result<(), String> {
+/// Switches to the addresses at which the user reaches the machines, as cloud VMs in different networks need. All machines switch
+/// together, because a packet's sender has to be the address that the others know. Returns false if that changes nothing.
+fn use_outside_addresses(target: &Target, all: &mut [TestbedMachine]) -> bool {
+    let mut has_changed = false;
+    for (index, machine) in all.iter_mut().enumerate() {
+        if let Some(address) = target.provider.outside_address(index) {
+            has_changed |= std::mem::replace(&mut machine.address, address) != address;
+        }
+    }
+    has_changed
+}
+
+/// Returns a line for each machine that others do not reach.
+fn probe_all(
+    machines: &mut Machines,
+    all: &[TestbedMachine],
+    nonces: &[u64],
+    is_interrupted: &dyn Fn() -> bool,
+) -> Result<String, Failure> {
+    let addresses = all.iter().map(|machine| SocketAddr::new(machine.address, machine.ports.0));
+    let probe = |_| Order::Probe(addresses.clone().zip(nonces.iter().copied()).collect());
+    let failed = ask_all(machines, probe, is_interrupted, |report| match report {
+        Report::Probed(failed) => Some(failed),
+        _ => None,
+    })?;
     let mut lines = String::new();
     for (index, TestbedMachine { name, address, ports, .. }) in all.iter().enumerate() {
-        let mut failures = all.iter().zip(failed).filter_map(|(sender, failed)| {
+        let mut failures = all.iter().zip(&failed).filter_map(|(sender, failed)| {
             failed.iter().find(|(target, _)| *target == index).map(|(_, why)| (&sender.name, why))
         });
         if let Some((sender, why)) = failures.next() {
@@ -123,16 +153,15 @@ fn check_probes(all: &[TestbedMachine], failed: &[Vec<(usize, String)>]) -> Resu
             );
         }
     }
-    if lines.is_empty() {
-        return Ok(());
-    }
-    Err(format!("the machines do not reach each other; open the ports, or choose another --network:{lines}"))
+    Ok(lines)
 }
 
 /// Running splayds. Dropping them ends them.
 #[derive(Debug)]
 pub struct RemoteSplayds {
     left: usize,
+    /// Jobs have to stop at this time, because the allocation is about to end.
+    pub deadline: Option<Instant>,
     losses: Receiver<String>,
     forwarding: Option<(Sender<()>, JoinHandle<()>)>,
 }

@@ -128,6 +128,12 @@ impl Groups {
         self.0.iter().map(|sized| (&sized.group, sized.members))
     }
 
+    /// The groups that have a positive share, but no member.
+    pub fn rounded_away(&self) -> impl Iterator<Item = &Group> {
+        let empty = self.0.iter().filter(|sized| sized.members == 0).map(|sized| &sized.group);
+        empty.filter(|group| matches!(group.size, Size::Share(share) if share > 0.0))
+    }
+
     /// The positions of a group's members.
     pub fn members(&self, name: &str) -> Result<Vec<u32>, String> {
         self.positions(name)

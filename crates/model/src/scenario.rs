@@ -4,6 +4,7 @@
 mod conditions;
 mod fault_plan;
 mod named_churn;
+mod on_testbed;
 #[cfg(test)]
 mod tests;
 mod twins;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 pub use conditions::MachineConditions;
 pub use fault_plan::{FaultEvent, FaultPlan, OccurrenceId, StepFault};
+pub use on_testbed::TestbedFaults;
 pub use twins::Twin;
 
 use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, LiveSet, NodeAction};
@@ -206,7 +208,7 @@ impl Scenario {
     }
 
     /// Whether a crash or restart has stopped a node, and is to start it again.
-    fn awaits_start(&self, node: u32) -> bool {
+    pub fn awaits_start(&self, node: u32) -> bool {
         self.restarting.contains_key(&node) || self.crashed.values().any(|nodes| nodes.contains(&node))
     }
 

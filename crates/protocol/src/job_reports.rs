@@ -94,6 +94,57 @@ pub enum ReportKind {
     Layer {
         layer: LayerSettings,
     },
+    /// An operation of `check.history` begins or ends.
+    Operation {
+        history: String,
+        model: String,
+        /// Unique until the instance restarts.
+        number: u64,
+        step: OperationStep,
+    },
+    /// All workers of a machine have applied the beginning or the end of a fault.
+    Fault {
+        machine: String,
+        /// The same on all machines. Beginnings and ends are counted together, from 0.
+        number: u64,
+        /// In the language of scripts, with its random targets chosen.
+        fault: String,
+        over: bool,
+        /// Its time in the script.
+        due_us: u64,
+        late_us: u64,
+    },
+    /// The state of a machine's clock, at the start of the job and whenever it changes.
+    Clock {
+        machine: String,
+        /// What splayd adds to the machine's clock for programs.
+        offset_us: i64,
+        /// How far the programs' clock may still be from the reference clock.
+        uncertainty_us: u64,
+        /// The range within which splayd's adjustments have moved the times of reports since the start of the job.
+        step_us: u64,
+    },
+    /// A machine has heard nothing from the reference clock since `from_us`, counted from the start of the job. The report is
+    /// repeated while that lasts.
+    Outage {
+        machine: String,
+        from_us: u64,
+        to_us: u64,
+        /// The reference is another machine of the testbed, and not the controller.
+        between_machines: bool,
+    },
+    /// An instance has tried to read a file that the job doesn't have.
+    FileMissing {
+        path: String,
+    },
+    /// An instance has required a module that the job doesn't have.
+    ModuleMissing {
+        module: String,
+    },
+    /// An instance has left a file outside of `results/`, which nobody fetches.
+    FileLeft {
+        path: String,
+    },
     /// Reports that the job's measurements need are missing.
     Lost {
         why: String,
@@ -106,14 +157,35 @@ pub enum ReportKind {
 }
 
 impl ReportKind {
-    /// Whether the states of the job's checks depend on it.
+    /// Whether the states of the job's checks depend on it, or whether its measurements count.
     pub fn concerns_checks(&self) -> bool {
-        use ReportKind::{Check, Declared, Lost, Reached, Verdict, Violated};
+        use ReportKind::{
+            Check, Clock, Declared, Fault, Lost, Operation, Outage, Reached, Verdict, Violated,
+        };
         matches!(
             self,
-            Violated { .. } | Declared { .. } | Reached { .. } | Check { .. } | Verdict { .. } | Lost { .. }
+            Violated { .. }
+                | Declared { .. }
+                | Reached { .. }
+                | Check { .. }
+                | Verdict { .. }
+                | Lost { .. }
+                | Operation { .. }
+                | Clock { .. }
+                | Outage { .. }
+                | Fault { .. }
         )
     }
+}
+
+/// See [`ReportKind::Operation`]. Values are in the encoding of `splay.benc`, and then in Base64.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OperationStep {
+    Invoke { name: String, arguments: Vec<String> },
+    Ok(Vec<String>),
+    Fail,
+    Info,
 }
 
 /// The messages of one kind that the members of a group have sent. A link that breaks can make the counts negative.

@@ -25,8 +25,8 @@ mod wire;
 
 pub use orders::{
     Ack, Action, Agenda, AgendaStep, Challenge, EtcdAccess, FilePart, JobKey, JobNodes, JobOrder, JobRef,
-    LiveNodes, Notice, ProbeReply, Refused, RefusedCode, Seat, Settings, ShippedFile, StartOrder, StopOrder,
-    ToSplayd, TopologyOrder, Welcome,
+    LiveNodes, Notice, ProbeReply, Refused, RefusedCode, ResultRef, Seat, Settings, ShippedFile, StartOrder,
+    StopOrder, ToSplayd, TopologyOrder, Welcome,
 };
 pub use reports::{
     Clock, CounterRow, Counters, DeployRefused, Deployed, Ending, Enrol, Event, Hello, HostedJob,

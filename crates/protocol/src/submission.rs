@@ -66,6 +66,9 @@ pub struct Submission {
     pub environment: BTreeMap<String, String>,
     /// Text of a churn trace or script.
     pub churn: Option<String>,
+    /// Text of a fault script. Joins and leaves belong in `churn`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<String>,
     /// Text of a topology for the emulated network, in any format that `splay topology` reads.
     pub topology: Option<String>,
     /// Assignment of instances to the sites of the topology.
@@ -94,6 +97,15 @@ pub struct Submission {
 
 /// Path of the topology among a job's files.
 pub const TOPOLOGY_FILE: &str = ".topology";
+
+/// Path of the fault script among a job's files.
+pub const FAULTS_FILE: &str = ".faults";
+
+/// Path of the churn among the files of a job that has faults too, whose random targets depend on it.
+pub const CHURN_FILE: &str = ".churn";
+
+/// Splayds with the same value of this label share a physical machine.
+pub const HOST_LABEL: &str = "host";
 
 /// Assignment of instances to the sites of a topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
@@ -129,6 +141,7 @@ impl Default for Submission {
             arguments: Vec::new(),
             environment: BTreeMap::new(),
             churn: None,
+            faults: None,
             topology: None,
             topology_places: PlaceOrder::Ordered,
             seed: None,

@@ -53,6 +53,7 @@ fn a_job_order_is_golden() {
         max_seconds: 9,
         grace_ms: 5000,
         churn: 1,
+        faults: 0,
         topology: Some(TopologyOrder { path: ".topology".into(), shuffled: 1 }),
         etcd: Some(EtcdAccess { user: "j1".into(), password: "s".into() }),
         key: Some(JobKey("k".into())),

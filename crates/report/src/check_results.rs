@@ -11,6 +11,7 @@ use crate::checks::{Check, CheckKind, CheckStage, Checks, Gap};
 use crate::event::seconds;
 pub use crate::histories::Undecided;
 use crate::histories::{self, HistoryEvent, HistoryResult};
+use crate::machines::MachineClock;
 use crate::{CheckReport, InstanceNumber, VERDICT};
 
 /// Time for the check of a history, if no option says otherwise.
@@ -74,6 +75,8 @@ pub struct CheckResults {
     pub needs_verdict: bool,
     /// The run is one of a search, so another run may reach the states of `check.reachable`.
     pub is_one_of_many: bool,
+    /// On a testbed, the clocks by which the operations of histories were timed.
+    clocks: Vec<MachineClock>,
     histories: BTreeMap<String, (Model, Vec<HistoryEvent>)>,
     /// The histories that were judged without a violation, each with its gap.
     judged: BTreeMap<String, Option<Gap>>,
@@ -126,11 +129,22 @@ impl CheckResults {
         let known = self.stages.entry((name, kind)).or_insert(stage);
         match (*known, stage) {
             // The success of other instances doesn't make up for one that has given up.
-            (_, CheckStage::Registered) | (CheckStage::Abandoned | CheckStage::Restarted, _) => {}
+            (_, CheckStage::Registered)
+            | (CheckStage::Abandoned | CheckStage::Restarted | CheckStage::Unsupported, _) => {}
             // Nodes that have converged may end one after the other.
             (CheckStage::Exercised | CheckStage::ExercisedOnConstantStates, CheckStage::Stateless) => {}
             _ => *known = stage,
         }
+    }
+
+    /// Takes the clocks of a job's machines; `None`: some machine hasn't reported its clock, so no history can be judged.
+    pub fn set_clocks(&mut self, clocks: Option<Vec<MachineClock>>) {
+        if clocks.is_none() {
+            for name in self.histories.keys() {
+                self.stages.insert((name.clone(), CheckKind::History), CheckStage::Unsupported);
+            }
+        }
+        self.clocks = clocks.unwrap_or_default();
     }
 
     pub fn verdict(&self) -> VerdictState {
@@ -161,7 +175,10 @@ impl CheckResults {
             self.violations.push(Violation::at_end(at, VERDICT, message));
         }
         for (name, (model, events)) in std::mem::take(&mut self.histories) {
-            let gap = match histories::judge(&name, model, events, budget) {
+            if self.stages.get(&(name.clone(), CheckKind::History)) == Some(&CheckStage::Unsupported) {
+                continue;
+            }
+            let gap = match histories::judge(&name, model, events, budget, &self.clocks) {
                 HistoryResult::Linearizable => None,
                 HistoryResult::NoSuccess => Some(Gap::NoSuccess),
                 HistoryResult::Undecided(undecided) => {
@@ -222,7 +239,7 @@ impl CheckResults {
             (CheckStage::WithoutSuccess, _) => Gap::NoSuccess,
             (CheckStage::Abandoned, _) => Gap::Abandoned,
             (CheckStage::Restarted, _) => Gap::Restarted,
-            (CheckStage::Unsupported, CheckKind::History) => Gap::NeedsCommonClock,
+            (CheckStage::Unsupported, CheckKind::History) => Gap::IncompleteHistory,
             (CheckStage::Unsupported, _) => Gap::NeedsSimulation,
             (_, CheckKind::History) if self.is_concluded => {
                 return self.judged.get(name).copied().unwrap_or(Some(Gap::NoSuccess));

@@ -114,7 +114,7 @@ pub enum Gap {
     MissingReports,
     DuringFaults,
     NeedsSimulation,
-    NeedsCommonClock,
+    IncompleteHistory,
     NeedsTime,
     Twins,
 }
@@ -123,7 +123,7 @@ impl Gap {
     fn state(self) -> CheckState {
         match self {
             Gap::ConstantStates | Gap::SomeInstances | Gap::LostMemory | Gap::LackedNode => CheckState::Held,
-            Gap::NeedsSimulation | Gap::NeedsCommonClock | Gap::NeedsTime | Gap::Twins => {
+            Gap::NeedsSimulation | Gap::IncompleteHistory | Gap::NeedsTime | Gap::Twins => {
                 CheckState::NotSupported
             }
             _ => CheckState::NeverExercised,
@@ -156,7 +156,7 @@ impl fmt::Display for Gap {
             Gap::MissingReports => "some of the job's reports are missing",
             Gap::DuringFaults => "the faults aren't over when the program gives it",
             Gap::NeedsSimulation => "only a simulation sees all nodes at the same instant",
-            Gap::NeedsCommonClock => "a testbed does not check histories; `splay run` and `splay sim` do",
+            Gap::IncompleteHistory => "the testbed couldn't deliver all of it: it exceeds max_log_bytes, an operation exceeds 1 MiB, or a splayd is lost or too old",
             Gap::NeedsTime => "messages can take any time in an exploration; use `splay hunt`",
             Gap::Twins => "the judge would query the Byzantine nodes too",
         })

@@ -116,8 +116,9 @@ pub enum EventKind {
         fault: String,
         /// True: the fault ended.
         over: bool,
+        /// A testbed reports only the text.
         #[serde(skip)]
-        parsed: Box<Fault>,
+        parsed: Option<Box<Fault>>,
     },
     /// All instances are being stopped.
     Stopping { cause: StopCause },
@@ -158,8 +159,11 @@ impl fmt::Display for StopCause {
 
 impl From<ScenarioReport> for Event {
     fn from(ScenarioReport { at, change }: ScenarioReport) -> Self {
-        let fault =
-            |fault: Fault, over| EventKind::Fault { fault: fault.to_string(), over, parsed: Box::new(fault) };
+        let fault = |fault: Fault, over| EventKind::Fault {
+            fault: fault.to_string(),
+            over,
+            parsed: Some(Box::new(fault)),
+        };
         let what = match change {
             ScenarioChange::Churn { event, applied } => {
                 let late = at.saturating_sub(event.at);

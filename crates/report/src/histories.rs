@@ -1,6 +1,6 @@
 //! Judges a history of `check.history` at the end of a run, and describes the operations that contradict each other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -8,12 +8,16 @@ use serde::{Deserialize, Serialize};
 use splay_history::{Budget, History, Model, Operation, Outcome, Phase, Verdict, check, show};
 
 use crate::InstanceNumber;
+use crate::machines::MachineClock;
 
 /// Greatest number of operations in the message about a history.
 const MAX_OPERATIONS: usize = 12;
 
 /// Greatest length of a value in a message.
 const SHOWN_CHARACTERS: usize = 100;
+
+/// A history is judged by the clocks of at most this many machines.
+const MAX_CLOCKS: usize = 8;
 
 /// The beginning or the end of an operation.
 #[derive(Debug, Clone)]
@@ -63,9 +67,67 @@ pub enum HistoryResult {
     },
 }
 
-pub fn judge(name: &str, model: Model, mut events: Vec<HistoryEvent>, budget: Budget) -> HistoryResult {
-    // Reports of different workers arrive out of order, but their clock is the same.
-    events.sort_by_key(|event| event.at);
+/// `clocks` is empty if all instances have read the same clock.
+///
+/// Otherwise, each operation is widened by the uncertainty of its clock, so that skew can't cause a false violation. Doing that to
+/// all operations would lose the order of those that follow each other closely on one machine. So the history is judged by each
+/// machine's clock in turn, which is exact for that machine's operations.
+pub fn judge(
+    name: &str,
+    model: Model,
+    mut events: Vec<HistoryEvent>,
+    budget: Budget,
+    clocks: &[MachineClock],
+) -> HistoryResult {
+    if clocks.is_empty() {
+        // Reports of different workers arrive out of order.
+        events.sort_by_key(|event| event.at);
+        return judge_in_order(name, model, events, budget);
+    }
+    renumber(&mut events);
+    let error = |clock: &MachineClock| clock.uncertainty + clock.step;
+    let worst = clocks.iter().map(error).max().unwrap_or_default();
+    let errors: BTreeMap<InstanceNumber, Duration> = clocks
+        .iter()
+        .flat_map(|clock| clock.instances.iter().map(|instance| (*instance, error(clock))))
+        .collect();
+    let reference = MachineClock::default();
+    let has_operations =
+        |clock: &&MachineClock| events.iter().any(|event| clock.instances.contains(&event.instance));
+    let mut result = HistoryResult::Linearizable;
+    for own in clocks.iter().filter(has_operations).take(MAX_CLOCKS).chain([&reference]) {
+        let mut ordered = events.clone();
+        ordered.sort_by_cached_key(|event| {
+            let of_others = || error(own) + errors.get(&event.instance).copied().unwrap_or(worst);
+            let margin = if own.instances.contains(&event.instance) { own.step } else { of_others() };
+            if matches!(event.phase, Phase::Invoke { .. }) {
+                event.at.saturating_sub(margin)
+            } else {
+                event.at + margin
+            }
+        });
+        match judge_in_order(name, model, ordered, budget) {
+            HistoryResult::Linearizable => {}
+            undecided @ HistoryResult::Undecided(_) => result = undecided,
+            decided => return decided,
+        }
+    }
+    result
+}
+
+/// A restarted instance numbers its operations from the start again, and widening can make two of one number overlap.
+fn renumber(events: &mut [HistoryEvent]) {
+    let mut numbers = BTreeMap::new();
+    for (index, event) in (1..).zip(events) {
+        let number = numbers.entry((event.instance, event.number)).or_insert(index);
+        if matches!(event.phase, Phase::Invoke { .. }) {
+            *number = index;
+        }
+        event.number = *number;
+    }
+}
+
+fn judge_in_order(name: &str, model: Model, events: Vec<HistoryEvent>, budget: Budget) -> HistoryResult {
     let times: Vec<Duration> = events.iter().map(|event| event.at).collect();
     let has_success = events.iter().any(|event| matches!(event.phase, Phase::Ok(_)));
     let mut history = History::new(model);
@@ -172,5 +234,37 @@ fn shown(value: &[u8]) -> String {
     match text.char_indices().nth(SHOWN_CHARACTERS) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Instance 1 finishes a write at 100 ms, and `reader` then reads the old value. Each instance has its own machine.
+    fn is_violated(reader: u32, read_ms: u64) -> bool {
+        let event =
+            |ms, instance, phase| HistoryEvent { at: Duration::from_millis(ms), instance, number: 1, phase };
+        let events = vec![
+            event(99, 1, Phase::Invoke { name: "write".into(), arguments: vec![b"i1e"[..].into()] }),
+            event(100, 1, Phase::Ok(Vec::new())),
+            event(read_ms, reader, Phase::Invoke { name: "read".into(), arguments: Vec::new() }),
+            event(read_ms + 1, reader, Phase::Ok(vec![b""[..].into()])),
+        ];
+        let uncertainty = Duration::from_millis(10);
+        let clocks = [1, 2].map(|instance| MachineClock {
+            uncertainty,
+            instances: [instance].into(),
+            ..MachineClock::default()
+        });
+        matches!(
+            judge("r", Model::Register, events, Budget { steps: 10_000 }, &clocks),
+            HistoryResult::Violated { .. }
+        )
+    }
+
+    #[test]
+    fn skew_excuses_a_stale_read_only_on_another_machine_and_within_the_uncertainty() {
+        assert_eq!([is_violated(2, 119), is_violated(2, 121), is_violated(1, 101)], [false, true, true]);
     }
 }

@@ -12,6 +12,7 @@ mod histories;
 pub mod instance_set;
 mod kinds;
 mod logs;
+pub mod machines;
 pub mod measures;
 pub mod perfetto;
 pub mod population;

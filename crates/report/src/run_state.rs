@@ -13,6 +13,7 @@ use crate::check_results::{CheckResults, Violation};
 use crate::checks::{Checks, Gap};
 use crate::event::{Event, EventKind, StopCause};
 use crate::kinds::MessageKinds;
+use crate::machines::{MachineClock, Outage};
 use crate::measures::Measures;
 use crate::population::Population;
 use crate::status::{
@@ -55,6 +56,11 @@ pub struct JobOutcome {
     pub machines: BTreeSet<String>,
     /// The reasons why the measurements don't count.
     pub flaws: Vec<String>,
+    /// Further such reasons, which leave the reports complete, so that the checks can still be judged.
+    pub disturbances: Vec<String>,
+    /// `None`: some machine hasn't reported its clock.
+    pub clocks: Option<Vec<MachineClock>>,
+    pub outages: Vec<Outage>,
     /// The exit status, if the events give no reason for another.
     pub status: u8,
     /// A splayd or the controller is of a release without typed reports, which tells neither traffic nor reached states.
@@ -230,6 +236,7 @@ impl RunState {
     }
 
     pub(crate) fn set_job(&mut self, outcome: JobOutcome) {
+        self.check_results.set_clocks(outcome.clocks.clone());
         self.job = Some(outcome);
     }
 

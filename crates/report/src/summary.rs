@@ -16,6 +16,7 @@ use crate::EndReason;
 use crate::RunDescription;
 use crate::checks::Checks;
 use crate::event::{Event, StopCause, UsageFields, rounded_seconds};
+use crate::machines::{MachineClock, Outage};
 use crate::reporter::{Reporter, ReporterError};
 use crate::results::{Results, read_json};
 use crate::run_state::{InstanceState, RunState, first_line};
@@ -292,7 +293,11 @@ struct Summary<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     layers: &'a [LayerSettings],
     #[serde(skip_serializing_if = "Option::is_none")]
-    flaws: Option<&'a [String]>,
+    flaws: Option<Vec<&'a String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clocks: Option<&'a [MachineClock]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outages: Option<&'a [Outage]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     machines: Option<&'a BTreeSet<String>>,
     instances: u32,
@@ -378,7 +383,9 @@ fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timest
         checks: run_state.checks(),
         warnings: all_warnings(run_state),
         layers: run_state.layers(),
-        flaws: run_state.job().map(|job| &job.flaws[..]),
+        flaws: run_state.job().map(|job| job.flaws.iter().chain(&job.disturbances).collect()),
+        clocks: run_state.job().and_then(|job| job.clocks.as_deref()),
+        outages: run_state.job().map(|job| &job.outages[..]),
         machines: run_state.job().map(|job| &job.machines),
         instances: run_state.total(),
         mean_live: (1..=run_state.total()).map(|number| run_state.live_share(number)).sum(),

@@ -16,6 +16,7 @@ pub use splay_report::{
     NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT,
 };
 
+pub use crate::file_notes::{FileNote, FileNotes};
 use crate::program::Program;
 
 /// Access of a program to the machine.
@@ -37,6 +38,10 @@ pub enum InstanceMode {
 pub struct SandboxConfig {
     /// Root of the instance's flat file system.
     pub directory: PathBuf,
+    /// Folder for the list of its result files, if that isn't `directory`.
+    pub index_directory: Option<PathBuf>,
+    /// Collects the files that the program lacks or leaves behind.
+    pub file_notes: Option<Arc<FileNotes>>,
     /// Total bytes of all files.
     pub max_disk_bytes: u64,
     /// Shared by all instances of the job on this machine.
@@ -140,6 +145,8 @@ impl SandboxConfig {
     pub fn new(directory: PathBuf) -> SandboxConfig {
         let limits = splay_model::Limits::default();
         SandboxConfig {
+            index_directory: None,
+            file_notes: None,
             directory,
             max_disk_bytes: limits.max_disk_bytes,
             job_disk: None,

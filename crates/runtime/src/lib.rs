@@ -2,6 +2,7 @@
 //! values into bytes, [`natives`] has the modules behind the libraries, and a [`worker`] runs many instances over one driver.
 
 pub mod codec;
+mod file_notes;
 pub mod fork;
 pub mod host;
 pub mod memory;

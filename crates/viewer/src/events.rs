@@ -85,11 +85,11 @@ impl Events {
                     self.violations.push(Note { at, node: *instance, text });
                 }
             }
-            EventKind::Fault { parsed, over: false, .. } => {
+            EventKind::Fault { parsed: Some(parsed), over: false, .. } => {
                 let period = || (at, parsed.is_momentary().then_some(at), Fault::clone(parsed));
                 keep(&mut self.faults, faults, MAX_FAULTS, period);
             }
-            EventKind::Fault { parsed, over: true, .. } => {
+            EventKind::Fault { parsed: Some(parsed), over: true, .. } => {
                 let open = self.faults.iter_mut().find(|(_, to, fault)| to.is_none() && *fault == **parsed);
                 open.into_iter().for_each(|(_, to, _)| *to = Some(at));
             }

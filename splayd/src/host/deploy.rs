@@ -279,6 +279,10 @@ impl JobHost {
         let setup = JobSetup {
             job: id.to_owned(),
             name: order.name.clone(),
+            machine: self.config.name.clone(),
+            churn: order.churn,
+            faults: order.faults,
+            grace_ms: order.grace_ms,
             confinement,
             files,
             app: order.app.clone(),
@@ -348,6 +352,9 @@ impl JobHost {
                 let event = InstanceStarted { job: id.to_owned(), position, planned_us, step };
                 self.report(started.at_us, Event::Started(event));
             }
+            FromJobd::Returns(position) => {
+                job.expected.entry(position).and_modify(|count| *count = count.saturating_add(1));
+            }
             FromJobd::Ended(ended) => self.instance_ended(id, job, ended),
             FromJobd::Limit(limit) => {
                 let event = LimitHit {
@@ -360,10 +367,7 @@ impl JobHost {
                 };
                 self.report(limit.at_us, Event::Limit(event));
             }
-            FromJobd::Lines(lines) => match self.compress_lines(id, lines) {
-                Ok(batch) => self.report_lines(job, batch),
-                Err(error) => tracing::warn!(job = id, %error, "a block of lines is dropped"),
-            },
+            FromJobd::Lines(lines) => self.report_lines(job, lines),
             FromJobd::Work(work) => {
                 self.report_counters(id, job.counters.add(Instant::now(), work, job.live.len()));
             }
@@ -441,7 +445,23 @@ impl JobHost {
         }
     }
 
-    fn report_lines(&self, job: &LocalJob, batch: LogBatch) {
+    /// Reports changes of the clock, and outages, while a job has instances here.
+    pub(super) fn report_conditions(&self, job: &mut LocalJob) {
+        let Some(conditions) = job.conditions.as_mut().filter(|_| !job.expected.is_empty()) else { return };
+        let mut reports = Vec::new();
+        for report in conditions.changes(&self.config.name, &self.shared.clock()) {
+            job_reports::push_entry(&mut reports, local_us(), 0, 0, &job_reports::Entry::Report(report));
+        }
+        if !reports.is_empty() {
+            self.report_lines(job, LogBlock { block: ByteBuf::new(), reports: reports.into() });
+        }
+    }
+
+    fn report_lines(&self, job: &LocalJob, lines: LogBlock) {
+        let batch = match self.compress_lines(&job.order.job, lines) {
+            Ok(batch) => batch,
+            Err(error) => return tracing::warn!(job = job.order.job, %error, "a block of lines is dropped"),
+        };
         let at_us = self.shared.clock().to_controller(local_us());
         self.shared.spool().add_lines(at_us, batch, self.seat_fraction(job.positions().count()));
         self.shared.spooled.notify_waiters();

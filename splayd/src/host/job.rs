@@ -25,6 +25,7 @@ use splay_protocol::session::{
 };
 use tokio::task::JoinHandle;
 
+use super::conditions::Conditions;
 use super::counters::JobCounters;
 use super::ledger::Ledger;
 use crate::clock::local_us;
@@ -79,6 +80,8 @@ pub struct LocalJob {
     pub collectors: BTreeMap<u32, JoinHandle<()>>,
     limit_reports: u64,
     pub counters: JobCounters,
+    /// `None`: the job has no start yet.
+    pub conditions: Option<Conditions>,
     /// Newest link loads of its jobd that were not sent yet.
     pub link_loads: Option<LinkLoads>,
     /// By position: usage that the controller does not have yet.
@@ -123,6 +126,7 @@ impl LocalJob {
             limit_reports: 0,
             counters: JobCounters::default(),
             link_loads: None,
+            conditions: None,
             usage: BTreeMap::new(),
             start: None,
             churn,
@@ -230,7 +234,9 @@ impl LocalJob {
         self.churn |= !start.positions.is_empty();
         let now_us = local_us();
         let starts = Instant::now().checked_add(Duration::from_micros(at_us.saturating_sub(now_us)));
-        self.counters.start(starts, Duration::from_micros(now_us.saturating_sub(at_us)));
+        let late = Duration::from_micros(now_us.saturating_sub(at_us));
+        self.conditions = starts.map(|at| Conditions::new(at.checked_sub(late).unwrap_or(at)));
+        self.counters.start(starts, late);
         self.deadline = starts.and_then(|at| at.checked_add(Duration::from_secs(self.order.max_seconds)));
         self.ends_at_us = start.ends_at_us;
         let start = pipe::StartInstances { at_us, positions: start.positions };
@@ -266,7 +272,13 @@ impl LocalJob {
             match step.action {
                 Action::Start => {
                     *self.expected.entry(position).or_default() += 1;
-                    let begin = StartInstance { position, step: step.number, at_us, live: step.live };
+                    let begin = StartInstance {
+                        position,
+                        step: step.number,
+                        at_us,
+                        moved_to: step.moved_to,
+                        live: step.live,
+                    };
                     self.send(ToJobd::StartInstance(begin));
                 }
                 Action::Stop => self.send(end(0)),
@@ -344,6 +356,7 @@ impl LocalJob {
                 self.expected.contains_key(&started.position) && !self.live.contains(&started.position)
             }
             FromJobd::Ended(ended) => self.expected.contains_key(&ended.position),
+            FromJobd::Returns(position) => self.order.faults == 1 && self.expected.contains_key(position),
             FromJobd::Limit(limit) => {
                 let most =
                     MAX_LIMIT_REPORTS.saturating_mul(self.last_step + self.order.seats.len() as u64 + 1);

@@ -1,18 +1,23 @@
 //! Sends the files that instances leave under `results/`. The files are read after an instance has
 //! ended, and then deleted. They stay on disk while the spool has no room for them.
+//!
+//! Each start of an instance has the folder `POSITION.NUMBER`, with the index of its results. If churn or faults can restart the
+//! instance, its files are in the folder `POSITION` instead, which stays until the job is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_bytes::ByteBuf;
-use splay_protocol::session::{Event, ResultPart};
+use splay_protocol::session::{Event, ResultPart, ResultRef};
 
 use crate::clock::local_us;
 use crate::session::SharedState;
+use crate::unstored::Offer;
 
 const PART_BYTES: usize = 256 << 10;
 
@@ -67,8 +72,12 @@ pub async fn collect_results(instance: &EndedInstance, shared: &SharedState) {
 
 async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Result<()> {
     let mut budget = instance.max_bytes;
+    let kept = instance.folder.with_extension("");
+    let folder =
+        if kept.symlink_metadata().is_ok_and(|found| found.is_dir()) { &kept } else { &instance.folder };
     for (name, hash) in result_names(&instance.folder)? {
-        let file = match open_regular_file(&instance.folder.join(format!("pfs_{hash}"))) {
+        let path = folder.join(format!("pfs_{hash}"));
+        let file = match open_regular_file(&path) {
             Ok(file) => file,
             // The program has deleted it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -86,44 +95,74 @@ async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Re
             continue;
         }
         budget -= size;
-        let mut offset = 0;
-        loop {
-            let mut data = vec![0; PART_BYTES.min((size - offset) as usize)];
-            file.read_exact_at(&mut data, offset)?;
-            let length = data.len() as u64;
-            let part = ResultPart {
-                job: instance.job.clone(),
-                position: instance.position,
-                path: name.clone(),
-                offset,
-                total_bytes: size,
-                data: ByteBuf::from(data),
-                survived: instance.survived.into(),
-            };
-            spool_part(shared, part, instance.seat_fraction).await?;
-            offset += length;
-            if offset >= size {
-                break;
-            }
-        }
+        let name = ResultRef { job: instance.job.clone(), position: instance.position, path: name };
+        let offer = Offer {
+            bytes: size,
+            seat_fraction: instance.seat_fraction,
+            survived: instance.survived,
+            earlier_offers: 0,
+        };
+        spool_file(shared, &name, (&file, &path), offer).await?;
     }
     Ok(())
 }
 
-async fn spool_part(shared: &SharedState, part: ResultPart, seat_fraction: f64) -> io::Result<()> {
+/// Sends the files again for which the controller had no room, if their pause is over.
+pub fn offer_again(shared: &Arc<SharedState>) {
+    let acknowledged = shared.spool().acknowledged();
+    let (due, shared) = (shared.unstored().take_due(acknowledged), shared.clone());
+    tokio::spawn(async move {
+        for (name, kept) in due {
+            let send = async {
+                let file = open_regular_file(&kept.link)?;
+                let offer = Offer { earlier_offers: kept.offer.earlier_offers + 1, ..kept.offer };
+                spool_file(&shared, &name, (&file, &kept.link), offer).await
+            };
+            if let Err(error) = send.await {
+                tracing::warn!(job = name.job, %error, "a result is not sent again");
+            }
+        }
+    });
+}
+
+async fn spool_file(
+    shared: &SharedState,
+    name: &ResultRef,
+    (file, path): (&File, &Path),
+    offer: Offer,
+) -> io::Result<()> {
+    for offset in (0..offer.bytes.max(1)).step_by(PART_BYTES) {
+        await_room(shared, &name.job, offer.seat_fraction).await;
+        let mut data = vec![0; PART_BYTES.min((offer.bytes - offset) as usize)];
+        match file.read_exact_at(&mut data, offset) {
+            // The restarted instance is rewriting the file, which is sent again when that instance ends.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+            read => read?,
+        }
+        if offset == 0 {
+            let sequence = shared.spool().next_number();
+            shared.unstored().keep(name, path, offer, sequence);
+        }
+        let ResultRef { job, position, path } = name.clone();
+        let (data, survived) = (ByteBuf::from(data), offer.survived.into());
+        let part = ResultPart { job, position, path, offset, total_bytes: offer.bytes, data, survived };
+        let at_us = shared.clock().to_controller(local_us());
+        shared.spool().add(at_us, Event::Result(part));
+        shared.spooled.notify_waiters();
+        // Lets other tasks run between two parts.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+async fn await_room(shared: &SharedState, job: &str, seat_fraction: f64) {
     loop {
         let acknowledged = shared.acknowledged.notified();
-        if shared.spool().has_room_for_results(&part.job, seat_fraction) {
-            break;
+        if shared.spool().has_room_for_results(job, seat_fraction) {
+            return;
         }
         let _ = tokio::time::timeout(Duration::from_secs(5), acknowledged).await;
     }
-    let at_us = shared.clock().to_controller(local_us());
-    shared.spool().add(at_us, Event::Result(part));
-    shared.spooled.notify_waiters();
-    // Lets other tasks run between two parts.
-    tokio::task::yield_now().await;
-    Ok(())
 }
 
 /// Reads the names below `results/` and their hashes from the sandbox's index.

@@ -17,11 +17,12 @@ use splay_protocol::log_lines::LineKind;
 use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::host::{
-    CheckKind, CheckReport, CheckStage, EndReason, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage,
-    Sample, word_of,
+    CheckKind, CheckReport, CheckStage, EndReason, FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream,
+    Report, ResourceUsage, Sample, word_of,
 };
 
 use super::WriterMessage;
+use super::histories::Histories;
 use super::log_buffer::{LineResult, LogBuffer};
 use super::traffic::TrafficBuffer;
 use super::views::ViewBuffer;
@@ -64,6 +65,8 @@ pub struct ReportWriter {
     pub instances: HashMap<u32, Instance>,
     pub output: LogBuffer,
     pub traffic: TrafficBuffer,
+    pub file_notes: Arc<FileNotes>,
+    histories: Histories,
     /// Start reports that wait, and the time of the first one.
     starts: RefCell<Vec<StartReport>>,
     starts_since: Cell<Option<Instant>>,
@@ -78,8 +81,8 @@ pub struct ReportWriter {
     pub broken: BTreeSet<u32>,
     /// The first violation of each running instance. It fails the instance, however that ends.
     violations: BTreeMap<u32, String>,
-    /// Kinds of checks whose warning is in the log.
-    unchecked: BTreeSet<&'static str>,
+    /// The warning about too many names of checks is in the log.
+    has_too_many_checks: bool,
     /// States of `check.reachable` that were reported as reached.
     reached: BTreeSet<String>,
     /// The stages of other checks that were reported.
@@ -106,7 +109,7 @@ impl ReportWriter {
             running,
             broken: BTreeSet::new(),
             violations: BTreeMap::new(),
-            unchecked: BTreeSet::new(),
+            has_too_many_checks: false,
             reached: BTreeSet::new(),
             stages: Vec::new(),
             verdicts: BTreeSet::new(),
@@ -118,6 +121,8 @@ impl ReportWriter {
             output: LogBuffer::new(limits.max_log_bytes),
             traffic: TrafficBuffer::default(),
             starts: RefCell::default(),
+            file_notes: Arc::default(),
+            histories: Histories::new(limits.max_log_bytes),
             starts_since: Cell::new(None),
             outgoing,
             blocked,
@@ -188,6 +193,18 @@ impl ReportWriter {
             {
                 self.output.add_report(self.latest_start_us, 0, ReportKind::Loaded { module });
             }
+        }
+    }
+
+    fn add_file_notes(&mut self, at_us: u64) {
+        for (note, name) in self.file_notes.take_new() {
+            let report = match note {
+                FileNote::MissingFile => ReportKind::FileMissing { path: name },
+                FileNote::MissingModule => ReportKind::ModuleMissing { module: name },
+                FileNote::Written(file) if file.exists() => ReportKind::FileLeft { path: name },
+                FileNote::Written(_) => continue,
+            };
+            self.add_report(at_us, 0, report);
         }
     }
 
@@ -364,9 +381,16 @@ impl ReportWriter {
                 self.add_text(at_us, position, &text, None);
                 self.violations.insert(position, text);
             }
-            CheckReport::Operation { .. } => {
-                if let Some(text) = self.first_unchecked("histories") {
-                    self.add_warning(at_us, position, text);
+            CheckReport::Operation { history, model, number, phase } => {
+                let history = shortened(&history);
+                match self.histories.report(position, (&history, model), number, phase) {
+                    Some(report) => self.add_report(at_us, position, report),
+                    None => self.add_stage(
+                        at_us,
+                        position,
+                        (history, CheckKind::History),
+                        CheckStage::Unsupported,
+                    ),
                 }
             }
             CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Registered } => {
@@ -383,7 +407,6 @@ impl ReportWriter {
                 }
             }
             CheckReport::Stage { name, kind, stage } => {
-                let stage = if kind == CheckKind::History { CheckStage::Unsupported } else { stage };
                 self.add_stage(at_us, position, (shortened(&name), kind), stage);
             }
             CheckReport::VerdictGiven { wrong } if self.verdicts.insert(wrong.is_some()) => {
@@ -406,16 +429,10 @@ impl ReportWriter {
         if self.stages.len() < MAX_REMEMBERED_STATES {
             self.stages.push(report.clone());
             self.add_report(at_us, position, report);
-        } else if self.unchecked.insert("too many checks") {
+        } else if !std::mem::replace(&mut self.has_too_many_checks, true) {
             let text = "the job has too many differently named checks to list them all; violations are still reported";
             self.add_warning(at_us, position, text.to_owned());
         }
-    }
-
-    /// Returns the warning about a kind of check, the first time that a program uses it.
-    fn first_unchecked(&mut self, kind: &'static str) -> Option<String> {
-        let is_first = self.unchecked.insert(kind);
-        is_first.then(|| format!("a testbed does not check {kind}; `splay run` and `splay sim` do"))
     }
 
     /// Reports an ordered instance that was never loaded.
@@ -503,6 +520,7 @@ impl ReportWriter {
             (Ending::Finished | Ending::Stopped | Ending::Churn, Some(text)) => (Ending::Error, text),
             _ => (ending, detail),
         };
+        self.add_file_notes(at_us);
         self.flush_with_traffic();
         self.send(FromJobd::Ended(EndReport {
             position,
@@ -522,7 +540,7 @@ impl ReportWriter {
 }
 
 /// Shortens a text for a report. The log has the whole text.
-fn shortened(text: &str) -> String {
+pub fn shortened(text: &str) -> String {
     const MAX_TEXT_BYTES: usize = 16 << 10;
     if text.len() <= MAX_TEXT_BYTES {
         return text.to_owned();

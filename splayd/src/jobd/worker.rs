@@ -4,11 +4,13 @@
 //! wait, and the other instances of its thread run. Overuse extends the pause. The instances of a job share
 //! twice as many threads as the machine has cores, at least eight.
 
+mod faults;
 mod handle;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -17,6 +19,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crossbeam_channel::Receiver;
 use splay_model::Job;
 use splay_model::list::NodeLists;
+use splay_model::seed::SplitMix64;
 use splay_protocol::session::Ending;
 use splay_runtime::host::{InstanceConfig, InstanceMode, SandboxConfig};
 use splay_runtime::worker::{StepResult, Worker};
@@ -26,6 +29,7 @@ use super::reports::{Instance, ReportWriter, StopReason, micros};
 use super::views::Look;
 use crate::clock::local_us;
 use crate::pipe::{FromJobd, JobdReady, StartInstance, StopInstance};
+use faults::FaultProgress;
 pub use handle::{WorkerHandle, WorkerOrder, WorkerState, start};
 
 #[derive(Debug)]
@@ -46,6 +50,10 @@ struct JobWorker {
     plan_count: u64,
     /// By position: the instances that were loaded here.
     starts: BTreeMap<u32, u32>,
+    /// By position: the seat of an instance that has moved here.
+    moved_to: BTreeMap<u32, u32>,
+    /// `None`: the job has no faults, or isn't running.
+    faults: Option<FaultProgress>,
     /// For each position, the key in `planned` of its last step of churn.
     last_steps: BTreeMap<u32, (Instant, u64)>,
     orders: Receiver<WorkerOrder>,
@@ -110,11 +118,20 @@ impl JobWorker {
         self.create_state(position, number, job);
     }
 
+    /// The files of an instance that can be restarted.
+    fn kept_folder(&self, position: u32) -> PathBuf {
+        self.context.setup.instances_folder.join(position.to_string())
+    }
+
     fn create_state(&mut self, position: u32, number: u64, job: Job) {
         let setup = &self.context.setup;
         let limits = &setup.limits;
         let first = job.me().port;
+        let of_start = setup.instances_folder.join(format!("{position}.{number}"));
+        let may_restart = setup.churn == 1 || setup.faults == 1;
         let sandbox = SandboxConfig {
+            index_directory: Some(of_start.clone()),
+            file_notes: Some(self.reports.borrow().file_notes.clone()),
             max_disk_bytes: limits.max_disk_bytes,
             job_disk: Some(self.context.disk.clone()),
             max_files: limits.max_files,
@@ -135,12 +152,15 @@ impl JobWorker {
             etcd: setup.etcd.rsplit('@').next().and_then(|address| address.parse().ok()),
             controller: setup.controller.parse().ok(),
             perimeter: Some(self.context.perimeter.clone()),
-            ..SandboxConfig::new(setup.instances_folder.join(format!("{position}.{number}")))
+            ..SandboxConfig::new(if may_restart { self.kept_folder(position) } else { of_start })
         };
         let starts = self.starts.entry(position).or_default();
         // The first seeding repeats the numbers of a position at each start on a testbed.
         let earlier_starts = if setup.seeding.is_unnamed() { 0 } else { *starts };
         *starts += 1;
+        let seed = self.context.seed.of_instance(position, earlier_starts);
+        let moved_to = self.moved_to.get(&position).filter(|_| !setup.seeding.is_unnamed());
+        let seed = moved_to.map_or(seed, |seat| SplitMix64::keyed(seed, u64::from(*seat)).next_u64());
         let config = InstanceConfig {
             program: self.context.program.clone(),
             arguments: setup.arguments.clone(),
@@ -148,7 +168,7 @@ impl JobWorker {
             mode: InstanceMode::Sandboxed(sandbox),
             jit: false,
             compact: true,
-            seed: Some(self.context.seed.of_instance(position, earlier_starts)),
+            seed: Some(seed),
             max_memory_bytes: usize::try_from(limits.max_memory_bytes).ok(),
         };
         self.worker.load(position, config);
@@ -194,6 +214,7 @@ impl JobWorker {
                 self.stop_all("", Duration::ZERO);
             }
             self.run_due_actions();
+            self.apply_due_faults();
             self.count_idle_broken();
             self.look.go_on(&self.worker, &self.reports);
             let now = Instant::now();
@@ -203,6 +224,8 @@ impl JobWorker {
                 continue;
             }
             let planned = self.planned.keys().next().map(|(due, _)| *due);
+            let planned =
+                planned.into_iter().chain(self.faults.as_ref().and_then(FaultProgress::next_due)).min();
             let next_action = if self.look.is_over() { planned } else { Some(now) };
             let (then, reports) = (self.worker.now(), self.reports.clone());
             // Instances that run can write lines, which must be sent before a long wait ends.
@@ -266,6 +289,7 @@ impl JobWorker {
                             position: 0,
                             step,
                             at_us,
+                            moved_to: None,
                             live,
                         })),
                     );
@@ -273,6 +297,7 @@ impl JobWorker {
                 self.schedule(start.at_us, PlannedAction::Release(started));
             }
             WorkerOrder::StartInstance(start) => {
+                self.moved_to.extend(start.moved_to.map(|seat| (start.position, seat)));
                 // An instance that is loaded ahead of time starts quickly.
                 if self.stays_free(start.position) {
                     self.load_for_start(&start);
@@ -288,6 +313,9 @@ impl JobWorker {
                 self.stop_all(&stop.reason, Duration::from_millis(stop.grace_ms));
             }
             WorkerOrder::LiveNodes(live) => {
+                if let Some(faults) = &self.faults {
+                    return self.send_scheduled_nodes(faults);
+                }
                 let lists = self.context.lists();
                 self.send_live_nodes(&lists, live.positions(lists.total()), FIRST_UPDATE_SEED + live.number);
             }
@@ -312,6 +340,7 @@ impl JobWorker {
 
     /// Cancels all planned actions. Splayd gets a report for every instance that it ordered.
     fn cancel_planned(&mut self) {
+        self.cancel_faults();
         for action in std::mem::take(&mut self.planned).into_values() {
             if let PlannedAction::StartInstance(start) = action {
                 let open = self
@@ -377,7 +406,10 @@ impl JobWorker {
             }
             match entry.remove() {
                 PlannedAction::Release(positions) => {
-                    positions.into_iter().for_each(|position| self.release(position))
+                    positions.into_iter().for_each(|position| self.release(position));
+                    self.faults =
+                        FaultProgress::begin(&self.context, self.context.started_us.load(Ordering::Relaxed));
+                    self.apply_due_faults();
                 }
                 PlannedAction::StartInstance(start) => {
                     let at =
@@ -390,6 +422,7 @@ impl JobWorker {
                     }
                     self.send_live_from_step(&start);
                     self.release(start.position);
+                    self.apply_lasting_faults(start.position);
                 }
                 PlannedAction::LiveFromStep(start) => self.send_live_from_step(&start),
                 PlannedAction::StopInstance(stop) => {
@@ -400,6 +433,7 @@ impl JobWorker {
                     } else {
                         self.stop(stop.position, stop_reason, grace);
                     }
+                    self.cancel_return(stop.position);
                 }
             }
         }

@@ -351,6 +351,7 @@ pub fn job(id: &str, seats: u32, source: &str) -> JobOrder {
         max_seconds: 600,
         grace_ms: 5000,
         churn: 0,
+        faults: 0,
         topology: None,
         etcd: None,
         key: Some(JobKey(format!("key of {id}"))),

@@ -97,8 +97,8 @@ fn result_files_without_room_are_left_out_and_told() {
     assert_eq!(
         notes,
         [
-            "result file `large` of instance 1 is not stored: the controller's disk is full",
-            "result file `8` of instance 2 is not stored: the controller's disk is full; 10 files are left out so far"
+            "result file `large` of instance 1 is not stored: the controller's disk is full (its splayd was asked to offer it again)",
+            "result file `8` of instance 2 is not stored: the controller's disk is full (its splayd was asked to offer it again); 10 files are left out so far"
         ]
     );
 }

@@ -14,8 +14,8 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Use a testbed",
         &[
-            "up", "login", "logout", "submit", "resubmit", "jobs", "job", "logs", "results", "kill",
-            "delete", "nodes", "node", "usage",
+            "follow", "up", "login", "logout", "submit", "resubmit", "jobs", "job", "logs", "results",
+            "kill", "delete", "nodes", "node", "usage",
         ],
     ),
     ("Administer a testbed", &["users", "tokens", "join-tokens", "blacklist", "libs", "audit"]),

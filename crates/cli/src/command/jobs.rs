@@ -16,6 +16,7 @@ use splay_protocol::api::{
     Spread, thread_deaths,
 };
 use splay_protocol::session::Ending;
+use splay_report::check_results::DEFAULT_CHECK_TIME;
 use splay_report::checks::Checks;
 use splay_report::instance_set::InstanceSet;
 
@@ -182,7 +183,12 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
     }
     let job = fetch_job(&args.target.client()?, &args.id)?;
     if args.checks {
-        let checks = crate::testbed::checks::fetch(&args.target.client()?, &job.summary)?;
+        let checks = crate::testbed::checks::fetch(
+            &args.target.client()?,
+            &job,
+            &mut Default::default(),
+            DEFAULT_CHECK_TIME,
+        )?;
         let too_old = || Failure::Testbed("--checks needs a controller of release 0.5.0 or later".to_owned());
         args.target.show(&checks.ok_or_else(too_old)?, checks_table)?;
         return Ok(ExitCode::SUCCESS);

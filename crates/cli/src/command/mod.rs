@@ -48,7 +48,7 @@ use splay_engines::failure::Failure;
 use splay_engines::{replay, sim};
 use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
 use splay_hunt::{explore, hunt};
-use splay_machines::{NetworkArgs, Target, agent};
+use splay_machines::{NetworkArgs, Target, agent, detached};
 
 use crate::testbed::ControllerArgs;
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
@@ -101,6 +101,7 @@ enum Command {
     Check(check::CheckArgs),
     Doc(doc::DocArgs),
     Churn(churn::ChurnArgs),
+    Follow(detached::FollowArgs),
     Up(up::UpArgs),
     Login(login::LoginArgs),
     Logout(login::LogoutArgs),
@@ -125,6 +126,8 @@ enum Command {
     Man(man::ManArgs),
     #[command(hide = true)]
     Agent(agent::AgentArgs),
+    #[command(hide = true, subcommand)]
+    Detached(detached::Role),
     #[command(flatten)]
     Service(services::ServiceArgs),
 }
@@ -142,9 +145,6 @@ pub fn parse() -> Result<Cli, Failure> {
         }
     })
 }
-
-/// Seats of each machine in the testbed of an experiment. They take less than half of its ports.
-const SEATS_FOR_EXPERIMENTS: u32 = 2000;
 
 /// Checks the command lines of an experiment's runs.
 struct Commands;
@@ -180,13 +180,19 @@ impl CommandLine for Commands {
         }
     }
 
+    fn seats_of(&self, words: &[String]) -> Option<u32> {
+        let Command::Submit(args) = Cli::try_parse_from(words).ok()?.command else { return None };
+        submit::seats(&args).ok()
+    }
+
     fn start_testbed(
         &self,
         target: &Target,
         network: &NetworkArgs,
+        seats: u32,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<Box<dyn TemporaryTestbed>, Failure> {
-        let plan = TestbedPlan::temporary(target, network, Seats::Each(SEATS_FOR_EXPERIMENTS))?;
+        let plan = TestbedPlan::temporary(target, network, Seats::ForSweep(seats))?;
         Ok(Box::new(Testbed::start(plan, is_interrupted, |_| {})?))
     }
 }
@@ -228,6 +234,7 @@ pub fn execute(cli: Cli, is_child: bool) -> Result<ExitCode, Failure> {
         Command::Check(args) => check::execute(args),
         Command::Doc(args) => doc::execute(args),
         Command::Churn(args) => churn::execute(args),
+        Command::Follow(args) => detached::follow(&args),
         Command::Up(args) => up::execute(args),
         Command::Login(args) => login::execute(args),
         Command::Logout(args) => login::log_out(args),
@@ -251,6 +258,7 @@ pub fn execute(cli: Cli, is_child: bool) -> Result<ExitCode, Failure> {
         Command::Completions(args) => completions::execute(args),
         Command::Man(args) => man::execute(args),
         Command::Agent(args) => agent::execute(&args),
+        Command::Detached(role) => detached::execute(&role),
         Command::Service(args) => services::execute(&args),
     }
 }

@@ -11,6 +11,7 @@ use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::interrupt::Interrupt;
 use splay_engines::shipped::program;
 use splay_model::access::ACCESS_VARIABLE;
+use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_runtime::program::Program;
 
@@ -102,6 +103,10 @@ struct StayArgs {
     /// Kill the job on Ctrl-C instead of leaving it running.
     #[arg(long, help_heading = "Run")]
     kill_on_exit: bool,
+    /// Time limit for checking each history at the end of the job.
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "1s")]
+    #[arg(help_heading = "Run", hide_short_help = true)]
+    check_time: Duration,
     /// Hide progress; print only the log and the outcome.
     #[arg(short, long, help_heading = "Output")]
     quiet: bool,
@@ -114,6 +119,20 @@ struct StayArgs {
 pub fn check(args: &SubmitArgs) -> Result<(), Failure> {
     submission::collect_options(&args.app, b"", args.config.as_deref(), &args.options, &args.words, false)
         .map(drop)
+}
+
+/// The seats that the job needs, where a seat has one port.
+pub fn seats(args: &SubmitArgs) -> Result<u32, Failure> {
+    let source = read_program(&args.app)?;
+    let job = submission::collect_options(
+        &args.app,
+        &source,
+        args.config.as_deref(),
+        &args.options,
+        &args.words,
+        false,
+    )?;
+    Ok(job.nodes.saturating_mul(job.submission.limits.ports.into()))
 }
 
 pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
@@ -151,9 +170,10 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     };
     let number = request.submission.seed.expect("collect_options was told to choose one");
     let seed = request.submission.seeding.unwrap_or_default().seed(number);
-    let options =
+    let mut options =
         job_options::of_job(&args.app, &request, seed, client.url(), repeating_command(&args, number));
     let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;
+    options.check_time = args.stay.check_time;
     let run = JobRun {
         submit: &submit,
         options: &options,
@@ -211,6 +231,11 @@ fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> R
         return Ok(ExitCode::SUCCESS);
     }
     let instances = fetch_job(&client, &submitted.id)?.summary.instances;
-    let StayArgs { wait, kill_on_exit, quiet, no_progress, .. } = *stay;
-    watch(client, &submitted.id, instances, WatchOptions { wait, json, quiet, kill_on_exit, no_progress })
+    let StayArgs { wait, kill_on_exit, quiet, no_progress, check_time, .. } = *stay;
+    watch(
+        client,
+        &submitted.id,
+        instances,
+        WatchOptions { wait, json, quiet, kill_on_exit, no_progress, check_time },
+    )
 }

@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use splay_engines::failure::Failure;
-use splay_protocol::api::{ErrorCode, JobState, JobSummary};
-use splay_protocol::job_reports::{JobReport, ReportKind};
+use splay_history::{Model, Phase, Value};
+use splay_protocol::api::{ErrorCode, Job, JobState, TIME_LIMIT};
+use splay_protocol::job_reports::{JobReport, OperationStep, ReportKind};
 use splay_report::CheckReport;
-use splay_report::check_results::{CheckResults, DEFAULT_CHECK_TIME};
+use splay_report::check_results::CheckResults;
 use splay_report::checks::{CheckKind, CheckStage, Checks, Gap, from_word};
 
 use super::client::{Client, path_segment};
+use super::conditions::Conditions;
 use super::sse;
 
 /// The report that an instance has made; `None`: it isn't about a check, or comes from a later release.
@@ -23,12 +27,34 @@ pub fn check_report(what: ReportKind) -> Option<CheckReport> {
             CheckReport::Stage { name, kind: from_word(kind)?, stage: from_word(stage)? }
         }
         ReportKind::Verdict { wrong } => CheckReport::VerdictGiven { wrong },
+        ReportKind::Operation { history, model, number, step } => {
+            let phase = match step {
+                OperationStep::Invoke { name, arguments } => {
+                    Phase::Invoke { name, arguments: decode(&arguments)? }
+                }
+                OperationStep::Ok(results) => Phase::Ok(decode(&results)?),
+                OperationStep::Fail => Phase::Fail,
+                OperationStep::Info => Phase::Info,
+            };
+            CheckReport::Operation { history, model: Model::named(&model)?, number, phase }
+        }
         _ => return None,
     })
 }
 
-/// Fetches the checks of a job; `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
-pub fn fetch(client: &Client, job: &JobSummary) -> Result<Option<Checks>, Failure> {
+fn decode(values: &[String]) -> Option<Vec<Value>> {
+    values.iter().map(|value| Some(STANDARD.decode(value).ok()?.into())).collect()
+}
+
+/// Fetches the checks of a job, and adds to `conditions`; `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
+pub fn fetch(
+    client: &Client,
+    whole: &Job,
+    conditions: &mut Conditions,
+    check_time: Duration,
+) -> Result<Option<Checks>, Failure> {
+    let job = &whole.summary;
+    let start = Duration::try_from_secs_f64(job.started_at.unwrap_or_default()).unwrap_or_default();
     let mut stream = match client.stream(&format!("/jobs/{}/checks", path_segment(&job.id)), &[]) {
         Err(Failure::Refused { code: ErrorCode::NotFound, .. }) => return Ok(None),
         opened => opened?,
@@ -38,9 +64,10 @@ pub fn fetch(client: &Client, job: &JobSummary) -> Result<Option<Checks>, Failur
         match serde_json::from_str(&event.data) {
             Ok(JobReport { what: ReportKind::End, .. }) => is_whole = true,
             Ok(JobReport { what: ReportKind::Lost { .. }, .. }) | Err(_) => has_lost = true,
-            Ok(JobReport { position, what, .. }) => {
+            Ok(JobReport { at_us, position, what }) => {
+                conditions.add(&what);
                 if let Some(report) = check_report(what) {
-                    results.apply(Duration::ZERO, position, &report);
+                    results.apply(Duration::from_micros(at_us).saturating_sub(start), position, &report);
                 }
             }
         }
@@ -55,8 +82,15 @@ pub fn fetch(client: &Client, job: &JobSummary) -> Result<Option<Checks>, Failur
         state if state.is_final() => Gap::Stopped,
         _ => Gap::StillRunning,
     };
-    if end == Gap::InstancesEnded && !results.has_failed() {
-        results.conclude(Duration::ZERO, DEFAULT_CHECK_TIME);
+    // A history that lacks a write would blame the read that has seen it.
+    let is_interrupted =
+        whole.missing_results.as_ref().is_some_and(|missing| !missing.interrupted_splayds.is_empty());
+    let is_complete = !is_interrupted && whole.logs.cut_lines + whole.logs.dropped_lines == 0;
+    results.set_clocks(conditions.clocks(whole).filter(|_| is_complete));
+    // A job that reaches its time limit isn't blamed for the states that it hasn't reached yet.
+    results.is_one_of_many = end == Gap::Stopped && job.why.starts_with(TIME_LIMIT);
+    if (end == Gap::InstancesEnded || results.is_one_of_many) && !results.has_failed() {
+        results.conclude(Duration::ZERO, check_time);
     }
     Ok(Some(results.checks(end)))
 }

@@ -38,7 +38,7 @@ pub fn of_job(
         churn: request.churn_file.clone(),
         initial_instances: request.initial,
         churn_seed,
-        faults: None,
+        faults: request.faults.clone(),
         grace: Duration::try_from_secs_f64(job.grace_time).unwrap_or_default(),
         time_limit: Duration::try_from_secs_f64(job.max_time).ok(),
         check_time: DEFAULT_CHECK_TIME,

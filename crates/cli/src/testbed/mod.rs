@@ -3,6 +3,7 @@
 
 pub mod checks;
 pub mod client;
+pub mod conditions;
 mod connector;
 pub mod follow;
 pub mod job_files;

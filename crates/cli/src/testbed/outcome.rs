@@ -12,7 +12,9 @@ Exit status with --wait, in addition to those above:
   11   the job failed: it couldn't be deployed, loaded or kept running
   12   the job was rejected: the testbed doesn't have the splayds it needs
   13   the job waited in the queue for longer than --queue-timeout
-  16   the instances succeeded, but some result files are missing (`splay results` lists them)
+  15   a history was too long to check within --check-time
+  16   the instances succeeded, but some result files are missing (`splay results` lists them),
+       a machine was cut off from the others, or a fault was applied too late
   130  interrupted; the job keeps running unless you passed --kill-on-exit";
 
 /// The exit status for a job; `None`: it is not over.

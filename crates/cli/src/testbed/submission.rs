@@ -7,11 +7,11 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use splay_engines::failure::Failure;
 use splay_engines::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
 use splay_engines::input::groups::{check_pins, divide};
-use splay_engines::input::scenario::initial_instances;
+use splay_engines::input::scenario::{Scenario, ScenarioSource, initial_instances};
 use splay_engines::input::topology::{PlacedTopology, check_generator_units};
 use splay_model::churn::ExpandOptions;
 use splay_model::groups::{Group, Groups};
-use splay_model::script::Script;
+use splay_model::script::{Script, is_script_text};
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, SITES_VARIABLE};
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
@@ -123,6 +123,8 @@ pub struct JobRequest {
     pub initial: Option<u32>,
     pub churn_file: Option<PathBuf>,
     pub churn: Option<ExpandedChurn>,
+    /// The file of the faults, or their rules.
+    pub faults: Option<PathBuf>,
     /// The file or description of the topology.
     pub topology: Option<String>,
 }
@@ -147,6 +149,7 @@ pub fn collect_options(
     print_notes(app, &notes);
     let mut file = path_in(app, draft.churn_file.take());
     let mut topology = topology_in(app, draft.topology_file.take());
+    let mut faults = script_in(app, draft.faults.take());
     if let Some(path) = config {
         let text = read_toml_file(path)?;
         let notes = read_toml(&text, &mut draft).map_err(|error| wrong(path, error))?;
@@ -156,6 +159,7 @@ pub fn collect_options(
             None if draft.has_churn() => None,
             None => file,
         };
+        faults = script_in(path, draft.faults.take()).or(faults);
         topology = topology_in(path, draft.topology_file.take()).or(topology);
     }
     flags.read(&mut draft)?;
@@ -163,6 +167,7 @@ pub fn collect_options(
         file = draft.churn_file.take().map(PathBuf::from);
     }
     topology = draft.topology_file.take().or(topology);
+    faults = draft.faults.take().map(PathBuf::from).or(faults);
     if let Some(file) = &file {
         draft.set_churn(read(file)?);
     }
@@ -175,7 +180,7 @@ pub fn collect_options(
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     }
-    if needs_seed || !groups.is_empty() || topology.is_some() {
+    if needs_seed || !groups.is_empty() || topology.is_some() || faults.is_some() {
         // The seed decides how many nodes a script has, so the controller must not draw another.
         submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
     }
@@ -203,7 +208,26 @@ pub fn collect_options(
             submission.seeding = Some(seed.seeding);
         }
     }
-    Ok(JobRequest { submission, native, groups, nodes, initial, churn_file: file, churn: expanded, topology })
+    if let Some(path) = &faults {
+        let mut scenario =
+            Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
+        if std::mem::replace(&mut scenario.churn, expanded.clone()).is_some() {
+            return Err(Failure::Usage(format!("{}: give the rules of churn with --churn", path.display())));
+        }
+        scenario.check_real(true)?;
+        scenario.with_groups(&groups)?.submit_faults(&mut submission, nodes, seed)?;
+    }
+    Ok(JobRequest {
+        submission,
+        faults,
+        native,
+        groups,
+        nodes,
+        initial,
+        churn_file: file,
+        churn: expanded,
+        topology,
+    })
 }
 
 /// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and
@@ -247,6 +271,15 @@ fn topology_in(named_in: &Path, name: Option<String>) -> Option<String> {
         return Some(name);
     }
     path_in(named_in, Some(name)).map(|path| path.to_string_lossy().into_owned())
+}
+
+/// A script that a file names: its rules, or a path.
+fn script_in(named_in: &Path, value: Option<String>) -> Option<PathBuf> {
+    if value.as_deref().is_some_and(is_script_text) {
+        value.map(PathBuf::from)
+    } else {
+        path_in(named_in, value)
+    }
 }
 
 /// A relative path in a file starts at the folder of that file.

@@ -6,12 +6,15 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_engines::failure::{
+    Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
+};
 use splay_engines::interrupt;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
-use splay_report::checks::{CheckState, Checks};
+use splay_report::checks::{CheckState, Checks, Gap};
 
 use super::client::{Client, path_segment};
+use super::conditions::Conditions;
 use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
 use super::missing_results::{Missing, STATUS_MISSING_RESULTS};
@@ -26,6 +29,8 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 pub struct WatchOptions {
+    /// For each history.
+    pub check_time: Duration,
     /// Follow the job until it ends and print its log lines.
     pub wait: bool,
     /// Print JSON, one object a line: `{"event": ...}`, `{"line": ...}`, `{"job": ...}`.
@@ -209,9 +214,14 @@ impl JobWatch {
         if job.churn.is_some() && listed.is_empty() {
             missing.interrupted_splayds.clear();
         }
-        let checks = checks::fetch(&self.client, &job.summary)?;
+        let mut conditions = Conditions::default();
+        let checks = checks::fetch(&self.client, &job, &mut conditions, self.options.check_time)?;
+        let disturbances = conditions.disturbances();
+        for text in conditions.warnings().iter().chain(&disturbances) {
+            print_status(&format!("warning: {text}"));
+        }
         if self.options.json {
-            let end = serde_json::json!({ "job": job.summary, "checks": checks, "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
+            let end = serde_json::json!({ "job": job.summary, "checks": checks, "outages": conditions.outages(), "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
             for line in checks.iter().flat_map(Checks::lines) {
@@ -227,8 +237,13 @@ impl JobWatch {
         }
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
-            0 if checks.is_some_and(|checks| checks.has(CheckState::Violated)) => STATUS_INSTANCE_FAILED,
-            0 if !missing.is_empty() => STATUS_MISSING_RESULTS,
+            0 if checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated)) => {
+                STATUS_INSTANCE_FAILED
+            }
+            0 if !missing.is_empty() || !disturbances.is_empty() => STATUS_MISSING_RESULTS,
+            0 if checks.iter().flat_map(Checks::iter).any(|check| check.gap == Some(Gap::TooLong)) => {
+                STATUS_UNDECIDED
+            }
             status => status,
         }))
     }

@@ -176,6 +176,16 @@ impl EmulatedNetwork {
         EmulatedNetwork { follows_all: true, ..self }
     }
 
+    /// Allows faults on a job's network, or on a perfect one if the job has none.
+    pub fn faulty(
+        network: Option<EmulatedNetwork>,
+        nodes: &[Node],
+        ports: u16,
+        seed: Seed,
+    ) -> EmulatedNetwork {
+        network.map_or_else(|| EmulatedNetwork::for_faults(nodes, ports, seed), EmulatedNetwork::with_faults)
+    }
+
     /// Makes the network that a job's topology and groups ask for, if any. `placed` has the site of each instance.
     pub fn of_job(
         placed: Option<(Arc<Topology>, Vec<u32>)>,

@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_model::churn::{ChurnSchedule, ExpandOptions};
+use splay_model::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
 use splay_model::faults::Fault;
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration;
 use splay_model::scenario::FaultPlan;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
+use splay_protocol::submission::Submission;
 use splay_runtime::vm::compile_in_new_state;
 
 use crate::failure::Failure;
@@ -41,7 +42,7 @@ pub struct ScenarioArgs {
     /// Inject the faults in this script.
     ///
     /// Give a file, or write the rules inline: 'at 5s crash 1'. See docs/reference/faults.md for the
-    /// language. `splay run --on` doesn't support faults.
+    /// language.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,
 }
@@ -184,6 +185,23 @@ impl Scenario {
     /// As [`Scenario::fault_plan`], also without faults.
     pub fn plan_or_empty(&self, instances: u32, seed: Seed) -> Result<FaultPlan, Failure> {
         Ok(self.fault_plan(instances, seed)?.unwrap_or_else(|| FaultPlan::empty(instances, seed)))
+    }
+
+    /// Adds the faults to a job. A testbed carries out joins and leaves of named nodes as churn.
+    pub fn submit_faults(&self, job: &mut Submission, instances: u32, seed: Seed) -> Result<(), Failure> {
+        let (Some((path, script)), Some(plan)) = (&self.faults, self.fault_plan(instances, seed)?) else {
+            return Ok(());
+        };
+        if let Some(schedule) = plan.churn() {
+            let rule = "on a testbed, every node must be live at some time, and can't leave and join at the same instant";
+            let trace = ChurnTrace::of_schedule(schedule)
+                .ok_or_else(|| Failure::Usage(format!("{}: {rule}", path.display())))?;
+            job.churn = Some(trace.to_string());
+        }
+        let mut script = Script { churn: Vec::new(), ..script.clone() };
+        script.faults.retain(|rule| !rule.fault.is_churn());
+        job.faults = (!script.faults.is_empty()).then(|| script.to_string());
+        Ok(())
     }
 
     /// Refuses faults that only a simulation supports.

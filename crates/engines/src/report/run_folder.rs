@@ -8,6 +8,7 @@ use splay_model::topology::Topology;
 use splay_report::results::Results;
 use splay_report::terminal::{OutputStyle, Verbosity};
 use splay_report::views::ViewFile;
+use splay_report::warnings::warn;
 use splay_report::{Engine, RunDescription, RunSink};
 use splay_simulator::simulation::nodes;
 
@@ -36,6 +37,12 @@ impl RunFolder {
         options: &Options,
         churn: Option<&ExpandedChurn>,
     ) -> Result<RunFolder, Failure> {
+        for group in options.groups.rounded_away() {
+            let nodes = options.groups.nodes();
+            warn(&format!(
+                "the group `{group}` has no members, because its share of {nodes} nodes rounds to zero"
+            ));
+        }
         let started = Timestamp::now();
         let id = format!("{:04x}", rand::random::<u16>());
         let results = Results::create(&args.runs, &options.name, started, &id)?;

@@ -137,6 +137,11 @@ fn scenario_run(scenario: &Scenario, plan: Option<FaultPlan>, options: &Options)
 
 /// Reads the files of churn and faults, and fills in the options.
 pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
+    prepare_for(args, args.instance.sandbox)
+}
+
+/// As [`prepare`]. On other machines, instances are in the sandbox without `--sandbox`.
+pub fn prepare_for(args: &RunArgs, sandbox: bool) -> Result<(Scenario, Options, Option<FaultPlan>), Failure> {
     let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, .. }, faults } = &args.scenario;
     let scenario = Scenario::load(&ScenarioSource {
         churn: churn.as_deref(),
@@ -146,7 +151,7 @@ pub fn prepare(args: &RunArgs) -> Result<(Scenario, Options, Option<FaultPlan>),
         initial: args.initial_instances(),
         groups: &args.instance.groups,
     })?;
-    scenario.check_real(args.instance.sandbox)?;
+    scenario.check_real(sandbox)?;
     check_size(scenario.churn.as_ref())?;
     let options = Options::resolve(args, scenario.churn.as_ref())?;
     let scenario = scenario.with_groups(&options.groups)?;
@@ -176,11 +181,8 @@ fn traffic(
 ) -> Result<Option<Arc<JobTraffic>>, Failure> {
     let placed = options.topology.as_ref().map(|name| place_instances(name, options, folder)).transpose()?;
     let network = EmulatedNetwork::of_job(placed, &options.groups, nodes, 1, options.seed);
-    let network = match network {
-        Some(network) if faults => Some(network.with_faults()),
-        None if faults => Some(EmulatedNetwork::for_faults(nodes, 1, options.seed)),
-        network => network,
-    };
+    let network =
+        if faults { Some(EmulatedNetwork::faulty(network, nodes, 1, options.seed)) } else { network };
     Ok(network.map(|network| Arc::new(JobTraffic::new(0, 0, Some(network)))))
 }
 

@@ -2,7 +2,7 @@
 //! command reads them from the checkout, so that a change of an application needs no build.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use splay_runtime::registry::Source;
@@ -13,11 +13,19 @@ use super::{Application, FigureFile};
 
 static EMBEDDED: &[Source] = include!(concat!(env!("OUT_DIR"), "/applications.rs"));
 
+/// A detached command finds a copy of the checkout's applications here, relative to the parent of its own folder.
+pub const COPIED_FOLDER: &str = "applications";
+
 /// Each file by its path in apps/.
-pub static FILES: LazyLock<Vec<Source>> = LazyLock::new(|| match option_env!("SPLAY_CHECKOUT") {
-    Some(checkout) => read(&Path::new(checkout).join("apps")),
-    None => EMBEDDED.to_vec(),
-});
+pub static FILES: LazyLock<Vec<Source>> =
+    LazyLock::new(|| checkout_folder().map_or_else(|| EMBEDDED.to_vec(), |folder| read(&folder)));
+
+/// `None`: this build embeds the applications.
+pub fn checkout_folder() -> Option<PathBuf> {
+    let original = Path::new(option_env!("SPLAY_CHECKOUT")?).join("apps");
+    let copy = std::env::current_exe().ok().and_then(|own| Some(own.ancestors().nth(2)?.join(COPIED_FOLDER)));
+    Some(copy.filter(|copy| copy.is_dir()).unwrap_or(original))
+}
 
 /// In the order of their names.
 pub static APPLICATIONS: LazyLock<Vec<Application>> = LazyLock::new(|| {

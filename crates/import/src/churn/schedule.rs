@@ -14,7 +14,7 @@ pub fn expand_schedule(churn: &str, seed: Seed) -> Result<ChurnSchedule, String>
     }
     let script = Script::parse(churn).map_err(wrong)?;
     if let Some(rule) = script.faults.first() {
-        let error = rule.span.error(format!("{}: faults are for `splay sim`", rule.fault.name()));
+        let error = rule.span.error(format!("{}: give a job's faults with --faults", rule.fault.name()));
         return Err(wrong(error));
     }
     let settings = ExpandOptions {

@@ -8,7 +8,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use crossbeam_channel::Sender;
-use splay_drivers::mirror::{self, ABOUT_COMMAND, ABOUT_FILE, SOCKET};
+use splay_drivers::mirror::{self, ABOUT_COMMAND, ABOUT_FILE};
 use splay_engines::input::opened_files::Stamp;
 use splay_engines::input::program_files::files_below;
 
@@ -17,7 +17,7 @@ use crate::link::Outbox;
 use crate::messages::{FilePart, Report, TaskId};
 
 pub struct Mirror {
-    root: PathBuf,
+    pub root: PathBuf,
     working_folder: PathBuf,
     reports: Outbox<Report>,
     /// By the path that a program has used.
@@ -29,7 +29,7 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn open(agent_folder: &Path, reports: Outbox<Report>, inputs: Sender<Input>) -> io::Result<Mirror> {
-        let listener = UnixListener::bind(agent_folder.join(SOCKET))?;
+        let listener = mirror::at_socket(agent_folder, UnixListener::bind)?;
         std::thread::spawn(move || {
             listener.incoming().flatten().all(|stream| inputs.send(Input::Question(stream)).is_ok())
         });

@@ -17,9 +17,10 @@ use crossbeam_channel::{Receiver, Sender};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use splay_engines::failure::Failure;
-use splay_engines::pool::{cores, write_line};
+use splay_engines::pool::cores;
 
-use crate::link::{Inbox, Outbox};
+use crate::detached;
+use crate::link::{Inbox, Outbox, write_message};
 use crate::messages::{Hello, Order, Report, STATUS_ORPHANED, Segment, TaskId};
 use crate::tunnel::Tunnel;
 use files::Mirror;
@@ -36,6 +37,9 @@ pub struct AgentArgs {
     /// Start this program for a testbed.
     #[arg(long, value_name = "FILE")]
     splayd: Option<PathBuf>,
+    /// The controller for a detached command.
+    #[arg(long, value_name = "FILE")]
+    controller: Option<PathBuf>,
 }
 
 enum Input {
@@ -65,7 +69,7 @@ pub fn execute(args: &AgentArgs) -> Result<ExitCode, Failure> {
     if entries.next().is_some() {
         return Err(Failure::Usage(format!("{} is not empty", args.folder.display())));
     }
-    let outcome = Agent::start(args).and_then(|(agent, inputs)| agent.serve(&inputs));
+    let outcome = Agent::start(args).and_then(|(agent, inputs)| agent.serve(args, &inputs));
     // The agent's shell tries it again.
     let _ = std::fs::remove_dir_all(&args.folder);
     outcome.map_err(|error| Failure::Testbed(error.to_string()))
@@ -86,7 +90,7 @@ impl Agent {
         });
         let folder = args.folder.canonicalize()?;
         let cores = args.cores.map_or(usize::MAX, usize::from).min(cores());
-        write_line(io::stdout(), &Hello { folder: folder.clone(), cores })?;
+        write_message(&mut io::stdout(), &serde_json::to_vec(&Hello { folder: folder.clone(), cores })?)?;
         let reports = Outbox::new(io::stdout());
         let agent = Agent {
             tasks: Tasks::new(folder.clone(), args.splayd.clone(), reports.clone(), inputs.clone()),
@@ -99,14 +103,14 @@ impl Agent {
         Ok((agent, received))
     }
 
-    fn serve(mut self, inputs: &Receiver<Input>) -> io::Result<ExitCode> {
+    fn serve(mut self, args: &AgentArgs, inputs: &Receiver<Input>) -> io::Result<ExitCode> {
         loop {
             match inputs.recv().expect("the agent has a sender") {
                 Input::Order(Order::End) => {
                     self.tasks.end_splayd();
                     return Ok(ExitCode::SUCCESS);
                 }
-                Input::Order(order) => self.execute(order)?,
+                Input::Order(order) => self.execute(args, order)?,
                 Input::Orphaned => return Ok(STATUS_ORPHANED.into()),
                 Input::Signal(signal) => {
                     return Err(io::Error::other(format!("signal {signal} has ended the agent")));
@@ -124,7 +128,7 @@ impl Agent {
         }
     }
 
-    fn execute(&mut self, order: Order) -> io::Result<()> {
+    fn execute(&mut self, args: &AgentArgs, order: Order) -> io::Result<()> {
         match order {
             Order::Start { task, working_folder, arguments, returned } => {
                 let working_folder = self.mirror.working_folder(working_folder.as_ref())?;
@@ -146,6 +150,14 @@ impl Agent {
                 std::thread::spawn(move || reports.send(Report::Probed(network::probe_all(&addresses))));
             }
             Order::Tunnel(segment) => self.tunnel.deliver(segment),
+            Order::CatchUp => self.reports.send(Report::CaughtUp),
+            Order::AdmitPeer { ports, credentials } => {
+                self.reports.send(Report::Admitting(detached::admit_peer(ports, &credentials)?))
+            }
+            Order::Detach(plan) => {
+                let servers = [("splayd", &args.splayd), ("splay-controller", &args.controller)];
+                self.reports.send(Report::Detached(detached::launch(&plan, &self.mirror.root, servers)?));
+            }
             Order::End => {}
         }
         Ok(())

@@ -15,12 +15,21 @@ use super::{Allocation, Host, Lease, detached, output_of};
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The command of a pod. It waits up to 15 minutes for the agent's shell, and then for the end of that shell.
-const KEEPER: &str = "trap 'exit 0' TERM; waited=0
-until [ -s /tmp/splay-shell ] || [ $waited -ge 900 ]; do sleep 1; waited=$((waited + 1)); done
-read -r shell </tmp/splay-shell && while kill -0 $shell 2>/dev/null; do sleep 1; done; exit 0";
+/// The command of a pod. It waits for the agent's shell, until no copy has made progress for 15 minutes. Then it waits for the end
+/// of that shell, and of the processes of a detached command.
+const KEEPER: &str = r#"trap 'exit 0' TERM; waited=0
+until [ -s /tmp/splay-processes ] || [ $waited -ge 900 ]; do
+  sleep 1; waited=$((waited + 1))
+  [ $waited -lt 900 ] || [ -z "$(find /tmp ~/.cache -name 'part-*' -mmin -10 2>/dev/null)" ] || waited=0
+done
+is_used() { while read -r process; do kill -0 $process && return; done </tmp/splay-processes; false; }
+while is_used 2>/dev/null; do sleep 1; done; exit 0"#;
 
-const PROLOGUE: &str = "echo $$ >/tmp/splay-shell; cores=$SPLAY_CORES";
+const PROLOGUE: &str =
+    "export SPLAY_PROCESSES=/tmp/splay-processes; echo $$ >$SPLAY_PROCESSES; cores=$SPLAY_CORES";
+
+/// Reasons for which a container waits while the kubelet tries again.
+const RETRIED_WAITS: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 
 /// Reasons for which a container waits during a normal start.
 const NORMAL_WAITS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
@@ -38,8 +47,10 @@ pub struct Pods {
 }
 
 enum PodState {
-    /// With the name of the pod.
-    Running(String),
+    Running {
+        pod: String,
+        node: String,
+    },
     /// With the reason, if that is worth a message.
     Waiting(Option<String>),
     Failed(String),
@@ -90,10 +101,12 @@ impl Pods {
         let mut running = Vec::new();
         for (job, state) in self.await_pods(&jobs, &selector, is_interrupted)? {
             match state {
-                PodState::Running(pod) => {
+                PodState::Running { pod, node } => {
                     let mut command = self.kubectl(&["exec", "--stdin", "--container=splay", &pod]);
                     command.args(["--", "sh"]);
-                    allocation.hosts.push(Host { name: pod, command, prologue: PROLOGUE, if_orphaned: ":" });
+                    let mut host = Host { prologue: PROLOGUE.to_owned(), ..Host::new(&pod, command) };
+                    host.site.node = Some(node);
+                    allocation.hosts.push(host);
                     running.push(job);
                 }
                 PodState::Waiting(why) => {
@@ -187,7 +200,13 @@ impl Pods {
                 }],
             },
         });
+        let mut own = pod["spec"]["containers"][0].clone();
         merge(&mut pod, &self.overrides);
+        // A merge patch replaces a whole list, but a patch without an image can only mean to change SPLAY's container.
+        if let Some(patch) = pod["spec"]["containers"].get_mut(0).filter(|patch| patch["image"].is_null()) {
+            merge(&mut own, patch);
+            *patch = own;
+        }
         pod
     }
 
@@ -247,12 +266,16 @@ fn state_of(pod: &Value) -> PodState {
         container["waiting"]["reason"].as_str().is_some_and(|reason| !NORMAL_WAITS.contains(&reason));
     if container["terminated"].is_object() {
         PodState::Failed(reason_of(&container["terminated"]))
+    } else if RETRIED_WAITS.iter().any(|reason| container["waiting"]["reason"] == *reason) {
+        PodState::Waiting(Some(reason_of(&container["waiting"])))
     } else if is_stuck {
         PodState::Failed(reason_of(&container["waiting"]))
     } else if status["phase"] == "Failed" {
         PodState::Failed(reason_of(status))
     } else if status["phase"] == "Running" {
-        PodState::Running(pod["metadata"]["name"].as_str().unwrap_or_default().to_owned())
+        let [pod, node] = [&pod["metadata"]["name"], &pod["spec"]["nodeName"]]
+            .map(|name| name.as_str().unwrap_or_default().to_owned());
+        PodState::Running { pod, node }
     } else {
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         PodState::Waiting(conditions.find(|condition| condition["reason"] == "Unschedulable").map(reason_of))

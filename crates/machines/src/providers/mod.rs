@@ -4,13 +4,17 @@ mod kubernetes;
 mod slurm;
 mod ssh;
 
+use std::ffi::OsStr;
 use std::io;
+use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, set_parent_process_death_signal, setsid};
 use splay_engines::failure::Failure;
+
+use crate::detached::Peer;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -23,6 +27,10 @@ pub enum Provider {
     /// With the options of salloc.
     Slurm(Vec<String>),
     Kubernetes(Box<kubernetes::Pods>),
+    /// The machines of a detached command, as the first of them sees them.
+    Peers(Vec<Peer>),
+    /// This machine, from which a detached command is submitted to Slurm.
+    LoginNode,
 }
 
 pub struct Host {
@@ -30,9 +38,28 @@ pub struct Host {
     /// Starts `sh` there.
     pub command: Command,
     /// A line for that shell before it starts the agent. It may set `cores`.
-    pub prologue: &'static str,
+    pub prologue: String,
     /// A line for that shell, if the agent has lost the user's command.
     pub if_orphaned: &'static str,
+    pub site: Site,
+}
+
+impl Host {
+    pub fn new(name: &str, command: Command) -> Host {
+        let words = std::iter::once(command.get_program()).chain(command.get_args());
+        let site =
+            Site { login: words.map(|word| word.to_string_lossy().into_owned()).collect(), node: None };
+        Host { name: name.to_owned(), command, prologue: ":".to_owned(), if_orphaned: ":", site }
+    }
+}
+
+/// Where a machine is.
+#[derive(Debug, Clone)]
+pub struct Site {
+    /// The words of [`Host::command`].
+    pub login: Vec<String>,
+    /// The Kubernetes node of a pod.
+    pub node: Option<String>,
 }
 
 #[derive(Default)]
@@ -41,10 +68,20 @@ pub struct Allocation {
     /// Names of the machines that did not start, with the reasons.
     pub failed: Vec<(String, String)>,
     pub lease: Option<Lease>,
+    /// The time at which work has to stop, so that its results arrive before the machines are taken away.
+    pub deadline: Option<Instant>,
 }
 
 /// A process that releases the machines when its input ends, so also after `kill -9` of this one.
 pub struct Lease(Child);
+
+impl Lease {
+    /// Leaves it to the machines to release themselves.
+    pub fn abandon(mut self) {
+        // It fails only if the process has ended.
+        let _ = self.0.kill();
+    }
+}
 
 impl Drop for Lease {
     fn drop(&mut self) {
@@ -82,13 +119,29 @@ impl Provider {
             }),
             Provider::Slurm(options) => slurm::allocate(options, is_interrupted),
             Provider::Kubernetes(pods) => pods.allocate(is_interrupted),
+            Provider::Peers(peers) => {
+                Ok(Allocation { hosts: peers.iter().map(Peer::host).collect(), ..Allocation::default() })
+            }
+            Provider::LoginNode => {
+                let host = Host::new("this machine", detached("sh", Some(Signal::TERM)));
+                Ok(Allocation { hosts: vec![host], ..Allocation::default() })
+            }
+        }
+    }
+
+    /// The address at which this machine reaches another one. Behind 1:1 NAT, that machine doesn't know it.
+    pub fn outside_address(&self, machine: usize) -> Option<IpAddr> {
+        match self {
+            Provider::Ssh(names) => ssh::address(&names[machine]),
+            Provider::Peers(peers) => Some(peers[machine].address.ip()),
+            Provider::Slurm(_) | Provider::Kubernetes(_) | Provider::LoginNode => None,
         }
     }
 }
 
 /// A command without the terminal, so that Ctrl-C reaches this process alone. It gets `at_end` when the OS thread that has
 /// started it ends.
-fn detached(program: &str, at_end: Option<Signal>) -> Command {
+pub fn detached(program: impl AsRef<OsStr>, at_end: Option<Signal>) -> Command {
     let mut command = Command::new(program);
     // SAFETY: the function only makes system calls.
     unsafe { command.pre_exec(move || Ok(setsid().and_then(|_| set_parent_process_death_signal(at_end))?)) };
@@ -102,13 +155,16 @@ pub fn start_error(command: &Command, error: &io::Error) -> String {
         _ if error.kind() != io::ErrorKind::NotFound => return format!("start {program}: {error}"),
         "ssh" => "on Debian: apt install openssh-client",
         "kubectl" => "on Debian: apt install kubernetes-client",
-        _ => "run this command on a login node of the cluster; on Debian: apt install slurm-client",
+        "salloc" | "sbatch" | "srun" | "scontrol" => {
+            "run this command on a login node of the cluster; on Debian: apt install slurm-client"
+        }
+        _ => return format!("`{program}` is not on the PATH"),
     };
     format!("`{program}` is not on the PATH; {advice}")
 }
 
 /// Runs a tool of the user, and returns its output.
-fn output_of(command: &mut Command) -> Result<String, Failure> {
+pub fn output_of(command: &mut Command) -> Result<String, Failure> {
     let output = command.output().map_err(|error| Failure::Testbed(start_error(command, &error)))?;
     if !output.status.success() {
         let (program, errors) = (command.get_program().display(), String::from_utf8_lossy(&output.stderr));

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::RecvTimeoutError;
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,6 +12,9 @@ use super::{Allocation, Host, Lease, POLL_INTERVAL, detached, output_of, start_e
 
 /// The command of salloc. It reports the allocation, and keeps it until its input ends.
 const HOLDER: &str = r#"echo "allocated $SLURM_JOB_ID $SLURM_JOB_NODELIST"; exec cat >/dev/null"#;
+
+/// Work stops this long before the time limit, or after three quarters of a short allocation.
+const DELIVERY_TIME: Duration = Duration::from_secs(60);
 
 /// Without options, it uses the allocation in which this process runs, if there is one.
 pub fn allocate(options: &[String], is_interrupted: &dyn Fn() -> bool) -> Result<Allocation, Failure> {
@@ -27,10 +31,21 @@ pub fn allocate(options: &[String], is_interrupted: &dyn Fn() -> bool) -> Result
         command.args([format!("--jobid={job}"), format!("--nodelist={name}")]);
         command.args(["--nodes=1", "--ntasks=1", "--ntasks-per-node=1", "--overlap", "--whole"]);
         command.args(["--mpi=none", "--cpu-bind=none", "--job-name=splay", "--chdir=/", "/bin/sh"]);
-        Host { name: name.to_owned(), command, prologue: "cores=$SLURM_CPUS_ON_NODE", if_orphaned }
+        // Labels would cut long lines.
+        command.env_remove("SLURM_LABELIO");
+        Host { prologue: "cores=$SLURM_CPUS_ON_NODE".to_owned(), if_orphaned, ..Host::new(name, command) }
     };
     let names = output_of(Command::new("scontrol").args(["show", "hostnames", &nodes]))?;
-    Ok(Allocation { hosts: names.lines().map(host).collect(), failed: Vec::new(), lease })
+    let left = output_of(Command::new("squeue").args(["--noheader", "--format=%L", "--jobs", &job]));
+    let deadline = left.ok().and_then(|text| parse_time(text.lines().next()?.trim()));
+    let deadline = deadline.map(|left| Instant::now() + left - DELIVERY_TIME.min(left / 4));
+    Ok(Allocation { hosts: names.lines().map(host).collect(), failed: Vec::new(), lease, deadline })
+}
+
+/// Reads `[[DAYS-]HOURS:]MINUTES:SECONDS`; `None`: there is no limit.
+fn parse_time(text: &str) -> Option<Duration> {
+    let parts = text.rsplit([':', '-']).zip([1, 60, 3600, 86_400]);
+    parts.map(|(part, seconds)| Some(Duration::from_secs(part.parse::<u64>().ok()? * seconds))).sum()
 }
 
 /// Waits for an allocation, and returns its job and its nodes. The user sees the messages of salloc.
@@ -67,4 +82,14 @@ fn request(
     // It fails only if salloc has ended.
     let _ = kill_process(Pid::from_child(&lease.0), Signal::INT);
     Err(Failure::Interrupted)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_remaining_time_has_up_to_four_parts() {
+        let seconds =
+            ["0:59", "1-02:03:04", "UNLIMITED"].map(|text| Some(super::parse_time(text)?.as_secs()));
+        assert_eq!(seconds, [Some(59), Some(93_784), None]);
+    }
 }

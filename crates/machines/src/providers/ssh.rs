@@ -1,10 +1,15 @@
 //! Machines that the user's `ssh` reaches.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::process::Command;
 
 use rustix::process::Signal;
 
-use super::{Host, detached};
+use super::{Host, detached, output_of};
+
+/// The environment variable with a command that replaces `ssh`, such as `oarsh`.
+const SHELL_VARIABLE: &str = "SPLAY_SSH";
 
 /// Reads `HOST,HOST` or `@FILE`. A host counts once, because the files of OAR and PBS repeat it for each core.
 pub fn parse(text: &str) -> Result<Vec<String>, String> {
@@ -46,11 +51,31 @@ fn checked(name: &str) -> Result<String, String> {
     }
 }
 
+fn remote_shell() -> Command {
+    let words = std::env::var(SHELL_VARIABLE)
+        .map(|text| shlex::split(&text).unwrap_or(vec![text]))
+        .unwrap_or_default();
+    let mut command = detached(words.first().map_or("ssh", String::as_str), Some(Signal::TERM));
+    match words.get(1..) {
+        Some(options) => command.args(options),
+        // Many connections cannot ask questions on one terminal.
+        None => command.args(["-T", "-o", "BatchMode=yes", "-o", "RemoteCommand=none"]),
+    };
+    command
+}
+
+/// No name looks like an option.
 pub fn host(name: &str) -> Host {
-    let mut command = detached("ssh", Some(Signal::TERM));
-    // Many connections cannot ask questions on one terminal.
-    command.args(["-T", "-o", "BatchMode=yes", "--", name, "exec sh"]);
-    Host { name: name.to_owned(), command, prologue: ":", if_orphaned: ":" }
+    let mut command = remote_shell();
+    command.args([name, "exec sh"]);
+    Host::new(name, command)
+}
+
+/// The IPv4 address to which ssh connects for this name.
+pub fn address(name: &str) -> Option<IpAddr> {
+    let settings = output_of(remote_shell().args(["-G", name])).ok()?;
+    let host = settings.lines().find_map(|line| line.strip_prefix("hostname "))?;
+    (host, 0).to_socket_addrs().ok()?.map(|found| found.ip()).find(|ip| ip.is_ipv4() && !ip.is_loopback())
 }
 
 #[cfg(test)]

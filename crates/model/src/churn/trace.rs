@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::ChurnSchedule;
+use super::{ChurnSchedule, NodeAction};
 use crate::script::{LeaveMode, MAX_TIME, SourceError, seconds_text, without_comments};
 
 /// A period in which a node is live.
@@ -46,6 +46,20 @@ impl ChurnTrace {
         };
         let fits = !lines.is_empty() && u32::try_from(lines.len()).is_ok();
         (fits && lines.iter().all(proper)).then_some(ChurnTrace { lines })
+    }
+
+    /// The trace with these events; `None`: they break a rule of [`ChurnTrace`].
+    pub fn of_schedule(schedule: &ChurnSchedule) -> Option<ChurnTrace> {
+        let mut lines = vec![Vec::new(); schedule.nodes() as usize];
+        for event in schedule.events() {
+            let sessions = &mut lines[event.node as usize - 1];
+            match event.action {
+                NodeAction::Start => sessions.push(NodeSession { start: event.at, end: None }),
+                NodeAction::Stop => sessions.last_mut()?.end = Some((event.at, LeaveMode::Crash)),
+                NodeAction::Leave => sessions.last_mut()?.end = Some((event.at, LeaveMode::Graceful)),
+            }
+        }
+        ChurnTrace::new(lines)
     }
 
     /// Parses a trace. Empty lines and comments (`#`, `//`, `/* */`) are skipped.

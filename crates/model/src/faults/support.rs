@@ -12,6 +12,17 @@ impl<S> Fault<S> {
         }
     }
 
+    /// Whether it gives `job.on_stop` time to run.
+    pub fn is_graceful(&self) -> bool {
+        use CrashMode::Gracefully;
+        matches!(
+            self,
+            Fault::Crash { mode: Gracefully, .. }
+                | Fault::Restart { mode: Gracefully, .. }
+                | Fault::Leave(_, Gracefully)
+        )
+    }
+
     /// Returns why `splay run` cannot execute the fault; `None`: it can. `sandbox`: each instance has files of
     /// its own.
     pub fn unsupported_in_real_run(&self, sandbox: bool) -> Option<&'static str> {

@@ -2,6 +2,7 @@
 //! Random choices depend on the seed and on the live nodes alone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Twin, named_churn};
@@ -68,6 +69,8 @@ pub struct FaultPlan {
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
     active: BTreeMap<OccurrenceId, Fault>,
+    /// Occurrences whose targets were chosen before the run.
+    pub(super) chosen: Arc<BTreeMap<OccurrenceId, Fault>>,
     population: u32,
     seed: Seed,
 }
@@ -84,6 +87,7 @@ impl FaultPlan {
             steps: Vec::new(),
             next: 0,
             active: BTreeMap::new(),
+            chosen: Arc::default(),
             population,
             seed,
         }
@@ -262,7 +266,8 @@ impl FaultPlan {
             self.next += 1;
             match step {
                 PlanStep::Begin(id) => {
-                    let fault = self.choose_targets(id, &live());
+                    let chosen = self.chosen.get(&id).cloned();
+                    let fault = chosen.unwrap_or_else(|| self.choose_targets(id, &live()));
                     if !fault.is_momentary() {
                         self.active.insert(id, fault.clone());
                     }

@@ -56,6 +56,17 @@ pub enum ToSplayd {
     Look(JobRef),
     /// Something that the splayd's operator should know; the splayd logs it.
     Notice(Notice),
+    /// The controller has no room for a result file at present, so the splayd should offer it again later. It comes before the
+    /// acknowledgement of the file's first part.
+    NoRoom(ResultRef),
+}
+
+/// The file of a [`super::ResultPart`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ResultRef {
+    pub job: String,
+    pub position: u32,
+    pub path: String,
 }
 
 /// See [`ToSplayd::Notice`].
@@ -179,6 +190,9 @@ pub struct JobOrder {
     /// the job ends here when the controller stops or forgets it.
     #[serde(default)]
     pub churn: u8,
+    /// 1: the job has the faults in [`crate::submission::FAULTS_FILE`]. Needs [`super::SplaydInfo::faults`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub faults: u8,
     /// Emulated network between the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology: Option<TopologyOrder>,
@@ -369,6 +383,10 @@ pub struct AgendaStep {
     /// 1: this stop ends the job, so it is no crash.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub ends_job: u8,
+    /// The instance's seat, if it has moved there. Its random numbers depend on it, because the new splayd can't count the
+    /// instance's earlier starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<u32>,
     /// For a start: positions of the live nodes at that time, for the node list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub live: Vec<u32>,
@@ -378,7 +396,7 @@ pub struct AgendaStep {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// The instance starts with an empty folder.
+    /// The instance starts, with the files that it has left on this splayd.
     Start,
     /// The instance stops at once: a crash.
     Stop,

@@ -63,6 +63,8 @@ pub struct Draft {
     pub groups: Vec<Group>,
     /// File with the churn. [`Draft::set_churn`] sets its text.
     pub churn_file: Option<String>,
+    /// File with the faults, or their rules.
+    pub faults: Option<String>,
     /// File or generator of the topology.
     pub topology_file: Option<String>,
     /// A source has set the number of instances.
@@ -167,6 +169,7 @@ impl Draft {
                     self.churn_file = Some(value.to_owned());
                 }
             }
+            "faults" => self.faults = Some(value.to_owned()),
             "topology" => {
                 let is_text = value.contains('\n');
                 asked.topology = is_text.then(|| value.to_owned());

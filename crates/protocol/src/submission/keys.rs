@@ -139,6 +139,7 @@ pub const KEYS: &[Key] = &[
         one(FAULTS, "churn", "churn", "FILE", "Start and stop instances using a trace or script"),
         &["scheduler_description"],
     ),
+    one(FAULTS, "faults", "faults", "FILE", "Inject the faults in this script"),
     one(
         NETWORK,
         "topology",

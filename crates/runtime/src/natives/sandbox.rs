@@ -9,7 +9,7 @@ use std::sync::Arc;
 use md5::{Digest as _, Md5};
 use splay_drivers::lua_files;
 
-use crate::host::{InstanceConfig, InstanceMode, SandboxConfig};
+use crate::host::{FileNote, InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;
 use crate::program::Program;
 use crate::vm::{
@@ -153,6 +153,13 @@ fn sandbox(cx: &Ctx) -> Result<&SandboxConfig, NativeError> {
     }
 }
 
+fn note_file(cx: &Ctx, note: FileNote, name: &[u8]) -> Result<(), NativeError> {
+    if let Some(notes) = &sandbox(cx)?.file_notes {
+        notes.add(note, name);
+    }
+    Ok(())
+}
+
 /// Pushes an array of the hashes in the names `pfs_<hash>` of a folder's files.
 fn push_hashes(stack: Stack, directory: &Path) {
     stack.new_table(0, 0);
@@ -188,6 +195,7 @@ native! {
     /// `refuse(name) -> name` of a similar library; nil if there is none. It raises Lua's error instead if the program tests for an
     /// optional module: `pcall` has called `require`, or the function that calls `require`.
     fn refuse(cx, stack) {
+        note_file(cx, FileNote::MissingModule, stack.check_bytes(1)?)?;
         if stack.is_protecting(2) || stack.is_protecting(3) {
             stack.push_str(&format!("module '{}' not found: not permitted in the sandbox", stack.text(1).unwrap_or_default()));
             return Err(NativeError::OnStack);
@@ -274,12 +282,27 @@ native! {
         let names = cx.extension::<ResultNames>();
         let mut names = names.0.borrow_mut();
         if names.len() < sandbox.max_files as usize && names.insert(line.clone()) {
-            let path = sandbox.directory.join(RESULTS_INDEX);
-            let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
+            let folder = sandbox.index_directory.as_ref().unwrap_or(&sandbox.directory);
+            let open = |()| std::fs::File::options().create(true).append(true).open(folder.join(RESULTS_INDEX));
+            let file = std::fs::create_dir_all(folder).and_then(open);
             if let Err(error) = file.and_then(|mut file| std::io::Write::write_all(&mut file, line.as_bytes())) {
                 tracing::warn!(%error, "a result's name is not kept");
             }
         }
+        Ok(Return::Values(0))
+    }
+
+    /// `missing(name)`: the program has tried to read a file that doesn't exist.
+    fn missing(cx, stack) {
+        note_file(cx, FileNote::MissingFile, stack.check_bytes(1)?)?;
+        Ok(Return::Values(0))
+    }
+
+    /// `written(name)`: the program has a file of its own outside of `results/`.
+    fn written(cx, stack) {
+        let name = stack.check_bytes(1)?;
+        let path = sandbox(cx)?.directory.join(format!("pfs_{}", hex::encode(Md5::digest(name))));
+        note_file(cx, FileNote::Written(path), name)?;
         Ok(Return::Values(0))
     }
 
@@ -339,6 +362,12 @@ native! {
         if cx.disk().is_some() {
             stack.push_native(alias);
             stack.set_field(-2, c"alias");
+        }
+        if sandbox.file_notes.is_some() {
+            stack.push_native(missing);
+            stack.set_field(-2, c"missing");
+            stack.push_native(written);
+            stack.set_field(-2, c"written");
         }
         if !sandbox.sent.is_empty() {
             stack.push_native(sent);

@@ -114,6 +114,8 @@ pub fn start(
             planned: BTreeMap::new(),
             plan_count: 0,
             starts: BTreeMap::new(),
+            moved_to: BTreeMap::new(),
+            faults: None,
             last_steps: BTreeMap::new(),
             orders: received,
             look: Look::default(),

@@ -19,8 +19,10 @@ pub struct Translator {
     start: f64,
     instances: u32,
     schedule: Option<ChurnSchedule>,
-    /// The instances of the churn schedule that have started with the job.
-    initial_starts: BTreeSet<u32>,
+    /// The numbers of the faults that some machine has applied.
+    faults: BTreeSet<u64>,
+    /// The instances that have started at least once.
+    started: BTreeSet<u32>,
     warnings: BTreeSet<String>,
     /// What the events and reports so far have added to the job's outcome.
     pub outcome: JobOutcome,
@@ -28,8 +30,8 @@ pub struct Translator {
 
 impl Translator {
     pub fn new(start: f64, instances: u32, schedule: Option<ChurnSchedule>) -> Translator {
-        let (initial_starts, warnings, outcome) = Default::default();
-        Translator { start, instances, schedule, initial_starts, warnings, outcome }
+        let (faults, started, warnings, outcome) = Default::default();
+        Translator { start, instances, schedule, faults, started, warnings, outcome }
     }
 
     /// Converts seconds since 1970 to the time of the run.
@@ -63,8 +65,10 @@ impl Translator {
                 );
             }
             JobEventKind::Moved { position, from, .. } => {
-                kinds
-                    .extend(self.warning(position, format!("the instances of {from} start again elsewhere")));
+                kinds.extend(self.warning(
+                    position,
+                    format!("the instances of {from} start again elsewhere, without their files"),
+                ));
                 if !from.is_empty() {
                     self.outcome.machines.insert(from);
                 }
@@ -82,7 +86,7 @@ impl Translator {
     /// The event of the schedule that a start or an end has carried out, if any.
     fn churn_event(&mut self, instance: u32, step: u64, late_ms: f64, is_start: bool) -> Option<EventKind> {
         let events = self.schedule.as_ref()?.events();
-        let (due, action) = if step == 0 && is_start && self.initial_starts.insert(instance) {
+        let (due, action) = if is_start && self.started.insert(instance) && step == 0 {
             (Duration::ZERO, NodeAction::Start)
         } else {
             let &ChurnEvent { at, action, .. } = events.get(scheduled_event(step)?)?;
@@ -125,6 +129,9 @@ impl Translator {
                     |SentRow { group, kind, messages, bytes }| SentTraffic { group, kind, messages, bytes };
                 EventKind::Sent { rows: rows.into_iter().map(row).collect() }
             }
+            ReportKind::Fault { number, fault, over, .. } => {
+                self.faults.insert(number).then_some(EventKind::Fault { fault, over, parsed: None })?
+            }
             // The controller stores reports unread, so nobody has checked their positions.
             _ if !(1..=self.instances).contains(&instance) => return None,
             ReportKind::Output { kind, text } => {
@@ -145,13 +152,21 @@ impl Translator {
             ReportKind::Declared { .. }
             | ReportKind::Reached { .. }
             | ReportKind::Check { .. }
+            | ReportKind::Operation { .. }
             | ReportKind::Verdict { .. } => {
                 EventKind::Checked { instance, check: Box::new(check_report(what)?) }
             }
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
             }
-            ReportKind::Loaded { .. } | ReportKind::End | ReportKind::Unknown => return None,
+            ReportKind::Loaded { .. }
+            | ReportKind::Clock { .. }
+            | ReportKind::Outage { .. }
+            | ReportKind::FileMissing { .. }
+            | ReportKind::ModuleMissing { .. }
+            | ReportKind::FileLeft { .. }
+            | ReportKind::End
+            | ReportKind::Unknown => return None,
         };
         Some(Event { at, what })
     }

@@ -1,7 +1,6 @@
 //! Runs a job as a source of reports: submits it, hands its events and reports to the run's sink, and kills it when the run has
 //! to stop. `splay run --on` and `splay submit --runs` both do this.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,19 +15,20 @@ use splay_engines::report::options::Options;
 use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::place_instances;
 use splay_import::churn::expand_schedule;
-use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
 use splay_protocol::job_reports::{JobReport, ReportKind};
+use splay_report::RunSink;
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::results::Results;
 use splay_report::run_state::JobOutcome;
 use splay_report::summary::instances;
-use splay_report::warnings::{note, remark};
-use splay_report::{EndReason, RunSink};
+use splay_report::warnings::{note, remark, warn};
 
 use super::events::Translator;
+use super::files::FileUses;
 use super::results;
 use crate::testbed::client::{Client, is_temporary};
+use crate::testbed::conditions::Conditions;
 use crate::testbed::fetch_job;
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::missing_results::STATUS_MISSING_RESULTS;
@@ -56,9 +56,6 @@ impl JobRun<'_> {
         let churn = self.submit.submission.churn.as_deref();
         let schedule =
             churn.map(|text| expand_schedule(text, options.seed)).transpose().map_err(Failure::Usage)?;
-        if schedule.as_ref().is_some_and(has_restarts) {
-            note("an instance that churn starts again has lost its files, unlike in a local run");
-        }
         lua_files::await_other_machines();
         let mut folder = RunFolder::create(self.results, options, self.churn)?;
         if let Some(name) = &options.topology {
@@ -75,7 +72,8 @@ impl JobRun<'_> {
             id,
             sink,
             is_killed: false,
-            lacks_file: false,
+            conditions: Conditions::default(),
+            files: FileUses::default(),
         };
         let mut translator = Translator::new(job.await_start()?, options.instances, schedule);
         job.follow(&mut translator, testbed)?;
@@ -85,11 +83,6 @@ impl JobRun<'_> {
     }
 }
 
-fn has_restarts(schedule: &ChurnSchedule) -> bool {
-    let mut started = BTreeSet::new();
-    schedule.events().iter().any(|event| event.action == NodeAction::Start && !started.insert(event.node))
-}
-
 struct FollowedJob<'a> {
     run: &'a JobRun<'a>,
     client: Arc<Client>,
@@ -97,8 +90,8 @@ struct FollowedJob<'a> {
     sink: RunSink,
     /// The controller has answered the request to kill the job.
     is_killed: bool,
-    /// An instance has mentioned a file that it cannot open. This only decides about a hint.
-    lacks_file: bool,
+    conditions: Conditions,
+    files: FileUses,
 }
 
 impl FollowedJob<'_> {
@@ -136,7 +129,7 @@ impl FollowedJob<'_> {
             match updates.recv_deadline(next_tick) {
                 Ok(JobUpdate::Event(event)) => {
                     for event in translator.event(event) {
-                        self.publish(&event);
+                        self.sink.publish(&event);
                     }
                 }
                 Ok(JobUpdate::Report(report)) => self.publish_report(translator, report),
@@ -157,7 +150,16 @@ impl FollowedJob<'_> {
                 self.tick(latest.0 + latest.1.elapsed())?;
                 if let Some(testbed) = &mut testbed {
                     testbed.restart_ended()?;
-                    if testbed.splayd_count() == 0 {
+                    let now = latest.0 + latest.1.elapsed();
+                    let is_out_of_time = testbed.time_left() == Some(Duration::ZERO);
+                    if is_out_of_time && self.sink.stop(StopCause::TimeLimit, now) {
+                        let text = format!(
+                            "the run was stopped after {} s, ahead of the allocation's time limit",
+                            now.as_secs()
+                        );
+                        translator.outcome.disturbances.push(text);
+                    }
+                    if is_out_of_time || testbed.splayd_count() == 0 {
                         self.kill();
                     }
                 }
@@ -178,20 +180,11 @@ impl FollowedJob<'_> {
                 file.module.iter().flat_map(|name| module_files(name)).any(|name| files.contains(&name))
             });
         }
+        self.conditions.add(&report.what);
+        self.files.add(&report.what);
         if let Some(event) = translator.report(report) {
-            self.publish(&event);
+            self.sink.publish(&event);
         }
-    }
-
-    fn publish(&mut self, event: &Event) {
-        let text = match &event.what {
-            EventKind::Output { line, .. } => str::from_utf8(line).unwrap_or_default(),
-            EventKind::ThreadDied { error, .. }
-            | EventKind::Ended { ending: EndReason::Error(error), .. } => error,
-            _ => "",
-        };
-        self.lacks_file |= text.contains("Error opening file ");
-        self.sink.publish(event);
     }
 
     fn tick(&mut self, now: Duration) -> Result<(), Failure> {
@@ -235,6 +228,23 @@ impl FollowedJob<'_> {
         self.is_killed = !answer.is_err_and(|failure| is_temporary(&failure));
     }
 
+    /// Reports the ways in which the machines have made the run differ from its plan.
+    fn add_conditions(&self, job: &Job, outcome: &mut JobOutcome, folder: &Results) -> Result<(), Failure> {
+        (outcome.clocks, outcome.outages) = (self.conditions.clocks(job), self.conditions.outages());
+        outcome.disturbances.extend(self.files.unsent(&self.run.options.app, self.run.submit));
+        outcome.disturbances.extend(self.conditions.disturbances());
+        for text in self.conditions.warnings() {
+            warn(&text);
+        }
+        if let Some(text) = self.files.unfetched() {
+            note(&text);
+        }
+        if self.run.submit.submission.faults.is_some() {
+            folder.write_with("faults.csv", |file| self.conditions.write_faults(file))?;
+        }
+        Ok(())
+    }
+
     /// Fetches what only the controller has, writes the summary, and returns the exit status.
     fn finish(&mut self, mut outcome: JobOutcome, folder: &Results) -> Result<u8, Failure> {
         let job = fetch_job(&self.client, &self.id)?;
@@ -244,9 +254,7 @@ impl FollowedJob<'_> {
         if job.messages.keys().any(|kind| kind.contains("rpc")) {
             remark("the bytes include 24 in each call and ping that a local run does not send");
         }
-        if self.lacks_file {
-            remark("other machines have only the files that --file sends, named from the program's folder");
-        }
+        self.add_conditions(&job, &mut outcome, folder)?;
         if outcome.is_untyped {
             // Nobody has said which modules were loaded, so the results keep all that were sent.
             lua_files::confirm(|_| true);
@@ -276,11 +284,11 @@ impl FollowedJob<'_> {
             Some(failure) => failure.status(),
             // A full log can lack the report of an error.
             None if job.failed > 0 || job.thread_errors > 0 => STATUS_INSTANCE_FAILED,
-            None if !outcome.flaws.is_empty() => STATUS_MISSING_RESULTS,
+            None if !outcome.flaws.is_empty() || !outcome.disturbances.is_empty() => STATUS_MISSING_RESULTS,
             None => 0,
         };
         outcome.flaws.extend(cut_short.iter().chain(&failure).map(ToString::to_string));
-        for flaw in &outcome.flaws {
+        for flaw in outcome.flaws.iter().chain(&outcome.disturbances) {
             print_status(flaw);
         }
         Ok(self.sink.finish_job(outcome)?)

@@ -13,7 +13,6 @@ use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
 use splay_protocol::submission::Submission;
-use splay_report::check_results::DEFAULT_CHECK_TIME;
 use splay_report::warnings::note;
 use splay_runtime::program::Program;
 
@@ -28,8 +27,8 @@ const MEMORY_BYTES: u64 = 256 << 20;
 const TIME_LIMITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(100_000_000));
 
 pub fn prepare(target: &Target, command: &RunCommand) -> Result<(Scenario, Options, Submit), Failure> {
-    let (scenario, mut options, _) = run::prepare(&command.run)?;
-    refuse_local_options(&command.run, &scenario)?;
+    let (scenario, mut options, _) = run::prepare_for(&command.run, true)?;
+    refuse_local_options(&command.run)?;
     scenario.warn();
     Program::load(&options.app)?;
     options.max_memory_bytes.get_or_insert(MEMORY_BYTES);
@@ -45,17 +44,15 @@ pub fn prepare(target: &Target, command: &RunCommand) -> Result<(Scenario, Optio
     Ok((scenario, options, Submit { submission, app: files.app, files: files.files, native: Vec::new() }))
 }
 
-fn refuse_local_options(args: &RunArgs, scenario: &Scenario) -> Result<(), Failure> {
+fn refuse_local_options(args: &RunArgs) -> Result<(), Failure> {
     let one_process = "it needs all instances in one process";
     let slices = format!("a slice there lasts at most {}", duration_text(MAX_SLICE));
     let refusals = [
-        (scenario.faults().is_some(), "a script with faults", "only churn works on other machines"),
         (args.first_port.is_some(), "--first-port", "each machine chooses free ports"),
         (args.workers.is_some(), "--workers", "each machine uses its cores"),
         (args.jit == Jit::On, "--jit on", "the instances run in the sandbox"),
         (args.slice.0.is_none_or(|slice| slice > MAX_SLICE), "this --slice", &slices),
         (args.time_limit.is_some_and(|limit| limit < TIME_LIMITS.0), "this --for", "a job lasts at least 1s"),
-        (args.results.check_time != DEFAULT_CHECK_TIME, "--check-time", "a testbed does not check histories"),
         (args.trace.is_some(), "--trace", one_process),
         (args.attach, "--attach", one_process),
         (args.output.profile, "--profile", one_process),
@@ -73,11 +70,13 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
     let schedule = scenario.schedule();
     let events = schedule.as_ref().map(ChurnSchedule::events).unwrap_or_default();
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
-    let has_leaves = events.iter().any(|event| event.action == NodeAction::Leave);
+    let mut rules = scenario.faults().into_iter().flat_map(|script| &script.faults);
+    let has_leaves = events.iter().any(|event| event.action == NodeAction::Leave)
+        || rules.any(|rule| rule.fault.is_graceful());
     if has_leaves && options.time_limit.is_some() {
         note("if the program has job.on_stop, it also runs at the end of --for, unlike in a local run");
     }
-    Ok(Submission {
+    let mut job = Submission {
         name: options.name.clone(),
         instances: options.instances,
         list_type: options.list_type,
@@ -92,8 +91,6 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         strict: true,
         max_time: options.time_limit.unwrap_or(Duration::MAX).min(TIME_LIMITS.1).as_secs_f64(),
         grace_time: if has_leaves { options.grace.as_secs_f64() } else { 0.0 },
-        // A running job gets no more seats, so it reserves those for the instances of a lost machine.
-        factor: if scenario.churn.is_some() { 2.0 } else { 1.0 },
         arguments: options.arguments.clone(),
         environment,
         churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
@@ -103,5 +100,9 @@ fn submission(options: &Options, scenario: &Scenario) -> Result<Submission, Fail
         seeding: Some(options.seed.seeding),
         etcd: true,
         ..Submission::default()
-    })
+    };
+    scenario.submit_faults(&mut job, options.instances, options.seed)?;
+    // A running job gets no more seats, so it reserves those for the instances of a lost machine.
+    job.factor = if job.churn.is_some() { 2.0 } else { 1.0 };
+    Ok(job)
 }

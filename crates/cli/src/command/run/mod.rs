@@ -2,6 +2,7 @@
 
 mod counters;
 mod events;
+mod files;
 mod follow;
 mod job;
 mod results;
@@ -14,7 +15,9 @@ use clap::Args;
 use splay_engines::failure::Failure;
 use splay_engines::interrupt::Interrupt;
 use splay_engines::run::{self, args::RunArgs};
-use splay_machines::{MachineArgs, NetworkArgs, Target};
+use splay_machines::detached::{DetachArgs, Detached};
+use splay_machines::{MachineArgs, NetworkArgs, Servers, Target};
+use splay_report::warnings::{note, warn};
 
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
 pub use follow::JobRun;
@@ -27,6 +30,8 @@ pub struct RunCommand {
     machines: MachineArgs,
     #[command(flatten)]
     network: NetworkArgs,
+    #[command(flatten)]
+    detach: DetachArgs,
     /// Copy this file or folder to the other machines, keeping its path relative to the program's folder;
     /// repeatable.
     #[arg(
@@ -50,9 +55,28 @@ pub fn execute(mut command: RunCommand) -> Result<ExitCode, Failure> {
 fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure> {
     let args = &command.run;
     let (scenario, options, submit) = job::prepare(target, command)?;
+    if command.detach.is_wanted() {
+        if options.time_limit.is_none() {
+            note("without --for, the run goes on until its instances exit, or until `splay follow --stop`");
+        }
+        let (network, runs) = (&command.network, &args.results.runs);
+        return command.detach.start(&Detached {
+            target,
+            network,
+            servers: Servers::All,
+            runs,
+            stored: Vec::new(),
+        });
+    }
     let interrupt = Interrupt::listen_with_hangup(|| {})?;
     let plan = TestbedPlan::temporary(target, &command.network, Seats::ForJob(options.instances))?;
     let mut testbed = Testbed::start(plan, || interrupt.is_requested(), |_| {})?;
+    if let Some(left) = testbed.time_left().filter(|left| options.time_limit > Some(*left)) {
+        warn(&format!(
+            "--for doesn't fit into the allocation, so the run will stop after about {} s; raise Slurm's --time",
+            left.as_secs()
+        ));
+    }
     let run = JobRun {
         submit: &submit,
         options: &options,

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use splay_engines::failure::{Failure, print_status};
 use splay_experiment::TemporaryTestbed;
-use splay_machines::{RemoteSplayds, TestbedMachines, installed_program};
+use splay_machines::{RemoteSplayds, Servers, TestbedMachines, installed_program};
 use splay_protocol::api::{CreatedJoinToken, NewJoinToken, Splayd, SplaydState};
 
 use self::controller::Controller;
@@ -54,7 +54,7 @@ impl Testbed {
         interrupted: impl Fn() -> bool,
         mut progress: impl FnMut(usize),
     ) -> Result<Testbed, Failure> {
-        let splayd = installed_program("splayd")?;
+        installed_program("splayd")?;
         let stop = || if interrupted() { Err(Failure::Interrupted) } else { Ok(()) };
         let controller = Controller::start(&plan, &stop)?;
         let mut testbed = Testbed { remote: None, splayds: Vec::new(), controller, folder: plan.folder };
@@ -65,7 +65,7 @@ impl Testbed {
                 testbed.start_remote(TestbedMachines::connect(
                     target,
                     network,
-                    &splayd,
+                    Servers::Splayds,
                     seats,
                     &interrupted,
                 )?)?;
@@ -116,15 +116,22 @@ impl Testbed {
 
     fn start_remote(&mut self, machines: TestbedMachines) -> Result<(), Failure> {
         let token = self.join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
-        self.remote = Some(
-            machines.start(self.controller.address, |machine| remote::configure_splayd(machine, &token)),
-        );
+        let reference = remote::clock_address(&machines.all[0]);
+        self.remote =
+            Some(machines.start(self.controller.address, |machine| {
+                remote::configure_splayd(machine, reference, &token)
+            }));
         Ok(())
     }
 
     /// Number of the splayds that it has started and not lost.
     pub fn splayd_count(&self) -> usize {
         self.splayds.len() + self.remote.as_ref().map_or(0, RemoteSplayds::left)
+    }
+
+    /// The time until jobs have to stop, if the machines are allocated with a time limit.
+    pub fn time_left(&self) -> Option<Duration> {
+        Some(self.remote.as_ref()?.deadline?.saturating_duration_since(Instant::now()))
     }
 
     fn require_all_machines(&mut self) -> Result<(), Failure> {
@@ -199,6 +206,11 @@ impl TemporaryTestbed for Testbed {
     }
 
     fn check(&mut self) -> Result<(), Failure> {
+        if self.time_left() == Some(Duration::ZERO) {
+            return Err(Failure::Testbed(
+                "the allocation is about to reach its time limit; the same command continues".to_owned(),
+            ));
+        }
         self.require_all_machines().and_then(|()| self.restart_ended())
     }
 }

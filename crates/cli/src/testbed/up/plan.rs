@@ -8,6 +8,9 @@ use std::process::{Child, Command, Stdio};
 use splay_engines::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 
+/// As many as fit into the smallest block of ports that a testbed takes.
+const MIN_SWEEP_SEATS: u32 = 250;
+
 #[derive(Debug)]
 pub struct TestbedPlan {
     pub splayds: Splayds,
@@ -42,6 +45,8 @@ pub enum Seats {
     Each(u32),
     /// Enough for a job of this many instances.
     ForJob(u32),
+    /// Enough for jobs of this many instances, which may also choose their machines.
+    ForSweep(u32),
 }
 
 impl Seats {
@@ -50,6 +55,7 @@ impl Seats {
             Seats::Each(seats) => seats,
             // Under churn, the instances of a lost machine move to the others.
             Seats::ForJob(instances) => instances.min(2 * instances.div_ceil(machines)),
+            Seats::ForSweep(instances) => instances.div_ceil(machines).saturating_mul(2).max(MIN_SWEEP_SEATS),
         }
     }
 }

@@ -73,7 +73,8 @@ impl DiskUsage {
             }
             if let Some(job) = sandbox.job_disk.clone() {
                 let directory = sandbox.directory.clone();
-                disk.job.get_or_init(|| JobShare { job, own_bytes: Cell::new(0), directory });
+                let own_bytes = Cell::new(job.take_over(&directory));
+                disk.job.get_or_init(|| JobShare { job, own_bytes, directory });
             }
         }
         disk

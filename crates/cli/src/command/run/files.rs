@@ -1,0 +1,66 @@
+//! Names the files that make a job behave differently from a local run: those that weren't sent, and those that aren't fetched.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use splay_engines::input::program_files::{folder_of, module_files};
+use splay_protocol::api::Submit;
+use splay_protocol::job_reports::ReportKind;
+
+/// A message names at most this many files.
+const NAMED_FILES: usize = 3;
+
+#[derive(Default)]
+pub struct FileUses {
+    missing_files: BTreeSet<String>,
+    missing_modules: BTreeSet<String>,
+    left: BTreeSet<String>,
+}
+
+impl FileUses {
+    /// Ignores reports about other things.
+    pub fn add(&mut self, report: &ReportKind) {
+        match report {
+            ReportKind::FileMissing { path } => self.missing_files.insert(path.clone()),
+            ReportKind::ModuleMissing { module } => self.missing_modules.insert(module.clone()),
+            ReportKind::FileLeft { path } => self.left.insert(path.clone()),
+            _ => return,
+        };
+    }
+
+    /// Describes the files that instances have looked for in vain, although a local run would have found them.
+    pub fn unsent(&self, app: &Path, job: &Submit) -> Option<String> {
+        // A file that the program writes is its own state, even if a local run has left one of that name here.
+        let is_input = |name: &&String| {
+            !self.left.contains(*name)
+                && !name.starts_with("results/")
+                && job.files.iter().all(|sent| sent.path != **name)
+        };
+        let files = self.missing_files.iter().filter(is_input).map(PathBuf::from);
+        let modules = self.missing_modules.iter().flat_map(|module| module_files(module));
+        let paths = files.chain(modules.map(|file| folder_of(app).join(file)));
+        let names =
+            listed(paths.filter(|path| path.is_file()).map(|path| path.display().to_string()).collect())?;
+        Some(format!(
+            "the instances couldn't find {names}; other machines have only the files that --file sends (`file` in an \
+             experiment), named from the program's folder"
+        ))
+    }
+
+    pub fn unfetched(&self) -> Option<String> {
+        let names = listed(self.left.iter().cloned().collect())?;
+        Some(format!(
+            "the instances wrote {names}, but only files under results/ are copied back from other machines"
+        ))
+    }
+}
+
+fn listed(names: Vec<String>) -> Option<String> {
+    let shown: Vec<String> =
+        names.iter().take(NAMED_FILES).map(|name| format!("`{}`", name.escape_debug())).collect();
+    match names.len() {
+        0 => None,
+        1..=NAMED_FILES => Some(shown.join(", ")),
+        count => Some(format!("{} and {} more", shown.join(", "), count - NAMED_FILES)),
+    }
+}

@@ -1,0 +1,140 @@
+//! Collects what a job's machines report about themselves: their clocks, their outages, and how late they applied each fault.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::time::Duration;
+
+use splay_protocol::api::{Job, JobEventKind};
+use splay_protocol::job_reports::ReportKind;
+use splay_report::machines::{MachineClock, Outage};
+
+/// A fault that is later than this on some machine gets a warning. Beyond the second value, the run doesn't count.
+const FAULT_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+
+/// A corrected clock that is less certain than this distorts the one-way delays of a local network.
+const NOTABLE_UNCERTAINTY: Duration = Duration::from_millis(1);
+
+struct AppliedFault {
+    fault: String,
+    over: bool,
+    due: Duration,
+    late: Duration,
+}
+
+#[derive(Default)]
+pub struct Conditions {
+    clocks: BTreeMap<String, MachineClock>,
+    outages: BTreeMap<(u64, String), Outage>,
+    /// By number and machine.
+    faults: BTreeMap<(u64, String), AppliedFault>,
+}
+
+impl Conditions {
+    /// Ignores reports about other things.
+    pub fn add(&mut self, report: &ReportKind) {
+        match *report {
+            ReportKind::Clock { ref machine, offset_us, uncertainty_us, step_us } => {
+                let clock = self.clocks.entry(machine.clone()).or_default();
+                (clock.machine, clock.offset) = (machine.clone(), offset_us as f64 / 1e6);
+                clock.uncertainty = clock.uncertainty.max(Duration::from_micros(uncertainty_us));
+                clock.step = clock.step.max(Duration::from_micros(step_us));
+            }
+            ReportKind::Outage { ref machine, from_us, to_us, between_machines } => {
+                let [from, to] = [from_us, to_us].map(Duration::from_micros);
+                self.outages.insert(
+                    (from_us, machine.clone()),
+                    Outage { machine: machine.clone(), from, to, between_machines },
+                );
+            }
+            ReportKind::Fault { ref machine, number, ref fault, over, due_us, late_us } => {
+                let [due, late] = [due_us, late_us].map(Duration::from_micros);
+                self.faults.insert(
+                    (number, machine.clone()),
+                    AppliedFault { fault: fault.clone(), over, due, late },
+                );
+            }
+            _ => {}
+        }
+    }
+
+    /// The clocks with their instances; `None`: a machine that ran instances hasn't reported its clock.
+    pub fn clocks(&self, job: &Job) -> Option<Vec<MachineClock>> {
+        let mut moved = BTreeSet::new();
+        for event in &job.history {
+            if let JobEventKind::Moved { position, .. } = event.what {
+                moved.insert(position);
+            }
+        }
+        let (mut clocks, mut owners) = (self.clocks.clone(), BTreeMap::new());
+        for member in job.members.iter().filter(|member| member.started_at.is_some()) {
+            let clock = clocks.get_mut(&member.splayd_name)?;
+            // Two splayds can have the same name.
+            let owner = owners.entry(&member.splayd_name).or_insert(&member.splayd);
+            if **owner == member.splayd && !moved.contains(&member.position) {
+                clock.instances.insert(member.position);
+            }
+        }
+        Some(clocks.into_values().collect())
+    }
+
+    pub fn outages(&self) -> Vec<Outage> {
+        self.outages.values().cloned().collect()
+    }
+
+    /// The reasons why the run's measurements don't count.
+    pub fn disturbances(&self) -> Vec<String> {
+        let late = self.latest_fault().filter(|(late, _)| *late > FAULT_DELAYS.1).map(|(_, text)| text);
+        self.longest_outage(true).into_iter().chain(late).collect()
+    }
+
+    /// What may have affected the measurements.
+    pub fn warnings(&self) -> Vec<String> {
+        let late = self.latest_fault().filter(|(late, _)| (FAULT_DELAYS.0..=FAULT_DELAYS.1).contains(late));
+        let corrected = self
+            .clocks
+            .values()
+            .filter(|clock| clock.offset != 0.0 && clock.uncertainty > NOTABLE_UNCERTAINTY);
+        let clock = corrected.max_by_key(|clock| clock.uncertainty).map(|clock| {
+            format!(
+                "the clock of {} was corrected by {:.1} ms, but its one-way delays can still be off by {:.1} ms; run NTP on the machines",
+                clock.machine,
+                clock.offset * 1e3,
+                clock.uncertainty.as_secs_f64() * 1e3
+            )
+        });
+        [self.longest_outage(false), late.map(|(_, text)| text), clock].into_iter().flatten().collect()
+    }
+
+    fn longest_outage(&self, between_machines: bool) -> Option<String> {
+        let outages = self.outages.values().filter(|outage| outage.between_machines == between_machines);
+        let Outage { machine, from, to, .. } =
+            outages.clone().max_by_key(|outage| outage.to.saturating_sub(outage.from))?;
+        let peer = if between_machines { "the machine with the reference clock" } else { "the controller" };
+        let others = match outages.count() {
+            1 => String::new(),
+            count => format!(" (the longest of {count} outages)"),
+        };
+        Some(format!(
+            "outage: {machine} couldn't reach {peer} from {:.1} s to {:.1} s{others}",
+            from.as_secs_f64(),
+            to.as_secs_f64()
+        ))
+    }
+
+    fn latest_fault(&self) -> Option<(Duration, String)> {
+        let ((_, machine), AppliedFault { fault, late, .. }) =
+            self.faults.iter().max_by_key(|(_, fault)| fault.late)?;
+        Some((*late, format!("{machine} was busy, and applied `{fault}` {:.2} s late", late.as_secs_f64())))
+    }
+
+    /// Writes a row for each beginning and end of a fault on each machine.
+    pub fn write_faults(&self, file: impl Write) -> io::Result<()> {
+        let mut table = csv::Writer::from_writer(file);
+        table.write_record(["due", "fault", "over", "machine", "late"])?;
+        for ((_, machine), AppliedFault { fault, over, due, late }) in &self.faults {
+            let [due, late] = [due, late].map(|time| format!("{:.6}", time.as_secs_f64()));
+            table.write_record([&due, fault, &over.to_string(), machine, &late])?;
+        }
+        table.flush()
+    }
+}

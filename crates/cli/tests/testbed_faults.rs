@@ -1,0 +1,117 @@
+//! Faults, files and histories mean the same on a testbed as in a simulation.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use crate::support::testbed::inside;
+use crate::support::{Outcome, Workspace};
+use crate::testbed_reports::{SUBMIT, fields, program, rows, submit};
+
+/// Counts its starts in a file, and greets all nodes in the middle of every second, as far as possible from the faults.
+const GREETER: &str = r#"local messages = require "splay.messages"
+local file = io.open("results/starts")
+local starts = (file and file:read "*n" or 0) + 1
+file = io.open("results/starts", "w") file:write(starts) file:close()
+measure.record("starts", starts)
+local function now() return misc.time() - job.started end
+function messages.on.hello(from, sent)
+  measure.record("hello " .. from.position .. " " .. sent, math.floor(now()))
+end
+for second = math.floor(now() + 0.1), 5 do
+  events.sleep(second + 0.5 - now())
+  measure.record("nodes " .. second, #messages.nodes())
+  messages.broadcast(messages.nodes(), "hello", second)
+end
+events.sleep(0.45)
+events.exit()"#;
+
+fn assert_as_simulated(faults: &str) -> Workspace {
+    let workspace = program(GREETER);
+    workspace.write("f", faults);
+    let observed = || {
+        let faults: BTreeSet<String> =
+            fields(&workspace, "fault", "fault").iter().map(ToString::to_string).collect();
+        (faults, BTreeSet::from_iter(rows(&workspace, "samples.csv")))
+    };
+    Outcome::of(workspace.splay(&["sim", "app.lua", "-n4", "--faults=f", "--seed=3", "--sandbox"])).ended(0);
+    let simulated = observed();
+    submit(&workspace, "-n 4 --faults f --seed 3 --grace-time 1s").ended(0);
+    let real = observed();
+    assert_eq!(real.0, simulated.0);
+    assert_eq!(Vec::from_iter(real.1.symmetric_difference(&simulated.1)), [""; 0]);
+    workspace
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn the_network_fails_as_in_a_simulation() {
+    let workspace = assert_as_simulated(
+        "at 1s partition 2 from rest for 1s\nat 2s loss 100% from {1} to {2, 3} for 1s\n\
+         at 3s delay 1s from {4} to {1, 2} for 1s\nat 4s pause {3} for 1.2s\n",
+    );
+    assert_eq!(rows(&workspace, "faults.csv").len(), 16, "four beginnings and ends on two machines");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn nodes_crash_and_keep_their_files_as_in_a_simulation() {
+    let workspace = assert_as_simulated(
+        "at 1s crash all for 1s\nat 3s restart {1} gracefully\nat 3s restart {2} without its files\nat 4s crash 1\nat 5s crash 1\n",
+    );
+    assert_eq!(
+        [1, 2, 3].map(|node| workspace.result(&format!("files/{node}/results/starts"))),
+        ["3", "1", "2"]
+    );
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn churn_meets_crashes_as_in_a_simulation() {
+    assert_as_simulated("at 1s crash {3, 4} for 2s\nat 2s leave {3}\nat 2s join {4}\nat 4s join {3}\n");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_fault_spares_other_jobs() {
+    let workspace = program(GREETER);
+    let other = "splay submit app.lua -n 4 --faults 'at 0s loss 100%\nat 4s crash {1..3}'";
+    inside(&workspace, 2, &format!("{other}; {SUBMIT} -n 4")).ended(0);
+    assert_eq!(workspace.result("samples.csv").matches("hello").count(), 4 * 4 * 6);
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn histories_are_judged_unless_they_are_incomplete() {
+    let workspace = program(
+        r#"local history = check.history("h", "register")
+        if job.position == 1 then return history:invoke("write", 1):ok() end
+        events.sleep(1)
+        history:invoke("read"):ok(tonumber(arg[1]))"#,
+    );
+    let script = format!(
+        "{SUBMIT} -n 2 -- 1 2>held
+        {SUBMIT} -n 2 -- stale 2>violated || echo $?
+        splay submit app.lua -n 2 --wait -- stale >&2 || echo $?
+        {SUBMIT} -n 2 --max-log 200 -- stale"
+    );
+    assert_eq!(inside(&workspace, 2, &script).ended(0).out, "1\n1\n");
+    assert!(workspace.read("held").contains("checks held: `h`"));
+    assert!(workspace.read("violated").contains("not linearizable"));
+    assert_eq!(workspace.summary()["checks"][0]["state"], "not_supported");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_file_that_was_not_sent_is_a_flaw() {
+    let workspace = program("io.open('nowhere') io.open('degree') pcall(require, 'pu' .. arg[1])");
+    workspace.write("degree", "64");
+    workspace.write("push.lua", "return {}");
+    let outcome = submit(&workspace, "-- sh").ended(16);
+    assert!(
+        ["`degree`", "push.lua`", "--file"].iter().all(|text| outcome.err.contains(text)),
+        "{outcome:#?}"
+    );
+    submit(&workspace, "--file degree --file push.lua -- sh").ended(0);
+    assert_eq!(workspace.summary()["flaws"], json!([]));
+}

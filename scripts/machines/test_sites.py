@@ -1,0 +1,153 @@
+"""Sites that are less tidy than a cluster, with OpenSSH: NAT, wrong clocks, slow links and odd logins."""
+
+import time
+
+import common
+from cluster import wait_until
+
+NODES = {f"node{number}": 10 + number for number in range(1, 5)}
+
+# Every node measures the one-way delay from all others, and calls them over TCP.
+DELAYS = """
+require "splay.base"
+local measure, messages, rpc = require "splay.measure", require "splay.messages", require "splay.rpc"
+function messages.on.stamp(from, sent) measure("from " .. from.position, misc.time() - sent) end
+rpc.server(job.me.port)
+events.run(function()
+  for _ = 1, 10 do
+    events.sleep(0.2)
+    messages.broadcast(messages.nodes(), "stamp", misc.time())
+  end
+  for _, node in ipairs(job.nodes) do assert(rpc.ping(node)) end
+end)
+"""
+
+# Namespaces share the kernel's wall clock, so a library sets it for the laptop and for node4.
+WRONG_CLOCKS = """
+#include <string.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+static int ahead;
+__attribute__((constructor)) static void choose(void) {
+  char name[64];
+  gethostname(name, sizeof name);
+  ahead = !strcmp(name, "front") ? 3 : !strcmp(name, "node4") ? 7 : 0;
+}
+int clock_gettime(clockid_t clock, struct timespec *now) {
+  int status = syscall(SYS_clock_gettime, clock, now);
+  if (clock == CLOCK_REALTIME) now->tv_sec += ahead;
+  return status;
+}
+"""
+
+# A site's own remote shell, which takes no options. It delays what the hosts send, each by a different time.
+FAR_SHELL = """
+ssh "$1" "$2" | while IFS= read -r line; do sleep "0.0${1#node}"; printf '%s\\n' "$line"; done
+"""
+
+# The machine is known as 10.79.0.N, and others can't reach the address on its interface.
+NAT = """table ip nat {{
+  chain private {{ type filter hook prerouting priority raw; iifname eth0 ip daddr 10.77.0.{0} drop; }}
+  chain in {{ type nat hook prerouting priority -100; ip daddr 10.79.0.{0} dnat to 10.77.0.{0}; }}
+  chain own {{ type nat hook output priority -100; ip daddr 10.79.0.{0} dnat to 10.77.0.{0}; }}
+  chain out {{ type nat hook postrouting priority 100; ct original ip daddr 10.79.0.0/24 snat to 10.79.0.{0}; }}
+}}"""
+
+
+class Sites(common.Study):
+    on = "--on ssh:" + ",".join(NODES)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.start_cluster(len(NODES))
+        cls.cluster.script("sshd", "start", OWN_HOMES="1")
+        cls.cluster.run(f"splay up {cls.on} --exec true")
+
+    def change(self, host, line, undo):
+        self.cluster.as_root(line, host)
+        self.addCleanup(self.cluster.as_root, undo, host)
+
+    def slow_down_the_uplink(self):
+        rule = "tc qdisc add dev eth0 root tbf rate 20mbit burst 32k latency 200ms"
+        self.change("front", rule, "tc qdisc del dev eth0 root")
+
+    def test_machines_behind_nat(self):
+        routes = "; ".join(f"ip route add 10.79.0.{number} via 10.77.0.{number}" for number in NODES.values())
+        for host in ["front", *NODES]:
+            self.change(host, routes, "ip route flush root 10.79.0.0/24")
+        for host, number in NODES.items():
+            self.change(host, f"nft -f - <<<'{NAT.format(number)}'", "nft flush ruleset")
+        self.cluster.write("delays.lua", DELAYS)
+        self.cluster.run("splay run delays.lua -n 4 --for 4s --on ssh:10.79.0.11,10.79.0.12")
+        addresses = {row["address"] for row in self.rows("runs/delays/latest/machines.csv")}
+        self.assertEqual(addresses, {"10.79.0.11", "10.79.0.12"})
+        self.assertEqual(len(self.rows("runs/delays/latest/samples.csv")), 4 * 4 * 10)
+
+    def test_wrong_clocks_and_a_distant_laptop(self):
+        for name, text in {"clocks.c": WRONG_CLOCKS, "far": FAR_SHELL, "delays.lua": DELAYS}.items():
+            self.cluster.write(name, text)
+        preload = "cc -shared -fPIC -o /mnt/clocks.so clocks.c; echo /mnt/clocks.so >/etc/ld.so.preload"
+        self.change("front", preload, "rm /etc/ld.so.preload")
+        self.slow_down_the_uplink()
+        self.cluster.run(f"SPLAY_SSH='sh far' splay run delays.lua -n 4 --for 4s {self.on}")
+        *synchronised, wrong = self.summary("delays")["clocks"]
+        self.assertEqual([clock["offset"] for clock in synchronised], [0, 0, 0])
+        self.assertAlmostEqual(wrong["offset"], -7, delta=wrong["uncertainty"])
+        delays = [float(row["value"]) for row in self.rows("runs/delays/latest/samples.csv")]
+        self.assertEqual(len(delays), 4 * 4 * 10)
+        self.assertGreaterEqual(min(delays), -wrong["uncertainty"])
+        self.assertIn("checks held", self.cluster.run(f"splay run failover.lua -n 7 --for 3s {self.on}"))
+
+    def test_a_stale_read_is_caught(self):
+        """Replicas answer reads from their own state, even while they are cut off."""
+        reader = 'if log.is_replica then events.periodic(0.5, function() history:invoke("read"):ok(value) end) end\n'
+        self.cluster.write("stale.lua", self.cluster.read("failover.lua").replace("events.run", reader + "events.run"))
+        output = self.cluster.run(
+            f"splay run stale.lua -n 4 --for 5s --faults 'at 2s partition {{3}}' {self.on}", status=1
+        )
+        self.assertIn("not linearizable", output)
+
+    def test_a_detached_sweep_outlives_the_laptop(self):
+        self.cluster.run(f"splay experiment run failover.toml {self.on} --detach")
+        self.cluster.as_root("ip link set eth0 down")
+        try:
+            self.assertIn("try again", self.cluster.run("splay follow", status=14))
+            time.sleep(120)
+        finally:
+            self.cluster.as_root("ip link set eth0 up")
+        self.cluster.run("splay follow")
+        self.assertIn("6 runs, 0 of them missing", self.cluster.run(f"splay experiment run failover.toml {self.on}"))
+        engines = [row["engine"] for row in self.rows("runs/experiments/failover/runs.csv")]
+        self.assertEqual(sorted(engines), ["sim"] * 3 + ["testbed"] * 3)
+        self.assert_nothing_remains()
+
+    def test_a_detached_run_stops_or_expires(self):
+        self.assertIn("relative path", self.cluster.run(f"splay run $PWD/stay.lua {self.on} --detach", status=2))
+        self.cluster.run(f"splay run stay.lua -n 4 {self.on} --detach")
+        self.cluster.start("splay follow")
+        self.cluster.wait_for_output("staying")
+        self.cluster.run("kill -KILL $(cat pid); splay follow --stop", status=130)
+        self.assertEqual(self.summary("stay")["stopped_by"], "interrupted")
+        self.cluster.run(f"splay run stay.lua --for 1s {self.on} --detach --keep 1s")
+        self.assert_nothing_remains()
+        self.assertIn("expired", self.cluster.run("splay follow", status=14))
+
+    def test_odd_logins_over_a_slow_uplink(self):
+        for host, options in [("node1", "size=1m"), ("node2", "noexec")]:
+            self.change(host, f"mount -t tmpfs -o uid=tester,{options} home /home/tester", "umount -l /home/tester")
+        chatter = "(for n in $(seq 150); do sleep 0.2; echo Your quota is 91% full; done) &"
+        self.cluster.run(f"echo 'export TMPDIR=/tmp/{'long/' * 25}; mkdir -p $TMPDIR; {chatter}' >~/.bashrc", "node1")
+        config = "/home/tester/.ssh/config"
+        self.change("front", f"echo RemoteCommand false >>{config}", f"sed -i /RemoteCommand/d {config}")
+        self.slow_down_the_uplink()
+        output = self.cluster.run("splay run stay.lua -n 2 --for 1s --on ssh:node1,node2")
+        self.assertRegex(output, r"copying to node1, node2: [\d.]+ MB of ")
+        self.assertEqual(output.count("staying"), 2)
+
+    def test_several_sweeps_share_a_host(self):
+        self.cluster.write("few.toml", 'app = "stay.lua"\nengine = "testbed"\ninstances = 2\nfor = "1h"\n')
+        self.cluster.start(
+            "sh -c 'for n in 1 2 3; do splay experiment run few.toml --runs r$n --on ssh:node1 & done; wait'"
+        )
+        wait_until(lambda: "".join(self.cluster.leftovers()).count(" jobd ") == 3, "three jobs", 60)

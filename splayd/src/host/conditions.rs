@@ -1,0 +1,59 @@
+//! Tells a job's results under which conditions this machine has measured: how good its clock was, and when it was cut off.
+
+use std::time::{Duration, Instant};
+
+use splay_protocol::job_reports::ReportKind;
+
+use crate::clock::{MachineClock, Reference};
+
+/// An outage is reported again after this time, because its job may end first.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub struct Conditions {
+    start: Instant,
+    /// The lowest and the highest offset of the job's reports.
+    offsets_us: Option<(i64, i64)>,
+    /// The offset, uncertainty and step in the last report of the clock.
+    reported: Option<(i64, u64, u64)>,
+    next_outage_report: Instant,
+}
+
+impl Conditions {
+    /// `start` is the start of the job.
+    pub fn new(start: Instant) -> Conditions {
+        Conditions { start, offsets_us: None, reported: None, next_outage_report: start }
+    }
+
+    /// Returns the reports of what has changed since the last call.
+    pub fn changes(&mut self, machine: &str, clock: &MachineClock) -> Vec<ReportKind> {
+        self.clock_change(machine, clock).into_iter().chain(self.outage(machine, clock)).collect()
+    }
+
+    fn clock_change(&mut self, machine: &str, clock: &MachineClock) -> Option<ReportKind> {
+        let present = clock.offset_us();
+        let (lowest, highest) = self.offsets_us.get_or_insert((present, present));
+        (*lowest, *highest) = (present.min(*lowest), present.max(*highest));
+        let (offset_us, uncertainty_us, step_us) =
+            (clock.correction_us(), clock.uncertainty_us()?, highest.abs_diff(*lowest));
+        if self.reported.is_some_and(|(offset, bound, step)| {
+            (offset, step) == (offset_us, step_us) && uncertainty_us <= bound
+        }) {
+            return None;
+        }
+        // The margin saves a report for every microsecond of drift.
+        let uncertainty_us = uncertainty_us + uncertainty_us / 4;
+        self.reported = Some((offset_us, uncertainty_us, step_us));
+        Some(ReportKind::Clock { machine: machine.to_owned(), offset_us, uncertainty_us, step_us })
+    }
+
+    fn outage(&mut self, machine: &str, clock: &MachineClock) -> Option<ReportKind> {
+        let now = Instant::now();
+        let since = clock.cut_off_since().filter(|_| now >= self.next_outage_report)?;
+        self.next_outage_report = now + REPEAT_INTERVAL.max((now - since) / 20);
+        let [from_us, to_us] =
+            [since, now].map(|at| at.saturating_duration_since(self.start).as_micros() as u64);
+        let between_machines = clock.reference == Reference::Peer;
+        Some(ReportKind::Outage { machine: machine.to_owned(), from_us, to_us, between_machines })
+    }
+}

@@ -1,0 +1,199 @@
+//! Applies a job's faults to the instances and the emulated network of one worker. Churn still arrives as the controller's steps.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use splay_drivers::emulation::EmulatedDriver;
+use splay_model::churn::{ChurnEvent, ChurnProgress, NodeAction};
+use splay_model::scenario::{Due, FaultEvent, Order, RESTART_INTERVAL, Scenario, ScenarioConfig, StartOrder};
+use splay_protocol::job_reports::ReportKind;
+
+use super::{FIRST_UPDATE_SEED, JobWorker, churn_stop};
+use crate::clock::local_us;
+use crate::jobd::JobContext;
+use crate::jobd::reports::{micros, shortened};
+use crate::pipe::{FromJobd, StartInstance};
+
+pub(super) struct FaultProgress {
+    scenario: Scenario,
+    /// It gives the node lists. Those of the controller lack the crashed nodes, which programs must detect by themselves.
+    churn: Option<ChurnProgress>,
+    /// When this worker began to follow the script, and the job's age then. An instance can move here in the middle of a job.
+    joined: (Instant, Duration),
+    /// Beginnings and ends so far.
+    changes: u64,
+    /// Positions that are down, and of which splayd expects another instance.
+    returning: BTreeSet<u32>,
+}
+
+impl FaultProgress {
+    /// `start_us` is the start of the job, which has come. `None`: the job has no faults.
+    pub(super) fn begin(context: &JobContext, start_us: u64) -> Option<FaultProgress> {
+        let faults = context.faults.as_ref()?;
+        let grace = Duration::from_millis(context.setup.grace_ms);
+        Some(FaultProgress {
+            scenario: Scenario::new(ScenarioConfig { churn: None, faults: Some(faults.plan.clone()), grace }),
+            churn: faults.churn.clone().map(ChurnProgress::new),
+            joined: (Instant::now(), Duration::from_micros(local_us().saturating_sub(start_us))),
+            changes: 0,
+            returning: BTreeSet::new(),
+        })
+    }
+
+    fn now(&self) -> Duration {
+        self.joined.1 + self.joined.0.elapsed()
+    }
+
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        let restart = self.scenario.has_pending_restarts().then(|| self.now() + RESTART_INTERVAL);
+        let times = [self.scenario.next_at(), self.churn.as_ref().and_then(ChurnProgress::next_at), restart];
+        Some(self.joined.0 + times.into_iter().flatten().min()?.saturating_sub(self.joined.1))
+    }
+}
+
+impl JobWorker {
+    fn is_running(&self, position: u32) -> bool {
+        self.reports.borrow().instances.get(&position).is_some_and(|instance| instance.released)
+    }
+
+    pub(super) fn apply_due_faults(&mut self) {
+        let is_due = |faults: &mut FaultProgress| {
+            faults.next_due().is_some_and(|due| due <= Instant::now() + RESTART_INTERVAL)
+        };
+        let Some(mut faults) = self.faults.take_if(is_due) else { return };
+        let now = faults.now();
+        while let Some(churn) = &mut faults.churn
+            && !churn.due(now).is_empty()
+        {
+            self.send_scheduled_nodes(&faults);
+        }
+        loop {
+            let restarts = faults.scenario.restart_pending(|node| self.is_running(node));
+            self.execute(&mut faults, restarts);
+            let next = faults.scenario.next_at();
+            // The plan has chosen its targets, so it doesn't ask for the live nodes.
+            let (Some(due), Some(Due::Fault(event))) = (next, faults.scenario.due(now, Vec::new)) else {
+                break;
+            };
+            let population = self.context.lists().total();
+            let orders = faults.scenario.apply_fault(event.clone(), population, |node| self.is_running(node));
+            self.execute(&mut faults, orders);
+            self.report_fault(&faults, &event, due);
+            faults.changes += 1;
+        }
+        self.faults = Some(faults);
+    }
+
+    /// Sends the instances the nodes that are live by the churn schedule.
+    pub(super) fn send_scheduled_nodes(&self, faults: &FaultProgress) {
+        if let Some(churn) = &faults.churn {
+            self.send_live_nodes(
+                &self.context.lists(),
+                churn.live_nodes(),
+                FIRST_UPDATE_SEED + churn.processed() as u64,
+            );
+        }
+    }
+
+    /// Applies the faults that last to an instance that churn has just started.
+    pub(super) fn apply_lasting_faults(&mut self, node: u32) {
+        let Some(mut faults) = self.faults.take() else { return };
+        match faults.scenario.apply_churn(ChurnEvent { at: faults.now(), action: NodeAction::Start, node }) {
+            Order::Start(start) => self.set_conditions(&start),
+            crash => self.execute(&mut faults, vec![crash]),
+        }
+        self.faults = Some(faults);
+    }
+
+    /// Keeps a crashed instance down, because churn has removed its node.
+    pub(super) fn cancel_return(&mut self, position: u32) {
+        if self.faults.as_mut().is_some_and(|faults| faults.returning.remove(&position)) {
+            self.reports.borrow().instance_not_loaded(position);
+        }
+    }
+
+    pub(super) fn cancel_faults(&mut self) {
+        for position in self.faults.take().into_iter().flat_map(|faults| faults.returning) {
+            self.reports.borrow().instance_not_loaded(position);
+        }
+    }
+
+    fn execute(&mut self, faults: &mut FaultProgress, orders: Vec<Order>) {
+        for order in orders {
+            if let Order::Stop(node) | Order::Leave(node, _) = order
+                && self.is_running(node)
+                && faults.scenario.awaits_start(node)
+                && faults.returning.insert(node)
+            {
+                self.reports.borrow().send(FromJobd::Returns(node));
+            }
+            match order {
+                Order::BeginFault(_, fault) => {
+                    self.worker.change_driver(|driver: &mut EmulatedDriver| driver.begin_fault(&fault));
+                }
+                Order::EndFault(_, fault) => {
+                    self.worker.change_driver(|driver: &mut EmulatedDriver| driver.end_fault(&fault));
+                }
+                Order::Start(start) if faults.returning.remove(&start.node) => self.restart(faults, &start),
+                Order::SetConditions(node, conditions) if self.is_running(node) => {
+                    self.worker.set_conditions(node, conditions)
+                }
+                Order::Call(node, code) if self.is_running(node) => self.worker.call(node, &code),
+                Order::Suspend(node) if self.is_running(node) => self.worker.suspend(node),
+                Order::Resume(node) if self.is_running(node) => self.worker.resume(node),
+                Order::Stop(node) if self.is_running(node) => self.kill(node, churn_stop(0, 0)),
+                Order::Leave(node, grace) if self.is_running(node) => {
+                    self.stop(node, churn_stop(0, 0), grace)
+                }
+                // The instance is down, or belongs to another worker.
+                _ => {}
+            }
+        }
+        // A later crash without an end keeps these down.
+        for position in faults.returning.extract_if(.., |node| !faults.scenario.awaits_start(*node)) {
+            self.reports.borrow().instance_not_loaded(position);
+        }
+    }
+
+    fn restart(&mut self, faults: &FaultProgress, start: &StartOrder) {
+        let position = start.node;
+        self.stop(position, churn_stop(0, 0), Duration::ZERO);
+        if !start.keeps_files {
+            // The program finds files that cannot be removed.
+            let _ = std::fs::remove_dir_all(self.kept_folder(position));
+        }
+        let live = faults.churn.as_ref().map(ChurnProgress::live_nodes).unwrap_or_default();
+        self.load_for_start(&StartInstance { position, step: 0, at_us: local_us(), moved_to: None, live });
+        self.release(position);
+        self.set_conditions(start);
+    }
+
+    fn set_conditions(&mut self, start: &StartOrder) {
+        self.worker.set_conditions(start.node, start.conditions);
+        if start.suspended {
+            self.worker.suspend(start.node);
+        }
+    }
+
+    fn report_fault(&self, faults: &FaultProgress, event: &FaultEvent, due: Duration) {
+        let number = faults.changes;
+        if !self.context.faults.as_ref().is_some_and(|shared| shared.note_applied(number)) {
+            return;
+        }
+        let (FaultEvent::Begin(_, fault) | FaultEvent::End(_, fault)) = event;
+        let (machine, fault) = (self.context.setup.machine.clone(), shortened(&fault.to_string()));
+        // No instance ran here before the worker joined, so none has missed the fault.
+        let (over, late_us) =
+            (matches!(event, FaultEvent::End(..)), micros(faults.now() - due.max(faults.joined.1)));
+        let verb = if over { "ends" } else { "begins" };
+        let text =
+            format!("[splayd] fault {verb} on {machine}, {:.1} ms late: {fault}", late_us as f64 / 1e3);
+        let output = &mut self.reports.borrow_mut().output;
+        output.add_system_text(local_us(), 0, &text);
+        output.add_report(
+            local_us(),
+            0,
+            ReportKind::Fault { machine, number, fault, over, due_us: micros(due), late_us },
+        );
+    }
+}
