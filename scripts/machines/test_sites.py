@@ -99,6 +99,14 @@ class Sites(common.Study):
         self.assertGreaterEqual(min(delays), -wrong["uncertainty"])
         self.assertIn("checks held", self.cluster.run(f"splay run failover.lua -n 7 --for 3s {self.on}"))
 
+    def test_two_machines_lose_each_other(self):
+        self.cluster.start(f"splay run stay.lua -n 4 --for 6s {self.on}")
+        self.cluster.wait_for_output("staying")
+        self.change("node2", "ip route add blackhole 10.77.0.13", "ip route del blackhole 10.77.0.13")
+        self.cluster.wait_for_status(16)
+        pairs = {(outage["machine"], outage["peer"]) for outage in self.summary("stay")["outages"]}
+        self.assertEqual(pairs, {("node2", "node3"), ("node3", "node2")})
+
     def test_a_stale_read_is_caught(self):
         """Replicas answer reads from their own state, even while they are cut off."""
         reader = 'if log.is_replica then events.periodic(0.5, function() history:invoke("read"):ok(value) end) end\n'

@@ -150,7 +150,7 @@ class Ssh(common.Machines):
         self.drop("node2", "iifname eth0")
         self.cluster.as_root("sleep 9; nft flush ruleset", "node2")
         self.assertRegex(self.cluster.wait_for_status(16), r"2 instances in [5-7]\.\d+ s")
-        self.assertEqual([outage["machine"] for outage in self.summary("stay")["outages"]], ["node2"])
+        self.assertEqual({outage["machine"] for outage in self.summary("stay")["outages"]}, {"node1", "node2"})
 
     def test_churn_that_an_outage_prevents_is_reported(self):
         self.cluster.write("trace", "0 8 9\n0 8 9\n")

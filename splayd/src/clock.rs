@@ -34,6 +34,10 @@ const DRIFT_DIVISOR: u64 = 10_000;
 /// the machines disagree for a moment whenever the difference changes.
 const CONTROLLER_TOLERANCE_US: u64 = 80_000;
 
+/// An outage is eight unanswered probes of a peer, or three of the controller, which can be busy.
+const PEER_SILENCE: Duration = Duration::from_secs(2);
+const REFERENCE_SILENCE: Duration = Duration::from_secs(6);
+
 /// The clock that programs follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reference {
@@ -47,7 +51,7 @@ pub enum Reference {
 /// Converts between this machine's clock, the one that programs see, and the controller's.
 #[derive(Debug)]
 pub struct MachineClock {
-    pub reference: Reference,
+    reference: Reference,
     controller: OffsetEstimate,
     peer: OffsetEstimate,
     /// Microseconds to add to the reference clock to get the controller's.
@@ -59,6 +63,8 @@ pub struct MachineClock {
     wall_offset_us: i64,
     /// The last message from the reference.
     heard: Instant,
+    /// The machines that this one watches, each with its last answer.
+    watched: Vec<(String, Instant)>,
 }
 
 impl MachineClock {
@@ -73,6 +79,7 @@ impl MachineClock {
             start,
             wall_offset_us: local_us() as i64,
             heard: start,
+            watched: Vec::new(),
         }
     }
 
@@ -141,15 +148,14 @@ impl MachineClock {
         }
     }
 
-    /// The time of the reference's last message, if the silence since then is an outage.
-    pub fn cut_off_since(&self) -> Option<Instant> {
-        // Eight probes of a peer, or three of the controller, which can be busy.
-        let seconds = match self.reference {
-            Reference::Own => return None,
-            Reference::Peer => 2,
-            Reference::Controller => 6,
-        };
-        (self.heard.elapsed() > Duration::from_secs(seconds)).then_some(self.heard)
+    /// The machines whose silence after `start` is an outage, and when that began. `None` stands for the reference, which is watched
+    /// if no others are.
+    pub fn cut_off(&self, start: Instant) -> Vec<(Option<String>, Instant)> {
+        let watched = self.watched.iter().map(|(name, heard)| (Some(name), *heard, PEER_SILENCE));
+        let watches_reference = self.watched.is_empty() && self.reference != Reference::Own;
+        let all = watched.chain(watches_reference.then_some((None, self.heard, REFERENCE_SILENCE)));
+        let silent = all.filter(|(_, heard, limit)| start.max(*heard).elapsed() > *limit);
+        silent.map(|(name, heard, _)| (name.cloned(), start.max(heard))).collect()
     }
 
     /// Detects and corrects a step of the local wall clock.

@@ -76,10 +76,12 @@ pub struct Config {
     pub status_seconds: u32,
     /// Seconds that jobs have to end when splayd ends.
     pub grace_seconds: u32,
-    /// UDP port at which this machine serves its clock as the reference.
+    /// UDP port at which this machine answers probes. Without `clock_reference`, its clock is the reference.
     pub clock_port: Option<u16>,
     /// The `clock_port` of the machine with the reference clock. Without either, the controller is the reference.
     pub clock_reference: Option<SocketAddrV4>,
+    /// The `clock_port` of each splayd that this one watches for outages, by name.
+    pub peers: BTreeMap<String, SocketAddrV4>,
     /// User that runs the jobd processes, if splayd is root.
     pub worker_user: Option<String>,
 }
@@ -181,6 +183,7 @@ struct ConfigFile {
     grace_seconds: Option<u32>,
     clock_port: Option<u16>,
     clock_reference: Option<SocketAddrV4>,
+    peers: BTreeMap<String, SocketAddrV4>,
     worker_user: Option<String>,
 }
 
@@ -397,6 +400,7 @@ impl Config {
             grace_seconds: raw.grace_seconds.unwrap_or(5),
             clock_port: raw.clock_port,
             clock_reference: raw.clock_reference,
+            peers: raw.peers,
             worker_user: options.worker_user.clone().or(raw.worker_user),
         })
     }

@@ -217,8 +217,8 @@ pub async fn run(
     let spool = Spool::open(&data.path().join("spool"), config.spool_bytes)
         .map_err(|error| DaemonError::Io("spool", error))?;
     let reference = match (config.clock_port, config.clock_reference) {
-        (Some(_), _) => Reference::Own,
-        (None, Some(_)) => Reference::Peer,
+        (Some(_), None) => Reference::Own,
+        (_, Some(_)) => Reference::Peer,
         (None, None) => Reference::Controller,
     };
     let shared = Arc::new(SharedState {
@@ -231,7 +231,11 @@ pub async fn run(
     });
     if let Some(port) = config.clock_port {
         peers::serve(port, shared.clone()).map_err(|error| DaemonError::Io("clock_port", error))?;
-    } else if let Some(address) = config.clock_reference {
+    }
+    if !config.peers.is_empty() {
+        peers::watch(&config.peers, shared.clone()).map_err(|error| DaemonError::Io("peers", error))?;
+    }
+    if let Some(address) = config.clock_reference {
         peers::follow(address.into(), shared.clone())
             .await
             .map_err(|error| DaemonError::Io("clock_reference", error))?;

@@ -73,6 +73,24 @@ fn churn_meets_crashes_as_in_a_simulation() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
+fn a_partition_heals_for_the_bytes_of_an_instance_that_has_exited() {
+    let workspace = program(
+        r#"local socket = require "splay.socket"
+        if job.position == 1 then
+          return print(socket.bind("*", job.me.port):accept():receive "*a")
+        end
+        events.sleep(0.4)
+        local stream = assert(socket.connect(job.nodes[1].ip, job.nodes[1].port))
+        events.sleep(1)
+        stream:send "late"
+        stream:close()"#,
+    );
+    submit(&workspace, "-n 2 --max-time 10s --faults 'from 1s to 2s partition {1}'").ended(0);
+    assert!(workspace.result("instances/1.log").contains("late"));
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
 fn a_fault_spares_other_jobs() {
     let workspace = program(GREETER);
     let other = "splay submit app.lua -n 4 --faults 'at 0s loss 100%\nat 4s crash {1..3}'";
@@ -114,4 +132,27 @@ fn a_file_that_was_not_sent_is_a_flaw() {
     );
     submit(&workspace, "--file degree --file push.lua -- sh").ended(0);
     assert_eq!(workspace.summary()["flaws"], json!([]));
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_paused_instance_does_not_lengthen_the_run() {
+    let workspace = program("function job.on_stop() end events.sleep(60)");
+    submit(&workspace, "-n 1 --max-time 2s --grace-time 20s --faults 'at 1s pause {1}'").ended(0);
+    assert!(workspace.summary()["duration_seconds"].as_f64().unwrap() < 10.0);
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_link_waits_for_its_peer_and_a_fault_that_spares_it_is_named() {
+    let workspace = program(
+        r#"local messages = require "splay.messages"
+        events.sleep(job.position == 2 and 0.3 or 0)
+        local links = messages.reliable()
+        function messages.on.hi() print "arrived" end
+        if job.position == 1 then links.send(job.nodes[2], "hi") end"#,
+    );
+    let outcome = submit(&workspace, "-n 2 --max-time 2s --faults 'at 0s loss 100% only hi'").ended(0);
+    assert!(workspace.result("instances/2.log").contains("arrived"));
+    assert!(outcome.err.contains("no effect on reliable links, which carried 1"), "{outcome:#?}");
 }

@@ -76,10 +76,11 @@ impl TestbedMachines {
     pub fn start(
         self,
         controller: SocketAddr,
-        configure: impl Fn(&TestbedMachine) -> (String, String),
+        configure: impl Fn(&[TestbedMachine], usize) -> (String, String),
     ) -> RemoteSplayds {
         let TestbedMachines { machines, all } = self;
-        for (machine, (config, token)) in all.iter().map(configure).enumerate() {
+        for machine in 0..all.len() {
+            let (config, token) = configure(&all, machine);
             machines.send(machine, Order::StartSplayd { task: 0, config, token });
         }
         let deadline = machines.deadline;

@@ -86,6 +86,11 @@ pub enum ReportKind {
     Sent {
         rows: Vec<SentRow>,
     },
+    /// An instance has sent this many messages over reliable links, where faults of one kind don't apply.
+    OnLinks {
+        kind: String,
+        messages: u64,
+    },
     /// Some instance has loaded this module of the job, or this shipped one. Each worker of a splayd reports it once.
     Loaded {
         module: String,
@@ -124,14 +129,14 @@ pub enum ReportKind {
         /// The range within which splayd's adjustments have moved the times of reports since the start of the job.
         step_us: u64,
     },
-    /// A machine has heard nothing from the reference clock since `from_us`, counted from the start of the job. The report is
+    /// A machine has heard nothing from another one since `from_us`, counted from the start of the job. The report is
     /// repeated while that lasts.
     Outage {
         machine: String,
         from_us: u64,
         to_us: u64,
-        /// The reference is another machine of the testbed, and not the controller.
-        between_machines: bool,
+        /// `None`: the controller, or whichever machine has the reference clock.
+        peer: Option<String>,
     },
     /// An instance has tried to read a file that the job doesn't have.
     FileMissing {

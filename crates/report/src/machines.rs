@@ -32,6 +32,6 @@ pub struct Outage {
     pub from: Duration,
     #[serde(serialize_with = "seconds")]
     pub to: Duration,
-    /// False: only the connection to the controller is known to have failed.
-    pub between_machines: bool,
+    /// The machine that it couldn't reach; `None`: the controller, or the reference clock.
+    pub peer: Option<String>,
 }

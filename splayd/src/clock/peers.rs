@@ -1,11 +1,12 @@
-//! Probes between the machines of a testbed, over UDP, when one of them has the reference clock.
+//! Probes between the machines of a testbed, over UDP. They measure the offset from the reference clock, and reveal outages.
 //!
 //! A datagram has three big-endian numbers of 64 bits. The first is random, and the answer repeats it. The other two are zero in
 //! a probe. In an answer they are the reference's time, and how far the controller is ahead of it. All machines use that one
 //! value, so its error doesn't set them apart.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -43,6 +44,33 @@ pub fn serve(port: u16, shared: Arc<SharedState>) -> io::Result<()> {
     std::thread::Builder::new().name("clock".to_owned()).spawn(answer).map(drop)
 }
 
+/// Probes other machines from now on, and notes when each has last answered.
+pub fn watch(peers: &BTreeMap<String, SocketAddrV4>, shared: Arc<SharedState>) -> io::Result<()> {
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    socket.set_nonblocking(true)?;
+    shared.clock().watched = peers.keys().map(|name| (name.clone(), Instant::now())).collect();
+    let (addresses, mask) = (Vec::from_iter(peers.values().copied()), rand::random::<u64>());
+    let probe_all = move || {
+        let mut answer = Datagram::default();
+        loop {
+            for (index, address) in (0_u64..).zip(&addresses) {
+                let probe: Datagram = [(index ^ mask).to_be_bytes(), [0; 8], [0; 8]];
+                // A probe that fails shows as an outage.
+                let _ = socket.send_to(probe.as_flattened(), address);
+            }
+            std::thread::sleep(PROBE_INTERVAL);
+            while socket.recv(answer.as_flattened_mut()).is_ok() {
+                if let Some((_, heard)) =
+                    shared.clock().watched.get_mut((u64::from_be_bytes(answer[0]) ^ mask) as usize)
+                {
+                    *heard = Instant::now();
+                }
+            }
+        }
+    };
+    std::thread::Builder::new().name("peers".to_owned()).spawn(probe_all).map(drop)
+}
+
 /// Probes the reference from now on. Returns once this machine knows its offset.
 pub async fn follow(reference: SocketAddr, shared: Arc<SharedState>) -> io::Result<()> {
     let sending = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?);
@@ -55,7 +83,7 @@ pub async fn follow(reference: SocketAddr, shared: Arc<SharedState>) -> io::Resu
     std::thread::Builder::new().name("probes".to_owned()).spawn(move || {
         loop {
             let probe: Datagram = [(local_us() ^ mask).to_be_bytes(), [0; 8], [0; 8]];
-            // A probe that fails shows as an outage.
+            // A probe that fails raises the uncertainty.
             let _ = sending.send_to(probe.as_flattened(), reference);
             std::thread::sleep(if is_hurried() { FIRST_INTERVAL } else { PROBE_INTERVAL });
         }

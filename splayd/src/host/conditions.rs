@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use splay_protocol::job_reports::ReportKind;
 
-use crate::clock::{MachineClock, Reference};
+use crate::clock::MachineClock;
 
-/// An outage is reported again after this time, because its job may end first.
+/// An outage is reported again after this time, because its job may end first. A long one is reported less often.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
@@ -16,18 +16,18 @@ pub struct Conditions {
     offsets_us: Option<(i64, i64)>,
     /// The offset, uncertainty and step in the last report of the clock.
     reported: Option<(i64, u64, u64)>,
-    next_outage_report: Instant,
+    outages_reported: Instant,
 }
 
 impl Conditions {
     /// `start` is the start of the job.
     pub fn new(start: Instant) -> Conditions {
-        Conditions { start, offsets_us: None, reported: None, next_outage_report: start }
+        Conditions { start, offsets_us: None, reported: None, outages_reported: start }
     }
 
     /// Returns the reports of what has changed since the last call.
     pub fn changes(&mut self, machine: &str, clock: &MachineClock) -> Vec<ReportKind> {
-        self.clock_change(machine, clock).into_iter().chain(self.outage(machine, clock)).collect()
+        self.clock_change(machine, clock).into_iter().chain(self.outages(machine, clock)).collect()
     }
 
     fn clock_change(&mut self, machine: &str, clock: &MachineClock) -> Option<ReportKind> {
@@ -47,13 +47,20 @@ impl Conditions {
         Some(ReportKind::Clock { machine: machine.to_owned(), offset_us, uncertainty_us, step_us })
     }
 
-    fn outage(&mut self, machine: &str, clock: &MachineClock) -> Option<ReportKind> {
-        let now = Instant::now();
-        let since = clock.cut_off_since().filter(|_| now >= self.next_outage_report)?;
-        self.next_outage_report = now + REPEAT_INTERVAL.max((now - since) / 20);
-        let [from_us, to_us] =
-            [since, now].map(|at| at.saturating_duration_since(self.start).as_micros() as u64);
-        let between_machines = clock.reference == Reference::Peer;
-        Some(ReportKind::Outage { machine: machine.to_owned(), from_us, to_us, between_machines })
+    fn outages(&mut self, machine: &str, clock: &MachineClock) -> Vec<ReportKind> {
+        let (now, outages) = (Instant::now(), clock.cut_off(self.start));
+        let Some(latest) = outages.iter().map(|(_, since)| *since).max() else { return Vec::new() };
+        if now < self.outages_reported + REPEAT_INTERVAL.max((now - latest) / 20) {
+            return Vec::new();
+        }
+        self.outages_reported = now;
+        let micros = |at: Instant| (at - self.start).as_micros() as u64;
+        let report = |(peer, since)| ReportKind::Outage {
+            machine: machine.to_owned(),
+            peer,
+            from_us: micros(since),
+            to_us: micros(now),
+        };
+        outages.into_iter().map(report).collect()
     }
 }

@@ -334,7 +334,16 @@ impl ReportWriter {
                     self.add_report(at_us, 0, sent);
                 }
             }
-            Report::Counted { kinds, .. } => self.ending_messages = kinds.into_iter().collect(),
+            Report::Counted { at, kinds } => {
+                for (kind, counts) in kinds.iter().filter(|(_, counts)| counts.on_links > 0) {
+                    self.add_report(
+                        micros(at),
+                        0,
+                        ReportKind::OnLinks { kind: kind.clone(), messages: counts.on_links },
+                    );
+                }
+                self.ending_messages = kinds.into_iter().collect();
+            }
             Report::Check { instance, at, check } => self.handle_check(instance, micros(at), *check),
             Report::Measured { samples } => {
                 for sample in samples {

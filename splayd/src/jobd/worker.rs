@@ -212,6 +212,7 @@ impl JobWorker {
                 // The abandoned worker goes on, but its instances were already reported as ended.
                 self.cancel_planned();
                 self.stop_all("", Duration::ZERO);
+                self.cancel_faults();
             }
             self.run_due_actions();
             self.apply_due_faults();
@@ -311,6 +312,7 @@ impl JobWorker {
             WorkerOrder::Stop(stop) => {
                 self.cancel_planned();
                 self.stop_all(&stop.reason, Duration::from_millis(stop.grace_ms));
+                self.cancel_faults();
             }
             WorkerOrder::LiveNodes(live) => {
                 if let Some(faults) = &self.faults {
@@ -340,7 +342,6 @@ impl JobWorker {
 
     /// Cancels all planned actions. Splayd gets a report for every instance that it ordered.
     fn cancel_planned(&mut self) {
-        self.cancel_faults();
         for action in std::mem::take(&mut self.planned).into_values() {
             if let PlannedAction::StartInstance(start) = action {
                 let open = self
@@ -473,6 +474,7 @@ impl JobWorker {
     fn stop_all(&mut self, reason: &str, grace: Duration) {
         let positions: Vec<u32> = self.reports.borrow().instances.keys().copied().collect();
         for position in positions {
+            let grace = if self.is_paused(position) { Duration::ZERO } else { grace };
             let (ending, detail) = (Ending::Stopped, reason.to_owned());
             self.stop(position, StopReason { ending, detail, step: 0, planned_us: 0, acted_us: 0 }, grace);
         }

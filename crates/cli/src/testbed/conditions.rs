@@ -24,7 +24,7 @@ struct AppliedFault {
 #[derive(Default)]
 pub struct Conditions {
     clocks: BTreeMap<String, MachineClock>,
-    outages: BTreeMap<(u64, String), Outage>,
+    outages: BTreeMap<(u64, String, Option<String>), Outage>,
     /// By number and machine.
     faults: BTreeMap<(u64, String), AppliedFault>,
 }
@@ -39,11 +39,11 @@ impl Conditions {
                 clock.uncertainty = clock.uncertainty.max(Duration::from_micros(uncertainty_us));
                 clock.step = clock.step.max(Duration::from_micros(step_us));
             }
-            ReportKind::Outage { ref machine, from_us, to_us, between_machines } => {
+            ReportKind::Outage { ref machine, from_us, to_us, ref peer } => {
                 let [from, to] = [from_us, to_us].map(Duration::from_micros);
                 self.outages.insert(
-                    (from_us, machine.clone()),
-                    Outage { machine: machine.clone(), from, to, between_machines },
+                    (from_us, machine.clone(), peer.clone()),
+                    Outage { machine: machine.clone(), from, to, peer: peer.clone() },
                 );
             }
             ReportKind::Fault { ref machine, number, ref fault, over, due_us, late_us } => {
@@ -77,8 +77,11 @@ impl Conditions {
         Some(clocks.into_values().collect())
     }
 
+    /// Leaves out peers that ran no instance of the job. All others have reported their clocks.
     pub fn outages(&self) -> Vec<Outage> {
-        self.outages.values().cloned().collect()
+        let matters =
+            |outage: &&Outage| outage.peer.as_ref().is_none_or(|peer| self.clocks.contains_key(peer));
+        self.outages.values().filter(matters).cloned().collect()
     }
 
     /// The reasons why the run's measurements don't count.
@@ -106,11 +109,12 @@ impl Conditions {
     }
 
     fn longest_outage(&self, between_machines: bool) -> Option<String> {
-        let outages = self.outages.values().filter(|outage| outage.between_machines == between_machines);
-        let Outage { machine, from, to, .. } =
-            outages.clone().max_by_key(|outage| outage.to.saturating_sub(outage.from))?;
-        let peer = if between_machines { "the machine with the reference clock" } else { "the controller" };
-        let others = match outages.count() {
+        let mut outages = self.outages();
+        outages.retain(|outage| outage.peer.is_some() == between_machines);
+        let Outage { machine, peer, from, to } =
+            outages.iter().max_by_key(|outage| outage.to.saturating_sub(outage.from))?;
+        let peer = peer.as_deref().unwrap_or("the controller or the reference clock");
+        let others = match outages.len() {
             1 => String::new(),
             count => format!(" (the longest of {count} outages)"),
         };
@@ -124,7 +128,10 @@ impl Conditions {
     fn latest_fault(&self) -> Option<(Duration, String)> {
         let ((_, machine), AppliedFault { fault, late, .. }) =
             self.faults.iter().max_by_key(|(_, fault)| fault.late)?;
-        Some((*late, format!("{machine} was busy, and applied `{fault}` {:.2} s late", late.as_secs_f64())))
+        Some((
+            *late,
+            format!("{machine} was busy, and applied a fault {:.2} s late: {fault}", late.as_secs_f64()),
+        ))
     }
 
     /// Writes a row for each beginning and end of a fault on each machine.

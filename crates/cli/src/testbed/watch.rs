@@ -216,6 +216,8 @@ impl JobWatch {
         }
         let mut conditions = Conditions::default();
         let checks = checks::fetch(&self.client, &job, &mut conditions, self.options.check_time)?;
+        // A job with churn is meant to outlive its machines.
+        let has_moved = job.churn.as_ref().is_some_and(|churn| churn.moved > 0);
         let disturbances = conditions.disturbances();
         for text in conditions.warnings().iter().chain(&disturbances) {
             print_status(&format!("warning: {text}"));
@@ -240,7 +242,7 @@ impl JobWatch {
             0 if checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated)) => {
                 STATUS_INSTANCE_FAILED
             }
-            0 if !missing.is_empty() || !disturbances.is_empty() => STATUS_MISSING_RESULTS,
+            0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
             0 if checks.iter().flat_map(Checks::iter).any(|check| check.gap == Some(Gap::TooLong)) => {
                 STATUS_UNDECIDED
             }

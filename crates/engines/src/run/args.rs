@@ -153,7 +153,7 @@ impl RunArgs {
 fn after_help() -> String {
     format!(
         "{EXAMPLES}\n{STATUSES}\nWith --on, also 14 if a machine or the testbed failed, \
-         and 16 if output or files are missing."
+         and 16 if output or files are missing,\na machine was cut off, or a fault or churn was late."
     )
 }
 

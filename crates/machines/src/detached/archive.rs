@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -50,6 +51,17 @@ fn list(folder: &Path, runs: &Path, paths: &mut Vec<PathBuf>, bytes: &mut u64) -
             continue;
         }
         if path.is_dir() {
+            let target = path.canonicalize()?;
+            if folder
+                .ancestors()
+                .filter_map(|above| above.canonicalize().ok())
+                .any(|above| above.starts_with(&target))
+            {
+                return Err(io::Error::other(format!(
+                    "the link {} leads to a folder that contains it",
+                    path.display()
+                )));
+            }
             list(&path, runs, paths, bytes)?;
         } else if path.is_file() {
             *bytes += path.metadata()?.len();
@@ -79,4 +91,54 @@ pub fn unpack(path: &Path, folder: &Path) -> io::Result<()> {
     archive.unpack(folder)?;
     // The checksum follows the last entry.
     io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
+}
+
+/// Copies unpacked results into the user's folder. Returns a file that was changed after `since`, if it has replaced one.
+pub fn merge(from: &Path, into: &Path, since: SystemTime) -> io::Result<Option<PathBuf>> {
+    fs::create_dir_all(into)?;
+    let mut replaced = None;
+    for entry in fs::read_dir(from)? {
+        let (source, path) = entry.map(|entry| (entry.path(), into.join(entry.file_name())))?;
+        if let Ok(target) = source.read_link() {
+            // Only links such as `latest`, which stay in their folder.
+            if target.file_name() == Some(target.as_os_str()) {
+                let _ = fs::remove_file(&path);
+                std::os::unix::fs::symlink(target, path)?;
+            }
+        } else if source.is_dir() {
+            replaced = replaced.or(merge(&source, &path, since)?);
+        } else {
+            let is_newer = path.metadata().and_then(|old| old.modified()).is_ok_and(|at| at > since);
+            fs::copy(source, &path)?;
+            replaced = is_newer.then_some(path).or(replaced);
+        }
+    }
+    Ok(replaced)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_loop_of_links_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        symlink(".", folder.path().join("again")).unwrap();
+        let error = list(folder.path(), Path::new("runs"), &mut Vec::new(), &mut 0).unwrap_err();
+        assert!(error.to_string().contains("again leads to a folder that contains it"), "{error}");
+    }
+
+    #[test]
+    fn results_follow_the_links_of_the_user_and_name_a_newer_file() {
+        let [from, into, scratch] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        fs::create_dir(from.path().join("app")).unwrap();
+        fs::write(from.path().join("app/runs.csv"), "fetched").unwrap();
+        symlink("..", from.path().join("out")).unwrap();
+        symlink(&scratch, into.path().join("app")).unwrap();
+        let merged = || merge(from.path(), into.path(), SystemTime::UNIX_EPOCH).unwrap();
+        assert_eq!([merged(), merged()], [None, Some(into.path().join("app/runs.csv"))]);
+        assert!(scratch.path().join("runs.csv").exists() && !into.path().join("out").exists());
+    }
 }

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -61,6 +61,7 @@ pub(super) struct Ticket {
     pub folder: String,
     /// The results folder on this machine.
     pub runs: PathBuf,
+    pub started: SystemTime,
 }
 
 impl Ticket {
@@ -171,7 +172,16 @@ fn fetch(shell: &mut Shell, ticket: &Ticket) -> io::Result<()> {
     let temporary = TemporaryFolder::create("follow").map_err(io::Error::other)?;
     let path = temporary.path().join(RESULTS);
     copy(shell, RESULTS, &mut 0, File::create(&path)?)?;
-    archive::unpack(&path, &ticket.runs)?;
+    let unpacked = temporary.path().join("runs");
+    archive::unpack(&path, &unpacked)?;
+    let unsaved =
+        |error| io::Error::other(format!("its results can't be saved in {}: {error}", ticket.runs.display()));
+    if let Some(path) = archive::merge(&unpacked, &ticket.runs, ticket.started).map_err(unsaved)? {
+        print_status(&format!(
+            "warning: this has replaced newer files, such as {}; `splay experiment show` rebuilds the report from all stored runs",
+            path.display()
+        ));
+    }
     print_status(&format!("fetched the results into {}", ticket.runs.display()));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use splay_engines::failure::{Failure, print_status};
@@ -83,8 +83,15 @@ impl DetachArgs {
         };
         let machine = machines.name(0).to_owned();
         let words: Vec<_> = plan.arguments.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-        Ticket { words, machine: machine.clone(), login: machines.sites[0].login.clone(), folder, runs }
-            .write(&ticket_path)?;
+        Ticket {
+            words,
+            machine: machine.clone(),
+            login: machines.sites[0].login.clone(),
+            folder,
+            runs,
+            started: SystemTime::now(),
+        }
+        .write(&ticket_path)?;
         if let Some(lease) = machines.lease.take() {
             lease.abandon();
         }

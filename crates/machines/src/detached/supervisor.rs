@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -98,7 +97,7 @@ fn submit(folder: &Path, plan: &Plan, options: &[String]) -> io::Result<()> {
     }
     let folder = folder.display();
     Err(io::Error::other(format!(
-        "the batch job was cancelled or reached its time limit, or its nodes don't share {folder}"
+        "the batch job was killed or reached its time limit, or its nodes don't share {folder}"
     )))
 }
 
@@ -110,7 +109,9 @@ pub fn execute(folder: &Path, plan: &Plan) -> io::Result<()> {
         // It fails only if the command has ended.
         let _ = kill_process(Pid::from_child(child), Signal::TERM);
     })?;
-    let status = exit.code().unwrap_or(128 + exit.signal().unwrap_or_default());
+    let status = exit.code().ok_or_else(|| {
+        io::Error::other(format!("the command was killed ({exit}), so its results are incomplete"))
+    })?;
     fs::write(folder.join(STATUS), status.to_string())
 }
 

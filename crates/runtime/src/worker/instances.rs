@@ -213,6 +213,7 @@ impl Worker {
 
     /// Sets `job.started` of an instance that is loaded and not released.
     pub fn set_job_start(&self, number: InstanceNumber, started_us: u64) {
+        self.totals.job_start_us.set(started_us);
         let slot = self.by_number.get(&number).map(|&slot| &self.slots[slot as usize]);
         if let Some(instance) = slot.and_then(|slot| slot.instance.as_ref()) {
             instance.set_job_start(started_us);

@@ -1,14 +1,17 @@
 //! Applies a job's faults to the instances and the emulated network of one worker. Churn still arrives as the controller's steps.
 
 use std::collections::BTreeSet;
+use std::io;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use splay_drivers::emulation::EmulatedDriver;
 use splay_model::churn::{ChurnEvent, ChurnProgress, NodeAction};
 use splay_model::scenario::{Due, FaultEvent, Order, RESTART_INTERVAL, Scenario, ScenarioConfig, StartOrder};
 use splay_protocol::job_reports::ReportKind;
+use splay_runtime::worker::StepResult;
 
-use super::{FIRST_UPDATE_SEED, JobWorker, churn_stop};
+use super::{FIRST_UPDATE_SEED, JobWorker, PlannedAction, churn_stop};
 use crate::clock::local_us;
 use crate::jobd::JobContext;
 use crate::jobd::reports::{micros, shortened};
@@ -70,9 +73,9 @@ impl JobWorker {
         loop {
             let restarts = faults.scenario.restart_pending(|node| self.is_running(node));
             self.execute(&mut faults, restarts);
-            let next = faults.scenario.next_at();
+            let Some(due) = faults.scenario.next_at().filter(|due| !self.has_step_until(*due)) else { break };
             // The plan has chosen its targets, so it doesn't ask for the live nodes.
-            let (Some(due), Some(Due::Fault(event))) = (next, faults.scenario.due(now, Vec::new)) else {
+            let Some(Due::Fault(event)) = faults.scenario.due(now, Vec::new) else {
                 break;
             };
             let population = self.context.lists().total();
@@ -82,6 +85,28 @@ impl JobWorker {
             faults.changes += 1;
         }
         self.faults = Some(faults);
+    }
+
+    /// Whether the next step of churn isn't later than this time of the script. At the same instant, churn comes first.
+    fn has_step_until(&self, due: Duration) -> bool {
+        let step_us = self.planned.values().find_map(|action| match action {
+            PlannedAction::StartInstance(start) => Some(start.at_us),
+            PlannedAction::StopInstance(stop) => Some(stop.at_us),
+            PlannedAction::Release(_) | PlannedAction::LiveFromStep(_) => None,
+        });
+        step_us.is_some_and(|at_us| at_us <= self.context.started_us.load(Ordering::Relaxed) + micros(due))
+    }
+
+    /// Runs the emulated network after the last instance has ended. Its bytes may be waiting for the end of a fault.
+    pub(super) fn deliver_last_bytes(&mut self) -> io::Result<()> {
+        loop {
+            self.apply_due_faults();
+            let next = self.faults.as_ref().and_then(FaultProgress::next_due);
+            let until = next.map(|due| self.worker.now() + due.saturating_duration_since(Instant::now()));
+            if let StepResult::Idle | StepResult::Empty = self.worker.step(until)? {
+                return Ok(());
+            }
+        }
     }
 
     /// Sends the instances the nodes that are live by the churn schedule.
@@ -110,6 +135,12 @@ impl JobWorker {
         if self.faults.as_mut().is_some_and(|faults| faults.returning.remove(&position)) {
             self.reports.borrow().instance_not_loaded(position);
         }
+    }
+
+    /// A paused instance can't use a grace time.
+    pub(super) fn is_paused(&self, position: u32) -> bool {
+        let start = self.faults.as_ref().map(|faults| faults.scenario.start(position, true));
+        matches!(start, Some(Order::Start(StartOrder { suspended: true, .. })))
     }
 
     pub(super) fn cancel_faults(&mut self) {

@@ -126,7 +126,7 @@ pub fn start(
         let ran = job_worker.run().and_then(|()| {
             // The emulated network has the bytes that a kernel would still send. A stop of the job ends this process.
             delivering_flag.store(true, Ordering::Relaxed);
-            if job_worker.is_stopped { Ok(()) } else { job_worker.worker.run().map(drop) }
+            if job_worker.is_stopped { Ok(()) } else { job_worker.deliver_last_bytes() }
         });
         if let Err(error) = ran {
             tracing::error!(%error, "a worker ends");

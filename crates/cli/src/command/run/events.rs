@@ -9,7 +9,7 @@ use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::run_state::{JobOutcome, first_line};
-use splay_report::{EndReason, OutputStream, ResourceUsage, Sample, SentTraffic};
+use splay_report::{EndReason, MessageCounts, OutputStream, ResourceUsage, Sample, SentTraffic};
 
 use super::untyped;
 use crate::testbed::checks::check_report;
@@ -124,6 +124,9 @@ impl Translator {
             ReportKind::Warning { text } => self.warning(instance, text)?,
             ReportKind::Output { text, .. } if instance == 0 => self.warning(instance, text)?,
             ReportKind::Layer { layer } => EventKind::Layer { layer: Box::new(layer) },
+            ReportKind::OnLinks { kind, messages } => EventKind::Counted {
+                kinds: vec![(kind, MessageCounts { on_links: messages, ..MessageCounts::default() })],
+            },
             ReportKind::Sent { rows } => {
                 let row =
                     |SentRow { group, kind, messages, bytes }| SentTraffic { group, kind, messages, bytes };

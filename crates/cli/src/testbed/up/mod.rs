@@ -116,11 +116,10 @@ impl Testbed {
 
     fn start_remote(&mut self, machines: TestbedMachines) -> Result<(), Failure> {
         let token = self.join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
-        let reference = remote::clock_address(&machines.all[0]);
-        self.remote =
-            Some(machines.start(self.controller.address, |machine| {
-                remote::configure_splayd(machine, reference, &token)
-            }));
+        self.remote = Some(
+            machines
+                .start(self.controller.address, |all, index| remote::configure_splayd(all, index, &token)),
+        );
         Ok(())
     }
 

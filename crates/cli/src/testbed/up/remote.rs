@@ -23,32 +23,37 @@ pub fn controller_config() -> String {
     )
 }
 
-/// The address at which a machine can serve its clock.
-pub fn clock_address(machine: &TestbedMachine) -> SocketAddr {
+/// Each machine watches at most this many others for outages.
+const MAX_PEERS: usize = 64;
+
+/// The address at which a machine answers the probes of the others.
+fn clock_address(machine: &TestbedMachine) -> SocketAddr {
     SocketAddr::new(machine.address, machine.ports.0 + 1)
 }
 
-/// Returns the configuration of a machine's splayd, and its join token.
-pub fn configure_splayd(
-    machine: &TestbedMachine,
-    reference: SocketAddr,
-    token: &JoinToken,
-) -> (String, String) {
-    let TestbedMachine { name, address, node, ports: (_, last), seats, controller_port } = machine;
-    let own = clock_address(machine);
-    let first = own.port() + 1;
-    let clock = if own == reference {
-        format!("clock_port = {}", own.port())
-    } else {
-        format!("clock_reference = \"{reference}\"")
-    };
-    let (name, labels) = match node {
-        Some(node) => (format!("{name}@{node}"), format!("labels = {{ {HOST_LABEL} = {node:?} }}")),
-        None => (name.clone(), String::new()),
-    };
+fn splayd_name(TestbedMachine { name, node, .. }: &TestbedMachine) -> String {
+    node.as_ref().map_or_else(|| name.clone(), |node| format!("{name}@{node}"))
+}
+
+/// Returns the configuration of a machine's splayd, and its join token. The first machine has the reference clock.
+pub fn configure_splayd(all: &[TestbedMachine], index: usize, token: &JoinToken) -> (String, String) {
+    let machine @ TestbedMachine { address, node, ports: (_, last), seats, controller_port, .. } =
+        &all[index];
+    let (name, clock_port) = (splayd_name(machine), clock_address(machine).port());
+    let first = clock_port + 1;
+    let mut site = format!("clock_port = {clock_port}\n");
+    if index > 0 {
+        site += &format!("clock_reference = \"{}\"\n", clock_address(&all[0]));
+    }
+    for peer in all[index + 1..].iter().chain(&all[..index]).take(MAX_PEERS) {
+        site += &format!("peers.{:?} = \"{}\"\n", splayd_name(peer), clock_address(peer));
+    }
+    if let Some(node) = node {
+        site += &format!("labels.{HOST_LABEL} = {node:?}\n");
+    }
     let config = format!(
         "name = {name:?}\naddress = \"{address}\"\nports = \"{first}-{last}\"\nmax_instances = {seats}\n\
-         {clock}\n{labels}\ngrace_seconds = 1\n[maxima]\nmax_memory_bytes = {UNLIMITED_BYTES}\nmax_send_bytes = {UNLIMITED_BYTES}\n\
+         {site}grace_seconds = 1\n[maxima]\nmax_memory_bytes = {UNLIMITED_BYTES}\nmax_send_bytes = {UNLIMITED_BYTES}\n\
          max_receive_bytes = {UNLIMITED_BYTES}\nslice_milliseconds = {}\n",
         MAX_SLICE.as_millis()
     );

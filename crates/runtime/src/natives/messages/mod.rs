@@ -359,7 +359,8 @@ if !stack.wants_results() {
 
     /// `peers_may_start() -> boolean`: whether other instances of the job's start may not have run yet.
     fn peers_may_start(cx, stack) {
-        let end_of_start = |job: &Job| Duration::from_micros(job.started_us()) + START_SKEW + START_SKEW_PER_INSTANCE * job.total();
+        let start = |job: &Job| Duration::from_micros(job.started_us().max(cx.totals.job_start_us.get()));
+        let end_of_start = |job: &Job| start(job) + START_SKEW + START_SKEW_PER_INSTANCE * job.total();
         let is_real = !cx.driver().is_virtual();
         stack.push_bool(is_real && cx.job.as_ref().is_some_and(|job| cx.wall() < end_of_start(job)));
         Ok(Return::Values(1))

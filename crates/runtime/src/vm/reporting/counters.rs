@@ -77,6 +77,8 @@ pub struct WorkerTotals {
     pub(crate) hosts: RefCell<HostTable>,
     /// Microseconds to add to the machine's clock for programs.
     pub clock_offset_us: Cell<i64>,
+    /// The start of the job, for instances that were loaded before it was known.
+    pub(crate) job_start_us: Cell<u64>,
 }
 
 impl WorkerTotals {
