@@ -146,12 +146,17 @@ class Sites(common.Study):
             self.change(host, f"mount -t tmpfs -o uid=tester,{options} home /home/tester", "umount -l /home/tester")
         chatter = "(for n in $(seq 150); do sleep 0.2; echo Your quota is 91% full; done) &"
         self.cluster.run(f"echo 'export TMPDIR=/tmp/{'long/' * 25}; mkdir -p $TMPDIR; {chatter}' >~/.bashrc", "node1")
-        config = "/home/tester/.ssh/config"
+        config = "~tester/.ssh/config"
         self.change("front", f"echo RemoteCommand false >>{config}", f"sed -i /RemoteCommand/d {config}")
         self.slow_down_the_uplink()
         output = self.cluster.run("splay run stay.lua -n 2 --for 1s --on ssh:node1,node2")
         self.assertRegex(output, r"copying to node1, node2: [\d.]+ MB of ")
         self.assertEqual(output.count("staying"), 2)
+
+    def test_a_detached_run_names_a_file_that_was_left_behind(self):
+        self.cluster.write("hidden.lua", 'io.open(".settings") io.open("state")')
+        self.cluster.run("splay run hidden.lua -n 1 --on ssh:node1 --detach")
+        self.assertIn("couldn't find `.settings`; --detach", self.cluster.run("splay follow"))
 
     def test_several_sweeps_share_a_host(self):
         self.cluster.write("few.toml", 'app = "stay.lua"\nengine = "testbed"\ninstances = 2\nfor = "1h"\n')

@@ -8,6 +8,7 @@
 pub mod peers;
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use splay_protocol::session::{Clock, ProbeReply};
@@ -46,6 +47,19 @@ pub enum Reference {
     Own,
     /// Another machine.
     Peer,
+}
+
+#[derive(Debug, Clone)]
+pub struct SharedClock(Arc<Mutex<MachineClock>>);
+
+impl SharedClock {
+    pub fn new(reference: Reference) -> SharedClock {
+        SharedClock(Arc::new(Mutex::new(MachineClock::new(reference))))
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, MachineClock> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Converts between this machine's clock, the one that programs see, and the controller's.

@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::clock::{MachineClock, Reference, peers};
+use crate::clock::{Reference, SharedClock, peers};
 use crate::config::Config;
 use crate::confine;
 use crate::host::{HostChannels, JobHost};
@@ -226,17 +226,17 @@ pub async fn run(
         spooled: Notify::new(),
         acknowledged: Notify::new(),
         unstored: Mutex::new(UnstoredResults::new(data.path().join("unstored"), config.spool_bytes)),
-        clock: Mutex::new(MachineClock::new(reference)),
+        clock: SharedClock::new(reference),
         controller: Mutex::default(),
     });
     if let Some(port) = config.clock_port {
-        peers::serve(port, shared.clone()).map_err(|error| DaemonError::Io("clock_port", error))?;
+        peers::serve(port, shared.clock.clone()).map_err(|error| DaemonError::Io("clock_port", error))?;
     }
     if !config.peers.is_empty() {
-        peers::watch(&config.peers, shared.clone()).map_err(|error| DaemonError::Io("peers", error))?;
+        peers::watch(&config.peers, shared.clock.clone()).map_err(|error| DaemonError::Io("peers", error))?;
     }
     if let Some(address) = config.clock_reference {
-        peers::follow(address.into(), shared.clone())
+        peers::follow(address.into(), shared.clock.clone())
             .await
             .map_err(|error| DaemonError::Io("clock_reference", error))?;
     }

@@ -27,7 +27,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use crate::clock::{MachineClock, local_us};
+use crate::clock::{MachineClock, SharedClock, local_us};
 use crate::identity::SplaydKey;
 use crate::spool::{Spool, SpoolCursor};
 use crate::unstored::UnstoredResults;
@@ -67,7 +67,7 @@ pub struct SharedState {
     /// Notified when the controller acknowledges reports.
     pub acknowledged: Notify,
     pub unstored: Mutex<UnstoredResults>,
-    pub clock: Mutex<MachineClock>,
+    pub clock: SharedClock,
     /// Address of the controller in the last session.
     pub controller: Mutex<Option<SocketAddr>>,
 }
@@ -99,7 +99,7 @@ impl SharedState {
     }
 
     pub fn clock(&self) -> MutexGuard<'_, MachineClock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clock.lock()
     }
 }
 

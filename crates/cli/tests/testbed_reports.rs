@@ -205,8 +205,9 @@ fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn warnings_reach_the_summary() {
-    let workspace =
-        program("io.open('hops.csv', 'w'):close() io.open('draft', 'w'):close() os.remove('draft')");
+    let workspace = program(
+        "io.open('hops.csv', 'w'):close() io.open('draft', 'w'):close() os.remove('draft') print('done')",
+    );
     submit(&workspace, "-n 1").ended(0);
     let left =
         "the instances wrote `hops.csv`, but only files under results/ are copied back from other machines";

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::Args;
 use ipnet::Ipv4Net;
 
-use crate::detached::{self, Plan};
+use crate::detached_plan::{self, Plan};
 use crate::providers::Provider;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -57,7 +57,7 @@ impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Target, String> {
-        if let Some(folder) = detached::folder() {
+        if let Some(folder) = detached_plan::folder() {
             let plan = Plan::read(&folder).map_err(|error| error.to_string())?;
             return Ok(Target { text: text.to_owned(), provider: plan.provider(), machines: plan.machines });
         }

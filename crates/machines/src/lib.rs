@@ -8,6 +8,7 @@
 pub mod agent;
 mod args;
 pub mod detached;
+mod detached_plan;
 mod link;
 mod machines;
 mod messages;

@@ -10,7 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::detached::{Credentials, Plan};
+use crate::detached_plan::Plan;
+use crate::providers::peers::Credentials;
 
 /// The standard error of a task, in its folder.
 pub const ERRORS: &str = "errors";

@@ -76,7 +76,7 @@ impl SharedFiles {
         // They differ if `..` follows a symbolic link.
         let is_shared = self.is_shared(&path) && stamp == Stamp::of(&opened);
         // A detached command can't tell whether the user's machine has the file.
-        if !is_shared && crate::detached::folder().is_some() {
+        if !is_shared && crate::detached_plan::folder().is_some() {
             return Err(Failure::Usage(format!(
                 "--detach: the program uses {}, but only the visible files in the working folder are copied",
                 name.display()

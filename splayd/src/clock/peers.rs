@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 
 use splay_protocol::session::ProbeReply;
 
-use super::{MAX_SAMPLES, local_us};
-use crate::session::SharedState;
+use super::{MAX_SAMPLES, SharedClock, local_us};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -26,13 +25,13 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 type Datagram = [[u8; 8]; 3];
 
 /// Answers the probes of other machines.
-pub fn serve(port: u16, shared: Arc<SharedState>) -> io::Result<()> {
+pub fn serve(port: u16, shared: SharedClock) -> io::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port))?;
     let answer = move || {
         let mut probe = Datagram::default();
         loop {
             let Ok((length, sender)) = socket.recv_from(probe.as_flattened_mut()) else { continue };
-            let clock = shared.clock();
+            let clock = shared.lock();
             if length == size_of::<Datagram>() && probe[1] == [0; 8] && clock.best_sample().is_some() {
                 let answer = [probe[0], local_us().to_be_bytes(), clock.controller_ahead_us.to_be_bytes()];
                 drop(clock);
@@ -45,10 +44,10 @@ pub fn serve(port: u16, shared: Arc<SharedState>) -> io::Result<()> {
 }
 
 /// Probes other machines from now on, and notes when each has last answered.
-pub fn watch(peers: &BTreeMap<String, SocketAddrV4>, shared: Arc<SharedState>) -> io::Result<()> {
+pub fn watch(peers: &BTreeMap<String, SocketAddrV4>, shared: SharedClock) -> io::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
     socket.set_nonblocking(true)?;
-    shared.clock().watched = peers.keys().map(|name| (name.clone(), Instant::now())).collect();
+    shared.lock().watched = peers.keys().map(|name| (name.clone(), Instant::now())).collect();
     let (addresses, mask) = (Vec::from_iter(peers.values().copied()), rand::random::<u64>());
     let probe_all = move || {
         let mut answer = Datagram::default();
@@ -61,7 +60,7 @@ pub fn watch(peers: &BTreeMap<String, SocketAddrV4>, shared: Arc<SharedState>) -
             std::thread::sleep(PROBE_INTERVAL);
             while socket.recv(answer.as_flattened_mut()).is_ok() {
                 if let Some((_, heard)) =
-                    shared.clock().watched.get_mut((u64::from_be_bytes(answer[0]) ^ mask) as usize)
+                    shared.lock().watched.get_mut((u64::from_be_bytes(answer[0]) ^ mask) as usize)
                 {
                     *heard = Instant::now();
                 }
@@ -72,13 +71,13 @@ pub fn watch(peers: &BTreeMap<String, SocketAddrV4>, shared: Arc<SharedState>) -
 }
 
 /// Probes the reference from now on. Returns once this machine knows its offset.
-pub async fn follow(reference: SocketAddr, shared: Arc<SharedState>) -> io::Result<()> {
+pub async fn follow(reference: SocketAddr, shared: SharedClock) -> io::Result<()> {
     let sending = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?);
     // A probe carries its own time, so answers may take longer than the interval. The mask keeps strangers from forging them.
     let (receiving, mask, begun) = (sending.clone(), rand::random::<u64>(), Instant::now());
     let state = shared.clone();
     let is_starting =
-        move || state.clock().peer.samples.len() < MAX_SAMPLES && begun.elapsed() < START_TIMEOUT;
+        move || state.lock().peer.samples.len() < MAX_SAMPLES && begun.elapsed() < START_TIMEOUT;
     let is_hurried = is_starting.clone();
     std::thread::Builder::new().name("probes".to_owned()).spawn(move || {
         loop {
@@ -97,7 +96,7 @@ pub async fn follow(reference: SocketAddr, shared: Arc<SharedState>) -> io::Resu
             if length == size_of::<Datagram>()
                 && Duration::from_micros(now_us.wrapping_sub(sent_us)) < START_TIMEOUT
             {
-                let mut clock = shared.clock();
+                let mut clock = shared.lock();
                 clock.peer.add_sample(ProbeReply { sent_us, received_us: at_us, replied_us: at_us }, now_us);
                 (clock.controller_ahead_us, clock.heard) = (ahead_us as i64, Instant::now());
             }

@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 use splay_engines::shipped;
 use splay_model::quantity::size_text;
 
-use super::names::WORK;
+use crate::detached_plan::names::WORK;
 
 /// A larger working folder is more likely a home directory than a study.
 const MAX_BYTES: u64 = 256 << 20;

@@ -16,8 +16,9 @@ use splay_engines::failure::{Failure, print_status};
 use splay_engines::report::options::shell_line;
 use splay_engines::temporary::TemporaryFolder;
 
-use super::names::{ALIVE, ERRORS, OUTPUT, RESULTS, SPLAY, STATUS, STOP};
-use super::{VARIABLE, archive};
+use super::archive;
+use crate::detached_plan::VARIABLE;
+use crate::detached_plan::names::{ALIVE, ERRORS, OUTPUT, RESULTS, SPLAY, STATUS, STOP};
 use crate::providers::detached;
 use crate::shell::Shell;
 

@@ -11,10 +11,12 @@ use splay_engines::interrupt::Interrupt;
 use splay_engines::temporary::TemporaryFolder;
 use splay_model::quantity::{duration, duration_text};
 
+use super::archive;
 use super::follow::Ticket;
-use super::{Credentials, Peer, Plan, Reach, archive, names};
+use crate::detached_plan::{self, Plan, Reach, names};
 use crate::machines::{Machines, Servers};
 use crate::messages::{FilePart, Order, Report};
+use crate::providers::peers::{Credentials, Peer};
 use crate::providers::{Provider, output_of};
 use crate::splayds::ask_all;
 use crate::{NetworkArgs, Target, TestbedMachine, TestbedMachines};
@@ -45,7 +47,7 @@ pub struct Detached<'a> {
 impl DetachArgs {
     /// False on the first machine, which gets the same command line.
     pub fn is_wanted(&self) -> bool {
-        self.detach && super::folder().is_none()
+        self.detach && detached_plan::folder().is_none()
     }
 
     pub fn start(&self, command: &Detached<'_>) -> Result<ExitCode, Failure> {
@@ -99,13 +101,22 @@ impl DetachArgs {
             seconds @ 1.. if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
             _ => duration_text(self.keep),
         };
-        print_status(&format!(
-            "detached; {machine} keeps the results for {} after the command finishes",
-            keep
-        ));
+        print_status(&format!("detached; {machine} keeps the results for {keep} after the command finishes"));
         print_status(&format!("to watch it and fetch the results: splay follow {id}"));
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn is_copied(path: &Path) -> bool {
+    path.components().all(|part| match part {
+        Component::Normal(name) => !name.as_bytes().starts_with(b"."),
+        part => part == Component::CurDir,
+    })
+}
+
+/// Whether this command is detached, and so can't tell if the user's machine has the file.
+pub fn is_left_behind(path: &Path) -> bool {
+    detached_plan::folder().is_some() && !is_copied(path)
 }
 
 /// Refuses the paths on the command line that the copy of the working folder won't have.
@@ -113,12 +124,8 @@ fn check_paths(runs: &Path) -> Result<(), Failure> {
     let words: Vec<String> =
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let named = words.iter().map(|word| Path::new(word.split_once('=').map_or(&**word, |(_, value)| value)));
-    let is_copied = |part: Component<'_>| match part {
-        Component::Normal(name) => !name.as_bytes().starts_with(b"."),
-        part => part == Component::CurDir,
-    };
     let mut paths = named.filter(|path| path.file_name().is_some() && path.exists()).chain([runs]);
-    match paths.find(|path| !path.components().all(is_copied)) {
+    match paths.find(|path| !is_copied(path)) {
         None => Ok(()),
         Some(path) => Err(Failure::Usage(format!(
             "--detach copies only the visible files in the working folder, so {} has to be a relative path within it",

@@ -11,9 +11,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use splay_engines::failure::Failure;
 use splay_engines::report::options::shell_line;
 
-use super::names::{ALIVE, ERRORS, INPUTS, OUTPUT, PLAN, SPLAY, STATUS, STOP, WORK};
-use super::{Plan, Reach, VARIABLE, archive, peers, start_daemon};
-use crate::providers::detached;
+use super::archive;
+use crate::detached_plan::names::{ALIVE, ERRORS, INPUTS, OUTPUT, PLAN, SPLAY, STATUS, STOP, WORK};
+use crate::detached_plan::{Plan, Reach, VARIABLE};
+use crate::providers::{detached, peers, start_daemon};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,20 +1,21 @@
 //! The ways to get machines. Each gives a command that starts `sh` on a machine.
 
 mod kubernetes;
+pub mod peers;
 mod slurm;
 mod ssh;
 
 use std::ffi::OsStr;
-use std::io;
+use std::io::{self, Write};
 use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, set_parent_process_death_signal, setsid};
 use splay_engines::failure::Failure;
 
-use crate::detached::Peer;
+use peers::Peer;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -136,6 +137,15 @@ impl Provider {
             Provider::Peers(peers) => Some(peers[machine].address.ip()),
             Provider::Slurm(_) | Provider::Kubernetes(_) | Provider::LoginNode => None,
         }
+    }
+}
+
+/// Starts a process that outlives the agent. In a pod, it joins the list of the processes that keep the pod running.
+pub fn start_daemon(command: &mut Command) -> io::Result<()> {
+    let process = command.current_dir("/").stdout(Stdio::null()).stderr(Stdio::null()).spawn()?.id();
+    match std::env::var_os("SPLAY_PROCESSES") {
+        Some(list) => writeln!(std::fs::File::options().append(true).open(list)?, "{process}"),
+        None => Ok(()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splay_engines::input::program_files::{folder_of, module_files};
+use splay_machines::detached::is_left_behind;
 use splay_protocol::api::Submit;
 use splay_protocol::job_reports::ReportKind;
 
@@ -44,6 +45,15 @@ impl FileUses {
         Some(format!(
             "the instances couldn't find {names}; other machines have only the files that --file sends (`file` in an \
              experiment), named from the program's folder"
+        ))
+    }
+
+    /// Describes the missing files that a local run may or may not have found.
+    pub fn left_behind(&self) -> Option<String> {
+        let names = self.missing_files.difference(&self.left).filter(|name| is_left_behind(name.as_ref()));
+        let names = listed(names.cloned().collect())?;
+        Some(format!(
+            "the instances couldn't find {names}; --detach copies only the visible files in the working folder"
         ))
     }
 

@@ -233,7 +233,7 @@ impl FollowedJob<'_> {
         (outcome.clocks, outcome.outages) = (self.conditions.clocks(job), self.conditions.outages());
         outcome.disturbances.extend(self.files.unsent(&self.run.options.app, self.run.submit));
         outcome.disturbances.extend(self.conditions.disturbances());
-        for text in self.conditions.warnings() {
+        for text in self.conditions.warnings().into_iter().chain(self.files.left_behind()) {
             warn(&text);
         }
         if let Some(text) = self.files.unfetched() {

@@ -20,8 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client::TlsStream};
 
-use super::{Plan, Reach, start_daemon};
-use crate::providers::{Host, detached};
+use super::{Host, detached, start_daemon};
 
 /// Only the user can read a process's environment, unlike its command line.
 const CREDENTIALS_VARIABLE: &str = "SPLAY_PEER_KEY";
@@ -172,8 +171,7 @@ async fn dial(address: SocketAddr, config: ClientConfig, request: u8) -> io::Res
 }
 
 /// Joins standard input and output to a shell on another machine.
-pub(super) fn connect(address: SocketAddr, plan: &Plan) -> io::Result<()> {
-    let Reach::Peers(_, credentials) = &plan.reach else { return Err(io::ErrorKind::Unsupported.into()) };
+pub fn connect(address: SocketAddr, credentials: &Credentials) -> io::Result<()> {
     block_on(async {
         let (mut from, mut to) = tokio::io::split(dial(address, credentials.client()?, SHELL).await?);
         let mut input = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
