@@ -17,6 +17,7 @@ fn check(folder: &Path, words: &[&str]) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn every_file_has_the_findings_written_beside_it() {
     let folder = here("tests/check");
     let mut compared = 0;
@@ -53,6 +54,7 @@ fn every_kind_of_finding_has_a_file() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nothing_is_found_in_the_projects_own_programs() {
     let words = ["apps", "lualib", "crates/services", "docs", "crates/cli/templates", "scripts"];
     let outcome = check(&here("../.."), &words);

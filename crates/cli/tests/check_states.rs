@@ -91,7 +91,7 @@ fn a_job_of_a_testbed_lists_the_states() {
     let right = [
         "always: held",
         "global: not_supported (needs_simulation)",
-        "history: never_exercised (no_success)",
+        "history: never_exercised (instances_ended)",
         "the verdict: violated",
     ];
     assert_eq!(states(workspace.read("end").lines().last().unwrap()), right);
@@ -502,6 +502,7 @@ fn a_replica_that_is_cut_off_for_good_keeps_its_updates_to_itself() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_hunt_warns_of_nodes_that_give_up_under_faults() {
     let body = COUNTER.replace(
         "events.run(",

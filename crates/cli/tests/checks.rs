@@ -96,6 +96,7 @@ fn a_global_condition_without_states_warns() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn an_excused_deadline_hides_no_later_violation() {
     let workspace = workspace(
         "local rpc = require 'splay.urpc'

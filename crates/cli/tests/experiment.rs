@@ -65,6 +65,7 @@ fn runs(workspace: &Workspace, folder: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn killed_and_divided_runs_are_the_same_table() {
     let workspace = workspace();
     let whole = experiment(&workspace, &["run", "calls.toml"]).ended(0);
@@ -128,6 +129,7 @@ fn twin_containers_record_the_values_of_one() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_run_belongs_to_one_process() {
     let workspace = workspace();
     let whole = experiment(&workspace, &["run", "calls.toml"]).ended(0);
@@ -154,6 +156,7 @@ fn a_run_belongs_to_one_process() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_killed_run_has_failed_and_the_others_go_on() {
     let workspace = workspace();
     // As the kernel does for memory, in the middle of a run. The samples before it may end in half a row.
@@ -188,6 +191,7 @@ fn a_killed_run_has_failed_and_the_others_go_on() {
 
 /// The array of Slurm's own variables, and what the tasks carry out.
 #[test]
+#[ignore = "full tier: slow"]
 fn every_array_of_slurm_has_all_runs() {
     let workspace = workspace();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/slurm/experiment.sh");
@@ -246,6 +250,7 @@ fn an_unknown_parameter_is_named_with_its_line() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn versions_are_compared_by_seed() {
     let workspace = workspace();
     workspace.write("slow.lua", &PROGRAM.replace("return ...", "events.sleep(0.1) return ..."));
@@ -261,6 +266,7 @@ fn versions_are_compared_by_seed() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn an_archive_proves_its_results() {
     let workspace = workspace();
     let early = experiment(&workspace, &["pack", "calls.toml"]).ended(1);

@@ -133,6 +133,7 @@ fn only_the_runs_that_read_a_file_are_repeated() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn files_that_runs_write_are_no_inputs() {
     let writes = [
         "io.open 'log', write 'w', io.open 'log'",

@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use crate::support::{Outcome, Workspace};
 
-/// A test for each experiment with a verdict: `chord::path_length` for chord/path-length.
+/// A test for each experiment with a verdict: `long::chord::path_length` for chord/path-length.
 macro_rules! figures {
     ($($app:ident: $($figure:ident)*;)*) => {
         const TESTED: &[&str] = &[$($(concat!(stringify!($app), "/", stringify!($figure)),)*)*];
 
-        $(mod $app {
-            $(#[test]
-            #[ignore = "full tier: slow"]
-            fn $figure() {
-                super::check(concat!(stringify!($app), "/", stringify!($figure)));
+        mod long {
+            $(mod $app {
+                $(#[test]
+                #[ignore = "long tier"]
+                fn $figure() {
+                    crate::figures::check(concat!(stringify!($app), "/", stringify!($figure)));
+                })*
             })*
-        })*
+        }
     };
 }
 

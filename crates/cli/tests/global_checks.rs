@@ -150,6 +150,7 @@ fn compare(check: &str, brute_force: impl Fn(&Scenario) -> Option<u32>) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_condition_that_remembers_sees_every_state_once() {
     let check = "local seen, total = {}, 0
         check.global('few', function(nodes)
@@ -168,6 +169,7 @@ fn a_condition_that_remembers_sees_every_state_once() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_condition_measures_time_with_the_true_clock() {
     let check = "local since
         check.global('a 2 soon', function(nodes)
@@ -185,6 +187,7 @@ fn a_condition_measures_time_with_the_true_clock() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_condition_of_one_node_outlives_it() {
     let check = "if job.position == 1 then
         check.global('not both', function(nodes) return count(nodes, 2) < 2 end)
@@ -195,6 +198,7 @@ fn a_condition_of_one_node_outlives_it() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nodes_agree_from_their_deadline_on() {
     let differs = |states: &States| states.values().min() != states.values().max();
     let check = format!("check.converges('equal', {WITHIN})");
@@ -204,6 +208,7 @@ fn nodes_agree_from_their_deadline_on() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_goal_holds_from_its_deadline_on() {
     let check = format!("check.converges('a 1', {WITHIN}, function(nodes) return count(nodes, 1) > 0 end)");
     compare(&check, |scenario| {

@@ -167,6 +167,7 @@ end)
 events.run()"#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn shrinking_adds_no_rule() {
     let three = "at 1s partition {2} for 1.5s\nat 3s partition {2} for 1.5s\nat 5s partition {2} for 1.5s";
     for faults in [three, "from 1s to 7s every 2s for 1.5s partition {2}"] {
@@ -271,6 +272,7 @@ events.run(function()
 end)"#;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_corpus_finds_an_old_mistake_at_once() {
     let workspace = Workspace::with(REGISTER);
     let hunt = || {

@@ -72,6 +72,7 @@ fn templates_and_the_guide() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_list_of_all_nodes_is_noticed() {
     let workspace = Workspace::new();
     let program = "require 'splay.base' all = {} for i, node in ipairs(job.nodes) do all[i] = node end events.run(function() events.sleep(9) end)";

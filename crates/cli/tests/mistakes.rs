@@ -49,6 +49,7 @@ fn errors_in_a_run_are_explained() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn silent_mistakes_get_a_warning() {
     assert_causes_are_named("silent.txt");
 }

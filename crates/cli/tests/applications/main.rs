@@ -162,6 +162,7 @@ fn raft_adds_a_server_that_a_partition_has_hidden() {
 /// The earliest of four timeouts that are uniform from 0.05 to 1.05 s has the mean 0.25 s, and 1,000 trials an error of
 /// 0.005 s. Servers that sleep until a deadline that a heartbeat has replaced need 0.35 s.
 #[test]
+#[ignore = "full tier: slow"]
 fn raft_campaigns_at_its_latest_deadline() {
     let workspace = Workspace::new();
     let mut command = workspace.splay(&["sim", "raft", "-n", "6", "--latency", "100us", "--", "servers=6"]);

@@ -46,6 +46,7 @@ fn repeat(workspace: &Workspace, command: &Value) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn joins_and_leaves_are_generated_and_shrunk() {
     hunt(RING, &["-n5", "--seeds=60"], 0);
     for (bug, kinds, rule) in
@@ -75,6 +76,7 @@ fn a_hunt_names_the_tolerated_faults_that_it_leaves_out() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_hunt_has_the_nodes_of_its_churn() {
     // The number of nodes differs from seed to seed.
     let random = "at 0s set replacement ratio 50%\nfrom 1s to 15s const churn 100%";
@@ -118,6 +120,7 @@ fn shrinking_keeps_a_size_that_passes_without_faults() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_node_starts_under_a_clock_that_is_far_behind() {
     let boots = r#"require "splay.base"
     local check = require "splay.check"

@@ -391,6 +391,7 @@ fn the_answers_to_a_duplicate_are_copies() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_last_of_many_faults_has_a_line() {
     let program = r#"
         require "splay.base"

@@ -83,6 +83,7 @@ fn hunt(program: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_solution_passes_and_no_mistake_does() {
     hunt(SOLUTION).ended(0);
     for (mistake, from, to) in MISTAKES {

@@ -29,6 +29,7 @@ fn recovers(subject: &Subject, check: &str) {
 macro_rules! recoveries {
     ($($name:ident: $subject:expr, $check:expr;)*) => {
         $(#[test]
+        #[ignore = "full tier: slow"]
         fn $name() {
             recovers(&$subject, $check);
         })*
@@ -106,6 +107,7 @@ fn the_patches_apply() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn peer_sampling_has_to_drop_a_dead_partner() {
     PEER_SAMPLING_BUG.is_found();
 }

@@ -38,6 +38,7 @@ fn account(outcome: &Outcome, may_vanish: &str) -> usize {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn messages_arrive_once_and_in_order_while_both_ends_open_and_close_links() {
     let workspace = Workspace::with(include_str!("links.lua"));
     let networks =
@@ -49,6 +50,7 @@ fn messages_arrive_once_and_in_order_while_both_ends_open_and_close_links() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_link_that_loses_a_message_breaks() {
     let workspace = Workspace::with(include_str!("links.lua"));
     let settings = [

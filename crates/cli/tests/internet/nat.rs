@@ -84,6 +84,7 @@ fn subscribers_behind_nat_find_a_small_topic() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nodes_behind_nat_send_and_receive_broadcasts() {
     let workspace = Workspace::with(
         r#"require "splay.base"

@@ -95,6 +95,7 @@ fn gossipsub_reconnects_a_subscriber_that_restarts_silently() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn gossipsub_warns_if_its_heartbeat_is_too_fast_for_the_network() {
     let workspace = Workspace::with(
         "require 'splay.base'

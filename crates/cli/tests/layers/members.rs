@@ -112,6 +112,7 @@ fn a_run_records_the_settings_which_depend_only_on_the_live_nodes() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_timeout_below_the_round_trip_is_named() {
     let workspace = Workspace::with(
         "require 'splay.base'

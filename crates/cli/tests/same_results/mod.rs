@@ -173,39 +173,6 @@ fn examples() -> Workspace {
     workspace
 }
 
-/// The lines "N passed, M failed" of all instances.
-fn totals(outcome: &Outcome) -> Vec<&str> {
-    outcome.lines().into_iter().filter(|line| line.contains(" passed, ")).collect()
-}
-
-/// The examples of the reference use every public library, and compare their results themselves. Those with loopback addresses in
-/// their job pass only on real sockets; here they must fail alike.
-#[test]
-#[ignore = "full tier: slow"]
-fn libraries_in_simulations() {
-    let examples = examples();
-    assert_right(fs::read_dir(examples.path().join("examples")).unwrap().flatten().map(|file| {
-        let mut subject = Subject::read(&file.path());
-        let library = subject.name.strip_suffix("_test").unwrap().trim_end_matches("_values").to_owned();
-        let plain = subject.vary(1, |outcome| totals(outcome).len() == 1);
-        let same = |size| {
-            let expected = totals(&plain).repeat(size);
-            move |other: &Outcome| other.status == plain.status && totals(other) == expected
-        };
-        if !FOR_ONE_INSTANCE.contains(&library.as_str()) {
-            subject.run("sim", 65, Variation::Plain, same(65));
-        }
-        if !OUTSIDE_THE_SANDBOX.contains(&library.as_str()) {
-            // The examples make their job with `splay.utils`, which the sandbox refuses.
-            fs::copy(folder("../../lualib/splay/utils.lua"), subject.workspace.path().join("own_utils.lua"))
-                .unwrap();
-            subject.source = subject.source.replace("\"splay.utils\"", "\"own_utils\"");
-            subject.run("sim", 1, SANDBOX, same(1));
-        }
-        subject
-    }));
-}
-
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn libraries_on_real_sockets() {
@@ -213,4 +180,44 @@ fn libraries_on_real_sockets() {
     let mut command = examples.splay(&["test", "examples", "--seed", "1"]);
     command.env(COLLECT_AT_WAITS, "1");
     assert!(Outcome::of(command).ended(0).out.ends_with(" 0 failed\n"));
+}
+
+mod long {
+    use super::*;
+
+    /// The lines "N passed, M failed" of all instances.
+    fn totals(outcome: &Outcome) -> Vec<&str> {
+        outcome.lines().into_iter().filter(|line| line.contains(" passed, ")).collect()
+    }
+
+    /// The examples of the reference use every public library, and compare their results themselves. Those with loopback addresses in
+    /// their job pass only on real sockets; here they must fail alike.
+    #[test]
+    #[ignore = "long tier"]
+    fn libraries_in_simulations() {
+        let examples = examples();
+        assert_right(fs::read_dir(examples.path().join("examples")).unwrap().flatten().map(|file| {
+            let mut subject = Subject::read(&file.path());
+            let library = subject.name.strip_suffix("_test").unwrap().trim_end_matches("_values").to_owned();
+            let plain = subject.vary(1, |outcome| totals(outcome).len() == 1);
+            let same = |size| {
+                let expected = totals(&plain).repeat(size);
+                move |other: &Outcome| other.status == plain.status && totals(other) == expected
+            };
+            if !FOR_ONE_INSTANCE.contains(&library.as_str()) {
+                subject.run("sim", 65, Variation::Plain, same(65));
+            }
+            if !OUTSIDE_THE_SANDBOX.contains(&library.as_str()) {
+                // The examples make their job with `splay.utils`, which the sandbox refuses.
+                fs::copy(
+                    folder("../../lualib/splay/utils.lua"),
+                    subject.workspace.path().join("own_utils.lua"),
+                )
+                .unwrap();
+                subject.source = subject.source.replace("\"splay.utils\"", "\"own_utils\"");
+                subject.run("sim", 1, SANDBOX, same(1));
+            }
+            subject
+        }));
+    }
 }

@@ -95,7 +95,19 @@ fn check_invariants(workspace: &Workspace) {
 
 #[test]
 #[ignore = "full tier: slow"]
-fn each_pair_works_or_is_refused_with_its_reason() {
+fn some_pairs_work_or_are_refused_with_their_reason() {
+    try_pairs(7);
+}
+
+mod long {
+    #[test]
+    #[ignore = "long tier"]
+    fn each_pair_works_or_is_refused_with_its_reason() {
+        super::try_pairs(1);
+    }
+}
+
+fn try_pairs(step: usize) {
     let features = features();
     assert!(features.len() > 40, "{features:?}");
     let pairs = features
@@ -104,7 +116,7 @@ fn each_pair_works_or_is_refused_with_its_reason() {
         .flat_map(|(index, one)| features[..index].iter().map(move |other| [other, one]));
     let mut wrong = Vec::new();
     let sets_latency = |(name, _): &&Feature| ["--topology", "--latency"].contains(name);
-    for (seed, pair) in pairs.filter(|pair| !pair.iter().all(sets_latency)).enumerate() {
+    for (seed, pair) in pairs.filter(|pair| !pair.iter().all(sets_latency)).enumerate().step_by(step) {
         let (workspace, words) = (Workspace::with(include_str!("pairs.lua")), words(pair));
         workspace.write("net.csv", "1,20,30\n20,2,40\n30,40,3\n");
         workspace.write("hosts.gml", HOSTS);
