@@ -54,6 +54,21 @@ NAT = """table ip nat {{
   chain out {{ type nat hook postrouting priority 100; ct original ip daddr 10.79.0.0/24 snat to 10.79.0.{0}; }}
 }}"""
 
+# The controller's disk fills up while a job runs, and has room again after the job has ended.
+FULL_DISK = """
+echo 'require "splay.base" events.run(function()
+  events.sleep(6)
+  local file = io.open("results/data", "w") file:write(("x"):rep(600000)) file:close()
+end)' >late.lua
+job=$(splay submit late.lua -n 2 2>&1 | grep -o 'j[0-9a-f]\\{12\\}' | head -1)
+fallocate -l $(($(df --output=avail /tmp/small | tail -1) - 15000))K /tmp/small/filler
+splay logs $job --follow || true
+splay results $job -o early || echo "status $?"
+rm /tmp/small/filler
+for _ in {1..15}; do splay results $job -o late && exit; sleep 3; done
+exit 1
+"""
+
 
 class Sites(common.Study):
     on = "--on ssh:" + ",".join(NODES)
@@ -157,6 +172,14 @@ class Sites(common.Study):
         self.cluster.write("hidden.lua", 'io.open(".settings") io.open("state")')
         self.cluster.run("splay run hidden.lua -n 1 --on ssh:node1 --detach")
         self.assertIn("couldn't find `.settings`; --detach", self.cluster.run("splay follow"))
+
+    def test_results_arrive_once_a_full_disk_has_room(self):
+        self.change(
+            "front", "mount --mkdir -t tmpfs -o size=200m,uid=tester,mode=700 small /tmp/small", "umount -l /tmp/small"
+        )
+        self.cluster.write("script", FULL_DISK)
+        self.assertIn("status 16", self.cluster.run("TMPDIR=/tmp/small splay up --on ssh:node1 --exec bash -eu script"))
+        self.assertEqual([file.stat().st_size for file in self.cluster.study.glob("late/**/data")], [600_000] * 2)
 
     def test_several_sweeps_share_a_host(self):
         self.cluster.write("few.toml", 'app = "stay.lua"\nengine = "testbed"\ninstances = 2\nfor = "1h"\n')

@@ -301,6 +301,15 @@ fn a_job_that_a_full_disk_has_refused_starts_when_there_is_room() {
 }
 
 #[test]
+fn a_refusal_after_the_start_counts_the_instances_as_lost() {
+    let mut sim = running();
+    sim.report("s1", sim.now, Event::DeployRefused(DeployRefused { job: "j".into(), reason: "no".into() }));
+    let endings =
+        [1, 2].map(|position| sim.state.jobs()["j"].seat(position).and_then(|(_, _, seat)| seat.ending));
+    assert_eq!(endings, [Some(Ending::Lost); 2]);
+}
+
+#[test]
 fn a_job_waits_for_its_results_while_its_splayd_delivers() {
     let mut sim = running();
     for position in [1, 2] {

@@ -11,6 +11,9 @@ use splay_machines::{NetworkArgs, Target};
 /// As many as fit into the smallest block of ports that a testbed takes.
 const MIN_SWEEP_SEATS: u32 = 250;
 
+/// A job of up to this many instances fits on any one machine of a sweep.
+const MAX_PINNED_SEATS: u32 = 2000;
+
 #[derive(Debug)]
 pub struct TestbedPlan {
     pub splayds: Splayds,
@@ -55,7 +58,10 @@ impl Seats {
             Seats::Each(seats) => seats,
             // Under churn, the instances of a lost machine move to the others.
             Seats::ForJob(instances) => instances.min(2 * instances.div_ceil(machines)),
-            Seats::ForSweep(instances) => instances.div_ceil(machines).saturating_mul(2).max(MIN_SWEEP_SEATS),
+            Seats::ForSweep(instances) => instances
+                .div_ceil(machines)
+                .saturating_mul(2)
+                .max(instances.clamp(MIN_SWEEP_SEATS, MAX_PINNED_SEATS)),
         }
     }
 }
