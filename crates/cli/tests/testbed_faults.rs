@@ -156,3 +156,13 @@ fn a_link_waits_for_its_peer_and_a_fault_that_spares_it_is_named() {
     assert!(workspace.result("instances/2.log").contains("arrived"));
     assert!(outcome.err.contains("no effect on reliable links, which carried 1"), "{outcome:#?}");
 }
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_fault_that_targets_an_exited_instance_is_named() {
+    let workspace = program("events.sleep(job.position == 1 and 0 or 3)");
+    for (size, target, is_named) in [(12, 1, true), (2, 1, true), (12, 2, false)] {
+        let outcome = submit(&workspace, &format!("-n {size} --faults 'at 2s crash {{{target}}}'")).ended(0);
+        assert_eq!(outcome.err.contains("had already exited"), is_named, "{outcome:#?}");
+    }
+}

@@ -79,6 +79,8 @@ pub struct ReportWriter {
     running: Arc<Mutex<BTreeMap<u32, u64>>>,
     /// Instances whose first thread has died of an error, while others go on.
     pub broken: BTreeSet<u32>,
+    /// Positions whose last instance ended on its own.
+    pub exited: BTreeSet<u32>,
     /// The first violation of each running instance. It fails the instance, however that ends.
     violations: BTreeMap<u32, String>,
     /// The warning about too many names of checks is in the log.
@@ -108,6 +110,7 @@ impl ReportWriter {
         ReportWriter {
             running,
             broken: BTreeSet::new(),
+            exited: BTreeSet::new(),
             violations: BTreeMap::new(),
             has_too_many_checks: false,
             reached: BTreeSet::new(),
@@ -251,7 +254,7 @@ impl ReportWriter {
         }
     }
 
-    fn add_warning(&mut self, at_us: u64, position: u32, text: String) {
+    pub fn add_warning(&mut self, at_us: u64, position: u32, text: String) {
         self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
         self.add_report(at_us, position, ReportKind::Warning { text });
     }
@@ -500,6 +503,10 @@ impl ReportWriter {
             step: 0,
             planned_us: 0,
             acted_us: 0,
+        };
+        match reason {
+            EndReason::Stopped | EndReason::Lost => self.exited.remove(&position),
+            _ => self.exited.insert(position),
         };
         let exit_code = match reason {
             EndReason::Exit(code) => Some(code),

@@ -105,7 +105,10 @@ impl Conditions {
                 clock.uncertainty.as_secs_f64() * 1e3
             )
         });
-        [self.longest_outage(false), late.map(|(_, text)| text), clock].into_iter().flatten().collect()
+        [self.longest_outage(false), late.map(|(_, text)| text), self.skipped_fault(), clock]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     fn longest_outage(&self, between_machines: bool) -> Option<String> {
@@ -122,6 +125,16 @@ impl Conditions {
             "outage: {machine} couldn't reach {peer} from {:.1} s to {:.1} s{others}",
             from.as_secs_f64(),
             to.as_secs_f64()
+        ))
+    }
+
+    /// A machine stops following the script when it has no instances left, so it can't warn of a target that has exited.
+    fn skipped_fault(&self) -> Option<String> {
+        let ((number, _), AppliedFault { fault, .. }) = self.faults.iter().rfind(|(_, fault)| !fault.over)?;
+        let machine =
+            self.clocks.keys().find(|&machine| !self.faults.contains_key(&(*number, machine.clone())))?;
+        Some(format!(
+            "{machine} didn't apply `{fault}`, because its instances had already exited or been stopped"
         ))
     }
 

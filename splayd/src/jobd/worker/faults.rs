@@ -79,12 +79,25 @@ impl JobWorker {
                 break;
             };
             let population = self.context.lists().total();
+            self.warn_of_exited_targets(&event, population);
             let orders = faults.scenario.apply_fault(event.clone(), population, |node| self.is_running(node));
             self.execute(&mut faults, orders);
             self.report_fault(&faults, &event, due);
             faults.changes += 1;
         }
         self.faults = Some(faults);
+    }
+
+    /// Targets are chosen before the job starts, whereas a simulation chooses among the instances that are still running.
+    fn warn_of_exited_targets(&self, event: &FaultEvent, population: u32) {
+        let FaultEvent::Begin(_, fault) = event else { return };
+        let targets = fault.targets().into_iter().map(|nodes| Vec::from_iter(nodes.members(population)));
+        let mut chosen = targets.filter(|nodes| nodes.len() < population as usize).flatten();
+        let has_exited = |node: &u32| self.reports.borrow().exited.contains(node) && !self.is_running(*node);
+        if let Some(node) = chosen.find(has_exited) {
+            let text = format!("a `{}` fault targeted an instance that had already exited", fault.name());
+            self.reports.borrow_mut().add_warning(local_us(), node, text);
+        }
     }
 
     /// Whether the next step of churn isn't later than this time of the script. At the same instant, churn comes first.

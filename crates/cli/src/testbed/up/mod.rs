@@ -116,6 +116,7 @@ impl Testbed {
 
     fn start_remote(&mut self, machines: TestbedMachines) -> Result<(), Failure> {
         let token = self.join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
+        remote::warn_of_unwatched_pairs(machines.all.len());
         self.remote = Some(
             machines
                 .start(self.controller.address, |all, index| remote::configure_splayd(all, index, &token)),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use splay_machines::TestbedMachine;
 use splay_protocol::join::JoinToken;
 use splay_protocol::submission::HOST_LABEL;
+use splay_report::warnings::warn;
 
 /// A limit that no instance reaches.
 pub const UNLIMITED_BYTES: u64 = 1 << 50;
@@ -25,6 +26,15 @@ pub fn controller_config() -> String {
 
 /// Each machine watches at most this many others for outages.
 const MAX_PEERS: usize = 64;
+
+pub fn warn_of_unwatched_pairs(machines: usize) {
+    let limit = 2 * MAX_PEERS + 1;
+    if machines > limit {
+        warn(&format!(
+            "with more than {limit} machines, an outage between just two of them can go unnoticed"
+        ));
+    }
+}
 
 /// The address at which a machine answers the probes of the others.
 fn clock_address(machine: &TestbedMachine) -> SocketAddr {
