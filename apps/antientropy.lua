@@ -1,30 +1,30 @@
--- Anti-entropy, a protocol in which random pairs of nodes make their copies of a database equal.
+-- Anti-entropy, a protocol in which random pairs of nodes reconcile their copies of a database.
 --
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
--- program implements anti-entropy by push, pull or both. It compares checksums before whole
--- databases (section 1.3). It deletes entries by death certificates with a fixed threshold (section
--- 2). The deleting node keeps a dormant certificate (2.1). Left out: recent update lists, peeling
--- back.
+-- program implements push, pull and push-pull anti-entropy, and compares checksums before comparing
+-- whole databases (section 1.3). Deletions use death certificates with a fixed threshold (section
+-- 2), and the deleting node keeps a dormant certificate (2.1). Left out: recent update lists,
+-- peeling back.
 --
 -- Run:    splay run apps/antientropy.lua -n 50      (a head list of all nodes)
 --    or:  splay lua apps/antientropy.lua POSITION TOTAL, once per node
 -- Parameters: mode=both    push, pull or both
---             writers=100  number of nodes that write, from the first one; all nodes have copies
---             writes=5     writes of each of them to its own entry
---             period=0.25  seconds between two exchanges; more for over 250 nodes
+--             writers=100  the first N nodes write; every node holds a copy
+--             writes=5     number of times each writer updates its own entry
+--             period=0.25  seconds between exchanges; longer above 250 nodes
 --             keep=60      lifetime of a death certificate in seconds
---             known=0      if above 0, no check: this fraction of the nodes begins with an entry
+--             known=0      if above 0, no check: this fraction of nodes begins with an entry
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: with `known`, `missing`: 1 for each node without the entry after a number of rounds
---    (the key), else 0. All nodes begin a round at the same time, as the paper assumes.
+-- Measures: with `known`, `missing`, keyed by round: 1 for each node that still lacks the entry,
+--    otherwise 0. Rounds are synchronized across nodes, as the paper assumes.
 -- Prints: `copies correct: 50 nodes, 76 entries, equal after 5.1 s` or `copies wrong: reason`,
---    once, on the first node. Then all nodes end. The number of entries includes death
+--    once, on the first node. All nodes then exit. The number of entries includes death
 --    certificates.
--- Proves: All live nodes hold the same database in the end. Before that, each writer writes its own
---    entry several times. All writers write one common entry at the same time, and half of them
---    delete an entry each. The entry of each live writer has its last value, and no deleted entry
---    is left.
+-- Proves: All live nodes converge on the same database. During the run, each writer updates its own
+--    entry several times, all writers update one shared entry concurrently, and half of them delete
+--    one entry each. At the end, each live writer's entry holds the last value written, and no
+--    deleted entry remains.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel = require "splay.parallel"

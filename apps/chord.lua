@@ -3,13 +3,13 @@
 -- I. Stoica et al., "Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications",
 -- IEEE/ACM Transactions on Networking 11(1), 2003. The program implements the pseudocode of figure
 -- 6 with the successor list of section IV-E.3. Left out: moving keys, voluntary departure.
--- Added: a node looks itself up through a random member from time to time, so that the rings of a
--- partition merge again.
+-- Added: each node occasionally looks itself up through a random member, so that separate rings
+-- merge again after a partition.
 --
 -- Interface: routing
 -- Settings: r=8           length of the successor list
---           period=0.25   seconds between two rounds of maintenance; more for over 600 live nodes
---           timeout=6     seconds after which a silent node counts as failed
+--           period=0.25   seconds between maintenance rounds; longer above 600 live nodes
+--           timeout=6     seconds of silence before a node is considered failed
 --           fingers=true  false: lookups only follow successors
 local dht, events = require "splay.dht", require "splay.events"
 local layer, nodes = require "splay.layer", require "splay.nodes"

@@ -1,10 +1,10 @@
--- A service with one leader and a registry of its live nodes, built on keys in etcd, under crashes.
+-- A crash-tolerant service with one leader and a registry of live nodes, built on etcd keys.
 --
--- All nodes except the first register in the key store of the job. Their keys have a lifetime,
--- which the nodes renew. The registry is therefore a failure detector. Some nodes are also
--- candidates in an election. Each candidate waits for the one before it in a queue, where its entry
--- is a key with a lifetime. The leader marks its work with its term (a fencing token). A resource
--- on the first node refuses a term that is older than one it has seen.
+-- Every node except the first registers a key in the job's key store and keeps refreshing its TTL,
+-- so the registry doubles as a failure detector. Some nodes also stand for election: each candidate
+-- joins a queue by creating a key with a TTL, and waits for the candidate ahead of it. The leader
+-- tags its work with its term (a fencing token). A resource on the first node rejects any term
+-- older than one it has already seen.
 --
 -- Run:    splay run apps/etcd_registry.lua -n 20      (a head list of all nodes)
 --    or:  splay sim apps/etcd_registry.lua -n 20 -- crash=0.5
@@ -13,20 +13,20 @@
 --    instances 10
 --    etcd yes
 --    END SPLAY RESOURCES RESERVATION
---    etcd=http://127.0.0.1:2379 uses an existing server: `splay etcd`, or etcd itself. Without
---    it and without a key store of the job, the first node runs a server.
--- Parameters: ttl=2          seconds after which a silent node is removed; more for over 200 nodes
---             work=0.5       seconds between two pieces of work of the leader
+--    etcd=http://127.0.0.1:2379 uses an existing server: `splay etcd`, or etcd itself. If you omit
+--    it and the job has no key store, the first node runs a server.
+-- Parameters: ttl=2          seconds until a silent node is removed; longer above 200 nodes
+--             work=0.5       seconds between the leader's work items
 --             term=3         seconds after which a leader steps down
---             candidates=20  number of candidates, from the second node on
+--             candidates=20  number of candidates, starting with the second node
 --             seconds=20     duration of the run
---             crash=0        fraction of the nodes that crash permanently at a random time
+--             crash=0        fraction of nodes that crash permanently at a random time
 --             etcd=          URL of a server
 --             stay           keep all nodes running after the verdict
--- Prints: `service correct: 20 nodes, 7 terms, ...` or `service wrong: reason`. Then all nodes end.
--- Proves: The resource never refuses the work of a leader, and never gets work from two leaders of
---    one term. After each leader ends or crashes, another one leads within three lifetimes of a
---    key; a hunt measures this after its faults. In the end, the registry contains exactly the live
+-- Prints: `service correct: 20 nodes, 7 terms, ...` or `service wrong: reason`, and all nodes exit.
+-- Proves: The resource never rejects a leader's work, and never receives work from two leaders in
+--    the same term. Whenever a leader steps down or crashes, another takes over within three TTLs;
+--    a hunt measures this once its faults are over. At the end, the registry lists exactly the live
 --    nodes, and the watcher has seen every crash.
 require "splay.base"
 local rpc = require "splay.rpc"

@@ -6,17 +6,17 @@
 -- signatures, not a threshold signature. The parent of a block is the block that its QC certifies.
 -- Skipped views have no blank blocks, so a commit takes three consecutive views. The paper leaves
 -- the pacemaker open: here a leader stays for several views, and replicas synchronize views as in
--- PBFT. Added: replicas fetch the blocks that they lack. Left out: removal of old blocks, recovery.
--- This file orders the requests, and `pbft/` has the client and the state machine.
+-- PBFT. Added: replicas fetch missing blocks. Left out: pruning old blocks, recovery. This file
+-- orders the requests; the client and the state machine are in `pbft/`.
 --
 -- Interface: log
--- Settings: members       the group or the list of nodes that are replicas
---           replicas=4    without `members`, the first N nodes are
---           timeout=1     seconds until a client repeats a request, or a replica leaves a view
---           turn=8        views of one leader; with fewer than 4, one crash can stop all commits
---           batch=100     requests in a block, at most
---           linear=true   false: replicas send their votes to all, as in PBFT
---           reliable      send all messages over TCP instead of in datagrams
+-- Settings: members       the group or list of nodes that act as replicas
+--           replicas=4    if `members` isn't set, use the first N nodes
+--           timeout=1     seconds before a client retries or a replica abandons a view
+--           turn=8        views per leader; with fewer than 4, one crash can stop all commits
+--           batch=100     maximum requests per block
+--           linear=true   false: replicas broadcast their votes, as in PBFT
+--           reliable      send all messages over TCP instead of as datagrams
 local benc, events = require "splay.benc", require "splay.events"
 local layer, misc = require "splay.layer", require "splay.misc"
 

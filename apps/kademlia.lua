@@ -1,23 +1,23 @@
--- Kademlia, a distributed hash table in which nodes know many near and few far nodes by XOR
--- distance.
+-- Kademlia, a distributed hash table in which each node knows many nearby nodes and a few distant
+-- ones, as measured by XOR distance.
 --
 -- P. Maymounkov, D. Mazieres, "Kademlia: A Peer-to-peer Information System Based on the XOR
 -- Metric", IPTPS 2002. The program implements k-buckets (section 2.2) with the replacement cache,
--- backoff and stale contacts of section 4.1. It makes parallel lookups, stores values and finds
--- them, with a short-lived copy on the closest node that lacked the value. It refreshes buckets,
--- republishes values and lets them expire (2.3, 2.5). Left out: splitting of the bucket tree beyond
--- one bucket for each distance (2.4), accelerated lookups (4.2), immediate copies to new nodes
--- (republishing reaches them). Added: answers omit contacts whose last call has failed, values have
--- versions (`kademlia/values.lua`), and a node now and then looks for its neighbours through a
--- random member, so that separate overlays merge.
+-- backoff and stale contacts of section 4.1. It runs parallel lookups, stores and retrieves values,
+-- and briefly caches a value on the closest node that lacked it. It refreshes buckets, and
+-- republishes and expires values (2.3, 2.5). Left out: splitting the bucket tree beyond one bucket
+-- per distance (2.4), accelerated lookups (4.2), copying values to new nodes immediately
+-- (republishing reaches them). Added: replies omit a contact if the last call to it failed, values
+-- are versioned (`kademlia/values.lua`), and each node occasionally looks up its neighbours through
+-- a random member, so that separate overlays merge.
 --
 -- Interface: routing
--- Settings: k=8          contacts in a bucket, and copies of a value
---           alpha=3      parallel calls of a lookup
---           refresh=10   seconds between two refreshes
---           buckets=160  number of buckets; the last one takes all nearer contacts
+-- Settings: k=8          contacts per bucket, and replicas per value
+--           alpha=3      parallel calls per lookup
+--           refresh=10   seconds between refreshes
+--           buckets=160  number of buckets; the last one holds all closer contacts
 --           expire=600   seconds until a value expires
---           timeout=2    seconds until a call has failed
+--           timeout=2    call timeout in seconds
 local dht, events, misc = require "splay.dht", require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"

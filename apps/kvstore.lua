@@ -1,40 +1,40 @@
--- A replicated key-value store like Dynamo that accepts writes at any time.
+-- A Dynamo-style replicated key-value store that always accepts writes.
 --
 -- G. DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007. The program
--- implements consistent hashing with virtual nodes (4.2), and replication on the first nodes
--- of a key's preference list (4.3). The client resolves conflicting versions (4.4). Sloppy quorums
--- N, R and W (4.5), hinted handoff (4.6), read repair (5) and anti-entropy between replicas (4.7)
--- are included. Anti-entropy compares one digest per key, where the paper has Merkle trees. Calls
--- detect failures (4.8.3).
+-- implements consistent hashing with virtual nodes (4.2), replication on the first nodes in a key's
+-- preference list (4.3), client-side conflict resolution (4.4), sloppy quorums with N, R and W
+-- (4.5), hinted handoff (4.6), read repair (5) and anti-entropy between replicas (4.7).
+-- Anti-entropy compares one digest per key instead of using the paper's Merkle trees. Nodes detect
+-- failures when their calls go unanswered (4.8.3).
 --
--- Version clocks are dotted (N. Preguica et al., "Dotted Version Vectors", 2010). Two clients that
--- write through the same node therefore never overwrite each other. After a node fails to answer,
--- an operation waits for all N other nodes instead of R or W. Left out: changes of the membership
--- (the ring is that of job.nodes), deletion, storage on disk.
+-- Version vectors are dotted (N. Preguica et al., "Dotted Version Vectors", 2010), so two clients
+-- writing through the same node never overwrite each other. If a node fails to respond, the
+-- operation waits for all N other nodes instead of R or W. Left out: membership changes (the ring
+-- is built from job.nodes), deletion, on-disk storage.
 --
 -- Run:    splay run apps/kvstore.lua -n 50      (a head list of all nodes)
--- Parameters: n=3         replicas of a key
---             r=2, w=2    answers that a read and a write wait for
---             tokens=16   virtual nodes of each node
---             period=0.5  seconds between two rounds of handoff and anti-entropy
---             timeout=2   seconds for a call
---             rounds=5    rounds of each node's client
+-- Parameters: n=3         replicas per key
+--             r=2, w=2    read and write quorum sizes
+--             tokens=16   virtual nodes per node
+--             period=0.5  seconds between rounds of handoff and anti-entropy
+--             timeout=2   call timeout in seconds
+--             rounds=5    rounds that each node's client runs
 --             reads=0     if above 0, no check: each node writes N keys, and reads each
 --             delays=     with `reads`: delay each message as in the WARS model of P. Bailis et
 --                         al., VLDB 2012: uniform, exp4, exp0.1, ssd, disk, ymmr or wan
---             after=0     with `reads`: ms from a write to its read; a list such as 0,1,10 in turn
---             rate=0      if above 0, no check and no end: each node writes new keys at this rate
---             crash=0     fraction of the nodes that crash permanently at a random time
+--             after=0     with `reads`: ms from write to read; cycles through a list like 0,1,10
+--             rate=0      if above 0, no check: each node writes new keys at this rate forever
+--             crash=0     fraction of nodes that crash permanently at a random time
 --             stay        keep all nodes running after the verdict
--- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, else 0. `consistent`
---    is the opposite, and has the value of `after` as its key. With `rate`, the `latency` of each
---    write in seconds, and the `throughput` of the store.
--- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. Then all nodes end.
--- Proves: A read at any node returns all writes that were acknowledged before, unless one of the
---    two needed other nodes than the key's first N for its quorum. The client of each node writes a
---    key of its own and shares a cart with other clients. Meanwhile, every tenth node is silent for
---    a while. In the end, no cart lacks an item. The first N live nodes of each key hold the same
---    versions of it. No hint waits for a live node.
+-- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, otherwise 0.
+--    `consistent` is the opposite, keyed by the value of `after`. With `rate`, each write's
+--    `latency` in seconds, and the store's `throughput`.
+-- Prints: `store correct: 50 nodes ...` or `store wrong: reason`. All nodes then exit.
+-- Proves: A read at any node returns every previously acknowledged write, unless the read or the
+--    write had to go beyond the key's first N nodes for its quorum. Each node's client writes its
+--    own key and shares a cart with other clients, while every tenth node stops responding for a
+--    time. At the end, no cart is missing an item, each key's first N live nodes hold the same
+--    versions of it, and no hint is still pending for a live node.
 require "splay.base"
 local rpc, nodes = require "splay.rpc", require "splay.nodes"
 local cli, dht = require "splay.cli", require "splay.dht"

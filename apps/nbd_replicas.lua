@@ -1,25 +1,25 @@
--- A replicated block device, which NBD clients see as one disk while several nodes store it.
+-- A block device that is replicated across several nodes but appears to NBD clients as one disk.
 --
 -- H. Attiya, A. Bar-Noy, D. Dolev, "Sharing Memory Robustly in Message-Passing Systems", JACM 1995,
--- for one writer. Every write has a number and is complete when a majority of the replicas has
--- stored it. A read asks a majority and takes the newest write. The writer is the front end on the
--- first node, which serves NBD clients. Left out: a second front end, and replicas that return
--- after a crash without their data. Such replicas would vote on writes that they have lost.
+-- single-writer version. Writes are numbered, and complete once a majority of replicas has stored
+-- them. A read queries a majority and returns the newest write. The writer is the front end on the
+-- first node, which serves NBD clients. Left out: a second front end, and replicas that come back
+-- from a crash without their data, since they would vote on writes they had lost.
 --
 -- Run:    splay run apps/nbd_replicas.lua -n 5      (a head list of all nodes)
 --    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and then nbdinfo nbd://localhost:PORT
--- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
+-- Needs:  extra TCP ports, but --sandbox allows only the node's own port
 -- Parameters: size=4194304  size of the disk in bytes
---             port=0        port of the front end; 0: port of the first node plus number of nodes
---             timeout=2     seconds for the answer of a replica
---             writes=60     writes of the client in the program
+--             port=0        front end's port; 0: the first node's port plus the number of nodes
+--             timeout=2     seconds to wait for a replica's reply
+--             writes=60     writes issued by the built-in client
 --             kill=0        replicas that crash during these writes
---             crash=0       fraction of the nodes that also crash at a random time
---             serve         serve other clients, without the client and the verdict of the program
+--             crash=0       fraction of nodes that also crash at a random time
+--             serve         serve external clients, with no built-in client and no verdict
 -- Prints: `disk at nbd://...`, then `disk correct: 5 replicas ...` or `disk wrong: reason`.
--- Proves: A client writes to random offsets of the disk over NBD. It always reads its last write,
---    while a minority of the replicas crashes. In the end, a majority holds the newest write of
---    each block.
+-- Proves: A client writing to random disk offsets over NBD always reads back its last write, even
+--    while a minority of the replicas crash. At the end, a majority holds the newest write to each
+--    block.
 require "splay.base"
 local rpc, nbd = require "splay.rpc", require "splay.nbd"
 local cli, proof, parallel = require "splay.cli", require "splay.proof", require "splay.parallel"

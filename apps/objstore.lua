@@ -1,27 +1,27 @@
--- A replicated object store that runs a handler once, at the primary of its object, and ships the
--- changes.
+-- A replicated object store that runs each handler once, on the object's primary, and ships the
+-- changes to the other replicas.
 --
 -- N. Watkins et al., "DataMods: Programmable File System Services", PDSW 2012, and the object
 -- classes of RADOS (S. Weil et al., "RADOS: A Scalable, Reliable Storage Service", PDSW 2007). A
--- handler is code next to an object. The primary of the object runs it and replicates its changes.
--- In RADOS, monitors keep a map of the cluster. Here, a majority of an object's replicas elects its
--- primary, with ballots as in L. Lamport, "Paxos Made Simple", 2001. The new primary takes the
--- latest state from a majority and stores it on a majority before it runs a handler. Left out:
--- changes of the membership, storage on disk, scrubbing.
+-- handler is code that runs where an object is stored: the object's primary executes it and
+-- replicates the changes. RADOS uses monitors to maintain a cluster map. Here, a majority of an
+-- object's replicas elects its primary, with ballots as in L. Lamport, "Paxos Made Simple", 2001.
+-- Before running a handler, a new primary reads the latest state from a majority and writes it back
+-- to a majority. Left out: membership changes, on-disk storage, scrubbing.
 --
 -- Run:    splay run apps/objstore.lua -n 50      (a head list of all nodes)
--- Parameters: n=3        replicas of an object
---             rounds=10  rounds of each node's client
---             pause=0.3  seconds between two rounds
---             timeout=2  seconds for a call
---             shared=4   objects that all clients use; more for many nodes
---             crash=0    fraction of the nodes that crash permanently at a random time
+-- Parameters: n=3        replicas per object
+--             rounds=10  rounds that each node's client runs
+--             pause=0.3  seconds between rounds
+--             timeout=2  call timeout in seconds
+--             shared=4   objects shared by all clients; more in large jobs
+--             crash=0    fraction of nodes that crash permanently at a random time
 --             stay       keep all nodes running after the verdict
--- Prints: `objects correct: 50 nodes ...` or `objects wrong: reason`. Then all nodes end.
--- Proves: The client of each node increments counters by a handler, in an object of its own and in
---    shared objects. In the end, each counter includes every acknowledged increment, and none that
---    no client has tried. The live replicas of an object are equal. Objects without a live majority
---    are not checked.
+-- Prints: `objects correct: 50 nodes ...` or `objects wrong: reason`. All nodes then exit.
+-- Proves: Each node's client calls a handler to increment counters, both in its own object and in
+--    shared ones. At the end, each counter reflects every acknowledged increment, and only
+--    increments that a client attempted. An object's live replicas are identical. Objects without a
+--    live majority aren't checked.
 require "splay.base"
 local rpc, nodes = require "splay.rpc", require "splay.nodes"
 local cli, dht = require "splay.cli", require "splay.dht"

@@ -1,23 +1,23 @@
 -- Pastry, a ring of nodes that routes a message to the node closest to its key in O(log n) hops.
 --
 -- A. Rowstron, P. Druschel, "Pastry: Scalable, decentralized object location and routing for
--- large-scale peer-to-peer systems", Middleware 2001. Identifiers have 128 bits in digits of 4. The
--- program implements the routing table, the leaf set and the neighbourhood set (section 2.1),
--- routing (2.2), and the arrival and departure of nodes (2.4). For short routes, a node joins
--- through a near one, and then compares its state with those of the nodes in it (2.5). It sends
--- them one row each, where the paper sends the whole state, and repeats this periodically. The
--- paper searches by IP multicast for a near node, and for other rings after a partition. Here a
--- node follows neighbourhood sets, pings the nodes that it has dropped, and now and then joins
--- again through a random member. Left out: malicious nodes.
+-- large-scale peer-to-peer systems", Middleware 2001. Identifiers are 128 bits, in 4-bit digits.
+-- The program implements the routing table, leaf set and neighbourhood set (section 2.1), routing
+-- (2.2), and node arrival and departure (2.4). To keep routes short, a node joins through a nearby
+-- node, then compares state with every node it knows (2.5). It sends each one a single row (the
+-- paper sends the whole state), and repeats this periodically. The paper uses IP multicast to find
+-- a nearby node, and to find other rings after a partition. Here, a node follows neighbourhood
+-- sets, pings nodes it has dropped, and occasionally rejoins through a random member. Left out:
+-- malicious nodes.
 --
 -- Interface: routing
 -- Settings: leafs=16        nodes in the leaf set
 --           neighbours=32   nodes in the neighbourhood set
---           period=0.5      seconds between two rounds of keep-alives; more in large rings
---           timeout=3       seconds after which a silent node counts as failed
---           proximity=true  whether nodes prefer near ones, in the table and for the join
---           repair=true     whether nodes drop and replace silent ones
---           retries=true    whether a message takes another route after a silent hop
+--           period=0.5      seconds between keep-alive rounds; longer in large rings
+--           timeout=3       seconds of silence before a node is considered failed
+--           proximity=true  whether to prefer nearby nodes, in the table and when joining
+--           repair=true     whether to drop and replace unresponsive nodes
+--           retries=true    whether to reroute a message when the next hop doesn't respond
 require "splay.base"
 local dht, layer, parallel = require "splay.dht", require "splay.layer", require "splay.parallel"
 

@@ -1,17 +1,17 @@
--- Peer sampling, in which every node keeps a small list of random nodes without dead ones.
+-- Peer sampling, in which every node maintains a small random sample of the live nodes.
 --
 -- M. Jelasity et al., "Gossip-based Peer Sampling", ACM Transactions on Computer Systems 25(3),
--- 2007. The program implements the framework of figure 1 with all its policies. Added: a silent
--- partner leaves the view at once, where the paper leaves dead entries to healing. It returns when
--- it answers again, so views merge after a partition.
+-- 2007. The program implements the framework in figure 1 with all its policies. Added: an
+-- unresponsive partner is dropped from the view immediately, whereas the paper leaves dead entries
+-- to healing. It is put back once it responds again, so views merge after a partition.
 --
 -- Interface: membership
--- Settings: c=8        entries of a view
+-- Settings: c=8        view size
 --           H=1, S=3   healing and swapping
 --           pull=true  whether the partner returns entries
 --           tail=true  choose the oldest entry as partner; false: a random one
---           period=1   seconds between two exchanges
---           timeout=2  seconds after which a partner counts as silent
+--           period=1   seconds between exchanges
+--           timeout=2  seconds to wait for a partner's reply
 --           data       a function that returns the data of this node's entry; `entries` is the view
 local events, layer = require "splay.events", require "splay.layer"
 local messages, partial_view = require "splay.messages", require "splay.partial_view"

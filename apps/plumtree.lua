@@ -1,14 +1,14 @@
--- Plumtree, a broadcast along a tree of neighbours, which announcements to the others repair.
+-- Plumtree, a broadcast along a tree of neighbours, repaired by announcements on the other links.
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "Epidemic Broadcast Trees", SRDS 2007. The program
--- implements algorithms 1 to 4: eager and lazy push, graft and prune, changes of neighbours, and
--- tree optimization. Left out: several announcements in one message. The tree needs stable
--- neighbours: over a membership that renews them, Plumtree floods.
+-- implements algorithms 1 to 4: eager and lazy push, graft and prune, neighbour changes, and tree
+-- optimization. Left out: batching announcements. The tree needs stable neighbours: over a
+-- membership layer that keeps replacing them, Plumtree degrades to flooding.
 --
 -- Interface: broadcast
 -- Settings: over=hyparview  the membership layer
 --           timeout=0.5     seconds from an announcement to a graft
---           threshold=3     hops that a shorter path must save; the paper has 7 for many senders
+--           threshold=3     hops that a shorter path must save; the paper uses 7 for many senders
 --           flood=false     send each message to all neighbours
 --           tcp=true        false: datagrams, for a network that neither loses nor reorders them
 local events, misc = require "splay.events", require "splay.misc"

@@ -1,18 +1,18 @@
--- Raft, in which servers agree on one log of commands as long as a majority of them lives.
+-- Raft, in which servers agree on a single log of commands as long as a majority of them are up.
 --
 -- D. Ongaro and J. Ousterhout, "In Search of an Understandable Consensus Algorithm", USENIX ATC
--- 2014, extended version. This file has leader election and log replication (figure 2), and `raft/`
--- has storage, snapshots, sessions, flow control and configuration changes. From D. Ongaro's
--- thesis, Stanford 2014: servers ignore candidates while they hear a leader (4.2.3), and a leader
--- without a majority steps down (6.2). Left out: pre-votes, reads that bypass the log, leadership
--- transfer, expiry of sessions.
+-- 2014, extended version. This file implements leader election and log replication (figure 2);
+-- storage, snapshots, sessions, flow control and configuration changes are in `raft/`. From
+-- D. Ongaro's thesis, Stanford 2014: servers ignore candidates while they are hearing from a leader
+-- (4.2.3), and a leader that loses its majority steps down (6.2). Left out: pre-votes, reads that
+-- bypass the log, leadership transfer, session expiry.
 --
 -- Interface: log
--- Settings: members       the group or the list of nodes that keep the log
---           replicas=5    without `members`, the first N nodes do
+-- Settings: members       the group or list of nodes that keep the log
+--           replicas=5    if `members` isn't set, use the first N nodes
 --           period=0.1    seconds between heartbeats
---           timeout=1     shortest election timeout in seconds
---           spread=1      random addition to it in seconds, at most
+--           timeout=1     minimum election timeout in seconds
+--           spread=1      maximum random jitter added to the timeout, in seconds
 --           compact=100   entries between snapshots
 --           files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
 local events, layer = require "splay.events", require "splay.layer"

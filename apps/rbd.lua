@@ -1,46 +1,46 @@
--- A block device whose extents are objects on many nodes, so that the disk survives their crashes.
+-- A block device that stores its extents as objects on many nodes, so the disk survives crashes.
 --
 -- S. Weil et al., "RADOS: A Scalable, Reliable Storage Service", PDSW 2007, and Ceph's block device
--- on RADOS. An extent of the disk is an object, which a primary changes and replicates. Keys in
--- etcd replace the map of RADOS: they name the members of each extent. Nodes change them only by
+-- on RADOS. Each disk extent is an object that a primary updates and replicates. In place of the
+-- RADOS cluster map, keys in etcd list each extent's members. Nodes update these keys only by
 -- compare-and-swap, as in W. Lin et al., "PacificA: Replication in Log-Based Distributed Storage
 -- Systems", 2008:
 --
 --   write  front end -> primary -> a handler writes data and log in one transaction -> all members
---          get its changes; a member without them is removed, but a majority of n must remain
+--          get the changes; any that miss them are removed, but a majority of n must remain
 --   read   front end -> primary, if its lease is valid
---   crash  the lease ends; a member takes over in a higher term and sends the others its copy; they
---          refuse the old primary; other nodes replace the missing members
+--   crash  the lease expires; a member takes over in a higher term and sends the others its copy;
+--          they reject the old primary; other nodes replace the missing members
 --
--- Every member has all acknowledged writes. An old primary cannot write without the consent of the
--- new one. It cannot read either, because its lease ends before the new primary begins. The program
--- assumes that clocks run equally fast, to 2 %, whatever time they show. It assumes that etcd on
--- the first node loses nothing. It also assumes that one member of each extent lives until another
--- one has taken over. Left out: storage on disk (a restarted node is a new node), snapshots, atomic
--- writes across extents.
+-- Every member holds all acknowledged writes. An old primary can't write without the new primary's
+-- consent. It can't serve reads either, because its lease expires before the new primary takes
+-- over. The program assumes that clock rates agree to within 2 % (offsets don't matter), that etcd
+-- on the first node never loses data, and that one member of each extent survives until another has
+-- taken over. Left out: on-disk storage (a restarted node is a new node), snapshots, atomic writes
+-- across extents.
 --
--- Run:    splay run apps/rbd.lua -n 5     (a head list of all nodes; the first one stays)
+-- Run:    splay run apps/rbd.lua -n 5     (a head list of all nodes; the first must stay up)
 --    or:  splay sim apps/rbd.lua -n 7 --seeds 1-20 --faults trouble.txt
 --    or:  splay run apps/rbd.lua -n 5 -- serve, and then nbdinfo nbd://127.0.0.1:PORT
--- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
+-- Needs:  extra TCP ports, but --sandbox allows only the node's own port
 -- Parameters: size=4194304  size of the disk in bytes
 --             extent=65536  size of an extent in bytes
---             n=3           copies of an extent
---             ttl=2         seconds of a lease; more for over 200 nodes
---             timeout=1     seconds for a call
+--             n=3           replicas per extent
+--             ttl=2         lease duration in seconds; longer above 200 nodes
+--             timeout=1     call timeout in seconds
 --             patience=30   seconds until a client gets EIO
---             fronts=2      nodes that serve NBD clients, from the first one
---             port=0        port of the first of them; 0: any free port
---             clients=3     clients of each front end
---             seconds=20    duration of their work
---             pause=0.1     seconds between two requests of a client
---             load=0        additional datagrams from each node to the next, in Mbit/s
---             crash=0       fraction of the nodes that crash permanently at a random time
---             serve         serve other clients, without the clients and the verdict of the program
+--             fronts=2      the first N nodes are front ends, which serve NBD clients
+--             port=0        the first front end's port; 0: any free port
+--             clients=3     clients per front end
+--             seconds=20    how long the clients run
+--             pause=0.1     seconds between a client's requests
+--             load=0        background datagram traffic from each node to the next, in Mbit/s
+--             crash=0       fraction of nodes that crash permanently at a random time
+--             serve         serve external clients, with no built-in clients and no verdict
 -- Prints: `disk at nbd://...`, then `disk correct: 5 nodes, ...` or `disk wrong: reason`.
--- Proves: Clients of several front ends read and write at the same time over NBD. Their requests
---    form a linearizable history of sectors. In the end, all members of an extent hold the same
---    data.
+-- Proves: Clients connected to several front ends read and write concurrently over NBD, and the
+--    resulting history of sector operations is linearizable. At the end, all members of an extent
+--    hold the same data.
 require "splay.base"
 local rpc, nbd, objstore = require "splay.rpc", require "splay.nbd", require "splay.objstore"
 local etcd, patterns = require "splay.etcd", require "splay.etcd.patterns"

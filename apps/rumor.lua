@@ -8,12 +8,12 @@
 -- Interface: broadcast
 -- Settings: over=cyclon    the membership layer that chooses the partners
 --           mode=both      push, pull or both
---           feedback=true  lose interest only in contacts with nodes that know the rumor
---           counter=true   stop after k such contacts; false: with a probability of 1/k in each
+--           feedback=true  lose interest only on contact with nodes that already know the rumor
+--           counter=true   stop after k such contacts; false: with probability 1/k after each
 --           k=4            see `counter`
---           period=0.25    seconds between two rounds
---           timeout=2      seconds after which a node turns from a silent partner to the next one
---           rounds=false   all nodes begin a round at the same time, as the paper simulates it
+--           period=0.25    seconds between rounds
+--           timeout=2      seconds to wait for a partner before moving on to the next
+--           rounds=false   synchronize rounds across nodes, as in the paper's simulations
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
 

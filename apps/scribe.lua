@@ -3,16 +3,16 @@
 --
 -- M. Castro, P. Druschel, A.-M. Kermarrec, A. Rowstron, "SCRIBE: A large-scale and decentralized
 -- application-level multicast infrastructure", IEEE Journal on Selected Areas in Communications
--- 20(8), 2002. The program implements creating, joining, leaving and multicasting, and the repair
--- of the tree. A member renews its membership by a repeated join. Left out: heartbeats from the
--- parents, access control, replicas of the root's state, the bottleneck remover. The program is not
--- verified against the text of the paper.
+-- 20(8), 2002. The program implements group creation, joining, leaving, multicast and tree repair.
+-- Members renew their membership by rejoining periodically. Left out: heartbeats from parents,
+-- access control, replication of the root's state, the bottleneck remover. The program hasn't been
+-- checked against the paper's text.
 --
 -- Interface: broadcast
--- Settings: over=pastry  the routing layer, which needs the upcalls of Pastry
---           renewal=1    seconds between two repeated joins
---           timeout=3    seconds after which a silent node counts as failed
---           and those of Pastry, if Scribe starts it
+-- Settings: over=pastry  the routing layer, which must provide Pastry's upcalls
+--           renewal=1    seconds between membership renewals
+--           timeout=3    seconds of silence before a node is considered failed
+--           plus Pastry's settings, if Scribe starts Pastry itself
 require "splay.base"
 local dht, layer, urpc = require "splay.dht", require "splay.layer", require "splay.urpc"
 

@@ -1,29 +1,29 @@
--- SplitStream, which sends a file to all nodes in stripes along parallel trees to share the load.
+-- SplitStream, which stripes a file across parallel trees to reach all nodes and share the load.
 --
 -- M. Castro, P. Druschel, A.-M. Kermarrec, A. Nandi, A. Rowstron, A. Singh, "SplitStream:
 -- High-Bandwidth Multicast in Cooperative Environments", SOSP 2003. Stripes are Scribe groups whose
--- identifiers differ in their first digit. An inner node of one tree is therefore a leaf of the
--- others. If a tree loses blocks during its repair, nodes request them from their neighbours on the
--- ring. Left out: limits on the number of children (push-down and the spare capacity group),
--- erasure coding. The program is not verified against the text of the paper.
+-- identifiers differ in their first digit, so an interior node in one tree is a leaf in the others.
+-- If blocks are lost while a tree is being repaired, nodes request them from their ring neighbours.
+-- Left out: limits on the number of children (push-down and the spare capacity group), erasure
+-- coding. The program hasn't been checked against the paper's text.
 --
 -- Run:    splay run apps/splitstream.lua -n 50 [-- file=photo.jpg to=copy. ...]
 --    or:  splay lua apps/splitstream.lua POSITION TOTAL, once per node
 -- Parameters: file=      file that the first node sends, by default random bytes
---             size=512   amount of random bytes in kilobytes
---             to=        prefix of the names of the copies, before the position; by default the
+--             size=512   size of the random data in kilobytes
+--             to=        name each copy with this prefix plus the position; by default the
 --                        copies are temporary files
---             rate=1024  kilobytes per second at the source; less for over 32 nodes
---             limit=90   seconds until the file must have arrived; more for many nodes
+--             rate=1024  kilobytes per second at the source; lower above 32 nodes
+--             limit=90   deadline for delivering the file, in seconds; longer in large jobs
 --             disjoint=true  if false, the stripes have unrelated identifiers
---             crash=0    fraction of the nodes that crash within 15 seconds
+--             crash=0    fraction of nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
--- Measures: for each node, in how many `trees` it is an inner node.
+-- Measures: for each node, the number of `trees` in which it is an interior node.
 -- Prints: `file correct: 50 nodes, 524288 bytes, digest 1f0c..., 12 blocks repaired, nodes are
 --    inside 0.9 of 16 trees, at most 4` or `file wrong: reason`, once, on the first node.
--- Proves: The file that each live node has written has the digest of the original when read back. A
---    node is an inner node of at most 2 trees on average. `splay hunt --permanent` checks that the
---    whole core gets the file if one of its nodes has it.
+-- Proves: Each live node's copy, when read back, has the same digest as the original. On average, a
+--    node is an interior node in at most 2 trees. `splay hunt --permanent` checks that if any node
+--    in the core has the file, the whole core gets it.
 require "splay.base"
 local crypto = require "crypto"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

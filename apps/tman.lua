@@ -1,32 +1,32 @@
--- T-Man, in which nodes of a random overlay arrange themselves into a ring or a torus by gossip.
+-- T-Man, in which nodes use gossip to turn a random overlay into a ring or a torus.
 --
 -- M. Jelasity, A. Montresor, O. Babaoglu, "T-Man: Gossip-based Fast Overlay Topology Construction",
 -- Computer Networks 53(13), 2009. The program implements the active and passive threads over a
 -- peer-sampling service, for a ring and a torus. Added: it drops old descriptors, because nodes
--- fail. Left out: start and termination of synchronised runs. A. Montresor, M. Jelasity,
--- O. Babaoglu, "Chord on Demand", IEEE P2P 2005, has psi=10, random first views, and no limit on
--- the size of a view.
+-- fail. Left out: starting and terminating synchronised runs. A. Montresor, M. Jelasity,
+-- O. Babaoglu, "Chord on Demand", IEEE P2P 2005, uses psi=10, random initial views and an unlimited
+-- view size.
 --
 -- Run:    splay run apps/tman.lua -n 50             (a head list of all nodes, or a random one)
 --    or:  splay lua apps/tman.lua POSITION TOTAL, once per node
--- Parameters: shape=ring   ring: nodes in the order of their identifiers; torus: a grid by position
---                          with connected edges
+-- Parameters: shape=ring   ring: nodes in identifier order; torus: a grid ordered by position,
+--                          whose edges wrap around
 --             m=10         descriptors in a message
---             psi=5        number of the best nodes from which a node chooses its partner
+--             psi=5        a node picks its partner from this many top-ranked nodes
 --             c=20         descriptors that a node keeps
---             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
+--             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
 --             age=20       lifetime of a descriptor in rounds
 --             first=0      if above 0, no peer sampling: a view starts with N random nodes
 --             sample=0     if above 0, no check: observe a simulation for at most N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: the `rounds` until all nodes know their neighbours. With `sample`, also the fraction of
---    these links that are `missing` after each round (the key).
+--    neighbour links still `missing`, keyed by round.
 -- Prints: `ring correct: 50 nodes, after 7 rounds` or `ring wrong: reason`, once, on the first
---    node. Then all nodes end.
--- Proves: In a ring, every live node knows the next and the previous live node in the order of
---    identifiers. In a torus, it knows all its neighbours in the grid. It ranks these nodes best.
---    `splay hunt --permanent` checks that the shape becomes right again without the dead nodes.
+--    node. All nodes then exit.
+-- Proves: In a ring, every live node knows its live successor and predecessor in identifier order.
+--    In a torus, it knows all its grid neighbours. In both cases it ranks these nodes highest.
+--    `splay hunt --permanent` checks that the shape re-forms without the dead nodes.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, partial_view = require "splay.parallel", require "splay.partial_view"

@@ -1,18 +1,18 @@
--- A measurement of latency (tcp_rr) and bandwidth (tcp_stream) between all pairs of nodes, in turn.
+-- A latency (tcp_rr) and bandwidth (tcp_stream) test between all pairs of nodes, a pair at a time.
 --
 -- Run:    splay run apps/traffic_matrix.lua -n 4
 --    or:  splay sim apps/traffic_matrix.lua -n 8 --topology star:n=8,latency=20ms,bandwidth=10Mbps
--- Needs:  more TCP ports than the node's own, which is the only one that --sandbox allows
--- Parameters: nodes=8      number of nodes to measure, from the first one; 0: all; a pair takes 2 s
---             length=1     seconds of each test
+-- Needs:  extra TCP ports, but --sandbox allows only the node's own port
+-- Parameters: nodes=8      measure the first N nodes (0: all); each pair takes 2 s
+--             length=1     duration of each test in seconds
 --             out=         prefix of the files OUT.csv, OUT-latency.svg and OUT-bandwidth.svg
 --             latency=0    expected round-trip time of every pair in seconds; 0: any
 --             bandwidth=0  expected bandwidth of every pair in Mbit/s; 0: any
 --             stay         keep all nodes running after the verdict
 -- Prints: `matrix correct: 4 nodes, 12 pairs, slowest 1 to 3 with 0.1 ms and 9000.0 Mbit/s` or
---    `matrix wrong: reason`, once, on the first node. Then all nodes end.
--- Proves: The program has measured every pair. Each result differs from the expected value by at
---    most a quarter.
+--    `matrix wrong: reason`, once, on the first node. All nodes then exit.
+-- Proves: Every pair of nodes has been measured, and each result differs from the expected value by
+--    no more than 25%.
 require "splay.base"
 local cli, proof, traffic = require "splay.cli", require "splay.proof", require "splay.traffic"
 local rpc = require "splay.rpc"

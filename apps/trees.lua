@@ -1,21 +1,21 @@
--- Parallel trees, which send a file to all nodes and share the load of forwarding among them.
+-- Parallel trees, which distribute a file to all nodes and spread the forwarding load among them.
 --
 -- L. Leonini, E. Riviere, P. Felber, "SPLAY: Distributed Systems Evaluation Made Simple", NSDI
--- 2009, figure 13. The source deals the blocks of a file to two binary trees in turn. Each other
--- node is an inner node of at most one tree, and sends each block to its children in parallel.
--- The trees follow from the positions of the nodes. Left out: repair of the trees, storing the
--- file.
+-- 2009, figure 13. The source sends a file's blocks down two binary trees, alternating between
+-- them. Each remaining node is an interior node in at most one tree, and forwards each block to its
+-- children in parallel. The nodes' positions determine the trees. Left out: tree repair, storing
+-- the file.
 --
 -- Run:    splay run apps/trees.lua -n 50        (a head list of all nodes)
--- Parameters: size=256  KiB of the file; at most 30,000 for each tree
---             block=16  KiB of a block
+-- Parameters: size=256  file size in KiB; at most 30,000 per tree
+--             block=16  block size in KiB
 --             trees=2   1 or 2
 --             limit=60  seconds until all nodes must have the file; more in large jobs
--- Measures: the `completion` of each node in seconds from the first block, and the `first` and the
---    `last` of them. On a testbed they include the offsets of the clocks.
+-- Measures: each node's `completion` time in seconds since the first block, and the `first` and
+--    `last` of these times. On a testbed, they include clock offsets.
 -- Prints: `file correct: 50 nodes, 16 blocks, complete after 0.5 to 0.7 s` or `file wrong: reason`.
---    Then all nodes end.
--- Proves: Each node receives each block once and unchanged. No node forwards blocks of two trees.
+--    All nodes then exit.
+-- Proves: Every node receives each block once, intact. No node forwards blocks for both trees.
 require "splay.base"
 local parallel, proof = require "splay.parallel", require "splay.proof"
 local messages = require "splay.messages"

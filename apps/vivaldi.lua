@@ -1,28 +1,28 @@
--- Vivaldi, coordinates from which nodes predict the delay to other nodes without a measurement.
+-- Vivaldi, a coordinate system that lets nodes predict their latency to peers without measuring it.
 --
 -- F. Dabek, R. Cox, F. Kaashoek, R. Morris, "Vivaldi: A Decentralized Network Coordinate System",
--- SIGCOMM 2004. The program implements the adaptive timestep in the plane with heights.
--- Left out: other spaces, choice of distant neighbours.
+-- SIGCOMM 2004. The program implements the adaptive timestep, using 2D coordinates with heights.
+-- Left out: other coordinate spaces, choosing distant neighbours.
 --
--- Delays: On one machine, all nodes are equally close, except for the time that they wait for its
---    CPU. A hidden map therefore defines the round-trip time of each pair. It is the distance
---    in a square of 60 by 60 ms, plus a last mile of 1 to 10 ms at either end, times a random
---    factor from 0.95 to 1.05. With synthetic=false, nodes measure the delays of the network
---    itself, of a testbed or of a simulated topology.
+-- Delays: On one machine, all nodes are equally close, apart from time spent waiting for the CPU,
+--    so a hidden map defines each pair's round-trip time. This is their distance in a 60 by 60 ms
+--    square, plus a last mile of 1 to 10 ms at either end, times a random factor from 0.95 to 1.05.
+--    With synthetic=false, nodes measure the network's actual delays, whether on a testbed or in a
+--    simulated topology.
 --
 -- Run:    splay run apps/vivaldi.lua -n 50          (a head list of all nodes, or a random one)
 --    or:  splay lua apps/vivaldi.lua POSITION TOTAL, once per node
 -- Parameters: neighbours=32     nodes that a node measures, fewer in small jobs
---             cc=0.25, ce=0.25  constants of the paper
---             period=0.05       seconds between two measurements; more for over 150 nodes
---             samples=200       measurements of each node before the verdict
+--             cc=0.25, ce=0.25  constants from the paper
+--             period=0.05       seconds between measurements; longer above 150 nodes
+--             samples=200       measurements per node before the verdict
 --             synthetic=true    whether the hidden map defines the delays
---             bound=0.2         limit of the median relative error
+--             bound=0.2         upper bound on the median relative error
 --             crash=0           probability that a node crashes
 --             stay              keep all nodes running after the verdict
--- Measures: the relative `error` of each prediction that the verdict is about.
+-- Measures: the relative `error` of each prediction that counts towards the verdict.
 -- Prints: `coordinates correct: 50 nodes, relative error: 50 % 0.08, 90 % 0.27 (444 pairs)` or
---    `coordinates wrong: reason`, once, on the first node. Then all nodes end.
+--    `coordinates wrong: reason`, once, on the first node. All nodes then exit.
 -- Proves: The median of |predicted - measured| / measured over random pairs of live nodes is below
 --    the bound. Most of these pairs have never measured each other.
 require "splay.base"

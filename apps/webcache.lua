@@ -1,29 +1,29 @@
--- A cooperative web cache, which joins the caches of many browsers into one over Pastry.
+-- A cooperative web cache that pools many browsers' caches over Pastry.
 --
 -- S. Iyer, A. Rowstron, P. Druschel, "Squirrel: A decentralized peer-to-peer web cache", PODC 2002.
--- The program implements the home-store model. Each node is an HTTP proxy for its local
--- browser. If it lacks an object, it requests it by HTTP from the home node of the URL.
--- The home node is the node closest to the digest of the URL. It requests the object from the
--- origin, conditionally if its own copy is stale. Nodes keep copies for a time, and evict the least
--- recently used ones. Left out: the directory model, methods other than GET, the origin's own rules
--- on caching. The program is not verified against the text of the paper.
+-- The program implements the home-store model. Each node acts as an HTTP proxy for its local
+-- browser. On a miss, it requests the object over HTTP from the URL's home node, which is the node
+-- closest to the URL's digest. The home node fetches the object from the origin, using a
+-- conditional request if its own copy is stale. Nodes cache copies for a limited time and evict the
+-- least recently used. Left out: the directory model, methods other than GET, the origin's own
+-- caching rules. The program hasn't been checked against the paper's text.
 --
 -- Run:    splay run apps/webcache.lua -n 50 [-- entries=100 ttl=5 ...]
 --    or:  splay lua apps/webcache.lua POSITION TOTAL, once per node; with `stay` each node
---         remains a proxy at the port of its node: curl -x 127.0.0.1:20002 http://example.org/
--- Parameters: entries=100  entries of each node's cache
---             ttl=5        seconds for which a copy is fresh
---             requests=20  requests of each node in each of two rounds; fewer for over 250 nodes
---             objects=100  number of objects; a node requests the n-th with a probability like 1/n
---             crash=0      fraction of the nodes that crash within 15 seconds
+--         keeps serving as a proxy on its port: curl -x 127.0.0.1:20002 http://example.org/
+-- Parameters: entries=100  cache entries per node
+--             ttl=5        seconds that a copy stays fresh
+--             requests=20  requests per node in each of two rounds; fewer above 250 nodes
+--             objects=100  number of objects; the n-th is requested in proportion to 1/n
+--             crash=0      fraction of nodes that crash within 15 seconds
 --             stay         keep all nodes running after the verdict
--- Measures: the `hit_ratio`: the fraction of the requests for which the origin sends no object.
+-- Measures: the `hit_ratio`: the fraction of requests served without the origin sending the object.
 -- Prints: `cache correct: 50 nodes, 2000 requests: 21% here, 68% at home, 3% renewed, 8% from the
 --    origin` or `cache wrong: reason`, once, on the first node, which is also the origin.
--- Proves: All answers equal the objects of the origin byte for byte. This includes a second round,
---    in which half of the objects have changed and the copies are stale. The counters of all nodes
---    add up to the number of requests, and those of the origin to the number of misses. The origin
---    sends no version of an object twice, except after crashes, which destroy copies.
+-- Proves: Every response matches the origin's object byte for byte, even in a second round where
+--    half of the objects have changed and the cached copies are stale. The nodes' counters add up
+--    to the number of requests, and the origin's to the number of misses. The origin never sends
+--    the same version of an object twice, except after crashes, which destroy copies.
 require "splay.base"
 local dht = require "splay.dht"
 local crypto = require "crypto"

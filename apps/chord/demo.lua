@@ -1,26 +1,26 @@
--- Runs Chord alone. The first node checks the ring, or `chord/experiment.lua` measures it.
+-- Runs Chord on its own. The first node checks the ring, or `chord/experiment.lua` measures it.
 --
 -- Run:    splay run apps/chord.lua -n 50
 --    or:  splay lua apps/chord.lua POSITION TOTAL, once per node
--- Parameters: after=0      seconds before the check begins; with churn, the churn must end before
---                          that and spare the first node
---             timeout=6    seconds after which a silent node counts as failed
+-- Parameters: after=0      seconds before the check begins; any churn must be over by then,
+--                          and must spare the first node
+--             timeout=6    seconds of silence before a node is considered failed
 --             r=8          length of the successor list
---             period=0.25  seconds between two rounds of maintenance; more for over 600 nodes
+--             period=0.25  seconds between maintenance rounds; longer above 600 nodes
 --             fingers=true false: lookups only follow successors
 --             stay         keep the ring running after the verdict
 --             lookups=0    if above 0, no check: each node looks up N random keys
---             during=10    seconds that these lookups take, from `after` on
+--             during=10    seconds over which these lookups are spread, starting at `after`
 --             stable       with `lookups`: start from a correct ring, which is ready after 60 s
 --             lazy         with `lookups`: maintain the ring as the paper's simulator does
--- Measures: `hops` of each lookup up to the predecessor of the key, `route` (one more, up to its
---    successor), and `timeouts` (silent nodes before the predecessor). `failed` is 1 if the result
---    is not the live successor of the key, and `lost` if it is not its successor at the start.
--- Prints: `ring correct: 50 nodes` or `ring wrong: reason`, once, on the first node. Then all nodes
---    end.
--- Proves: The successors from the first node onwards visit every live node exactly once, in the
---    order of their identifiers. Each node is the predecessor of its successor. Lookups of random
---    keys return the node that is responsible in this ring. Hunts include joins and leaves, and
+-- Measures: for each lookup, `hops` to the key's predecessor, `route` (one more, to its successor)
+--    and `timeouts` (unresponsive nodes on the way to the predecessor). `failed` is 1 if the result
+--    isn't the key's live successor, and `lost` is 1 if it isn't the key's original successor.
+-- Prints: `ring correct: 50 nodes` or `ring wrong: reason`, once, on the first node. All nodes then
+--    exit.
+-- Proves: Following successors from the first node visits every live node exactly once, in
+--    identifier order. Each node is its successor's predecessor. Looking up a random key returns
+--    the node responsible for it in this ring. Hunts include joins and leaves, and
 --    `splay hunt --permanent` checks that the ring closes again without the dead nodes.
 require "splay.base"
 local dht, parallel, proof = require "splay.dht", require "splay.parallel", require "splay.proof"

@@ -1,35 +1,35 @@
--- Runs Cyclon alone. The first node checks the overlay, or measures it.
+-- Runs Cyclon on its own. The first node checks the overlay, or measures it.
 --
 -- Run:    splay run apps/cyclon.lua -n 50       (a head list of all nodes, or a random one)
 --    or:  splay lua apps/cyclon.lua POSITION TOTAL, once per node
--- Parameters: c=8          entries of a view
---             l=4          entries in an exchange
---             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
---             rejoin=true  false: no partner returns to the view, as in the paper
+-- Parameters: c=8          view size
+--             l=4          entries per exchange
+--             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
+--             rejoin=true  false: never put a partner back in the view, as in the paper
 --             chain        start from a chain: each node knows only the one before it
---             shuffle=true false: the views stay as they start
---             sample=0     if above 0, no check: properties of the overlay after N rounds
+--             shuffle=true false: the initial views never change
+--             sample=0     if above 0, no check: measure overlay properties after N rounds
 --             paths=true   false: `sample` leaves out `clustering`, `path` and `diameter`
 --             every=0      with `sample`: measure `clustering` and `path` after every N rounds
---             messages=0   with `sample`: measure N broadcasts by gossip instead of the properties
---             fanout=4     entries to which a node passes such a message on
+--             messages=0   with `sample`: measure N gossip broadcasts instead of the properties
+--             fanout=4     number of peers that a node forwards each broadcast to
 --             forget=0     with `sample`: count dead links for N more rounds instead
---             fail=0       fraction of the nodes that fail at once before `messages` or `forget`
+--             fail=0       fraction of nodes that fail together before `messages` or `forget`
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: with `sample`, in a simulation, the `indegree` of each node and its `deviation`,
+-- Measures: with `sample`, in a simulation, each node's `indegree` and its `deviation`,
 --    `clustering`, `path` (mean path length), `diameter`, and `outside`: the fraction of nodes
---    outside the largest connected component after removing a percentage of them (the key). With
---    `messages`, the `reliability` of each: the fraction of the survivors that it reaches. With
---    `forget`, the `dead_links` in all views, and `remembered`: the number of dead nodes that some
---    view contains. With `every` and `forget`, the key is the round.
+--    outside the largest connected component, keyed by the percentage of nodes removed. With
+--    `messages`, each message's `reliability`: the fraction of survivors it reaches. With `forget`,
+--    the `dead_links` across all views, and `remembered`: the number of dead nodes still in at
+--    least one view. With `every` and `forget`, samples are keyed by round.
 -- Prints: `overlay correct: 50 nodes, views of 8, in-degree 5 to 12` or `overlay wrong: reason`,
---    once, on the first node. Then all nodes end.
--- Proves: A walk along the views from the first node reaches every live node, so each is in at
---    least one view. At most one entry of a view is missing. A view contains no node twice, no dead
---    node and not its owner. The number of views that contain a node is at most four times the size
---    of a view. Hunts include joins and leaves, and `splay hunt --permanent` checks that the views
---    lose their dead nodes and stay connected.
+--    once, on the first node. All nodes then exit.
+-- Proves: Every live node is reachable from the first node by following views, so each appears in
+--    at least one view. No view is more than one entry short, or contains a duplicate, a dead node
+--    or its owner. A node's in-degree is at most four times the view size. Hunts include joins and
+--    leaves, and `splay hunt --permanent` checks that dead nodes drop out of the views and that the
+--    overlay stays connected.
 require "splay.base"
 local messages = require "splay.messages"
 

@@ -1,31 +1,31 @@
--- Runs GossipSub alone, with random peers from the node list. It checks two topics, or measures.
+-- Runs GossipSub alone, with random peers from the node list. Checks two topics or measures one.
 --
 -- Run:    splay run apps/gossipsub.lua -n 50        (a head list of all nodes)
 --    or:  splay lua apps/gossipsub.lua POSITION TOTAL, once per node
--- Parameters: d=6            peers that a node wants in the mesh of a topic
+-- Parameters: d=6            target number of peers in a topic's mesh
 --             d_low=4        with fewer peers in a mesh, the heartbeat grafts up to `d`
 --             d_high=12      with more, it prunes down to `d`
---             d_lazy=6       lowest number of peers that get the gossip of a heartbeat
---             factor=0.25    fraction of the subscribers outside the mesh that get it; 0 as in v1.0
---             backoff=60     seconds without a GRAFT after a PRUNE
---             flood=false    send own messages to all subscribed peers, as v1.1 does by default
---             heartbeat=1    seconds between two heartbeats
+--             d_lazy=6       minimum number of peers to gossip to on each heartbeat
+--             factor=0.25    fraction of non-mesh subscribers to gossip to; 0 behaves like v1.0
+--             backoff=60     seconds to wait after a PRUNE before sending a GRAFT
+--             flood=false    publish to all subscribed peers, as v1.1 does by default
+--             heartbeat=1    seconds between heartbeats
 --             dial=10        nodes that each node connects to
 --             messages=10    number of messages
---             size=100       bytes of a message's data
+--             size=100       payload size in bytes
 --             crash=0        probability that a node crashes
 --             sample         no check: all nodes subscribe to one topic, and measure
---             patience=120   with `sample`: seconds without a message until a node stops waiting
+--             patience=120   with `sample`: seconds a node waits for a message before giving up
 --             stay           keep all nodes running after the verdict
--- Measures: with `sample`, the `delay` of each delivery, which needs equal clocks. For each node,
---    the `degree` of its mesh, the fraction of the messages that it has `delivered`, and its
---    `duplicates` for each message. A node waits for all messages, or prints how many it lacks.
+-- Measures: with `sample`, each delivery's `delay`, which requires synchronized clocks. For each
+--    node, its mesh `degree`, the fraction of messages it has `delivered`, and its `duplicates` per
+--    message. A node waits for every message, or prints how many are missing.
 -- Prints: `topics correct: 50 nodes, 10 messages, 6.5 peers in a mesh, ...` or `topics wrong:
---    reason`, once, on the first node. Then all nodes end.
--- Proves: All nodes join two topics, and every second node leaves one of them. Mesh links are
---    mutual, and connect live subscribers. A mesh has at most `d_high` peers, and at least `d_low`
---    unless no peer can be grafted. Random nodes publish after the crashes, also outside their
---    topics. Each live subscriber delivers each message once, and no other node delivers it.
+--    reason`, once, on the first node. All nodes then exit.
+-- Proves: All nodes join two topics, and every second node leaves one. Mesh links are symmetric and
+--    connect live subscribers. A mesh has at most `d_high` peers, and at least `d_low` unless no
+--    peer can be grafted. After the crashes, random nodes publish, even to topics they aren't in.
+--    Each live subscriber delivers each message once, and no other node delivers it.
 --    `splay hunt --permanent` checks that messages keep reaching the whole core.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"

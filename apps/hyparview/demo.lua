@@ -4,33 +4,33 @@
 --    or:  splay lua apps/hyparview.lua POSITION TOTAL, once per node
 -- Parameters: active=5     nodes in the active view
 --             passive=30   nodes in the passive view
---             arwl=6       steps of a random walk until a node enters an active view
---             prwl=3       steps of a random walk until a node enters a passive view
---             ka=3, kp=4   entries of the active and of the passive view in a shuffle
---             period=1     seconds between two shuffles; more for over 300 nodes
---             timeout=0.5  seconds from an announcement to a graft, and for a test of neighbours
---             threshold=3  hops that a shorter path must save; the paper has 7 for many senders
+--             arwl=6       random-walk steps before a node is added to an active view
+--             prwl=3       random-walk steps before a node is added to a passive view
+--             ka=3, kp=4   active-view and passive-view entries per shuffle
+--             period=1     seconds between shuffles; longer above 300 nodes
+--             timeout=0.5  seconds from an announcement to a graft, and for probing neighbours
+--             threshold=3  hops that a shorter path must save; the paper uses 7 for many senders
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes
 --             flood=false  send messages to all neighbours, as HyParView does without Plumtree
 --             sample=0     if above 0, no check: measure after N rounds, in a simulation
---             fail=0       fraction of the nodes that fail together after these rounds. A node
---                          notices such a failure only when it sends to the failed node
---             senders=10   nodes that send the messages of `sample` in turn; 0: a random one each
---             connected    `sample` takes senders from the largest connected part of the survivors
+--             fail=0       fraction of nodes that fail together after these rounds. A node
+--                          only notices a failure when it sends to the failed node
+--             senders=10   nodes that take turns sending in `sample`; 0: a random one each time
+--             connected    `sample` picks senders in the survivors' largest connected component
 --             tcp=true     false: send datagrams, which is faster, but needs a network that neither
 --                          loses nor reorders them
 --             stay         keep all nodes running after the verdict
--- Measures: with `sample`, for each message (the key) its `reliability`, the fraction of survivors
---    that it reaches, and `last_hop`, the longest path. `redundancy` is the number of extra copies
---    for each needed one, and `control` the number of announcements, grafts and prunes. Without
---    failures also the properties of the overlay, as apps/cyclon.lua.
+-- Measures: with `sample`, keyed by message, `reliability` (the fraction of survivors reached),
+--    `last_hop` (the longest path), `redundancy` (extra copies per necessary copy) and `control`
+--    (the number of announcements, grafts and prunes). A run without failures also measures the
+--    same overlay properties as apps/cyclon.lua.
 -- Prints: `broadcast correct: 50 nodes, 10 messages, redundancy 0.00, ...` or `broadcast wrong:
---    reason`, once, on the first node. Then all nodes end.
--- Proves: Active views are symmetric, contain only live nodes and respect their size limit.
---    Messages that random nodes send after the crashes reach every live node. The output also has
---    the redundancy: the number of extra copies for each needed one. It also shows which fraction
---    of the first node's messages arrived during the crashes. Hunts include joins and leaves, and
+--    reason`, once, on the first node. All nodes then exit.
+-- Proves: Active views are symmetric, contain only live nodes and stay within their size limit.
+--    Messages sent by random nodes after the crashes reach every live node. The output also reports
+--    the redundancy (the number of extra copies per necessary copy) and the fraction of the first
+--    node's messages that arrived while nodes were crashing. Hunts include joins and leaves, and
 --    `splay hunt --permanent` checks that the views recover and that broadcasts reach the whole
 --    core.
 require "splay.base"

@@ -1,22 +1,22 @@
--- Runs Kademlia alone. The first node checks lookups and values, or all nodes measure lookups.
+-- Runs Kademlia on its own. The first node checks lookups and values, or all nodes measure lookups.
 --
 -- Run:    splay run apps/kademlia.lua -n 50
 --    or:  splay lua apps/kademlia.lua POSITION TOTAL, once per node
--- Parameters: k=8         contacts in a bucket, and copies of a value
---             alpha=3     parallel calls of a lookup
---             refresh=10  seconds between two refreshes
---             buckets=160 number of buckets; the last one takes all nearer contacts
+-- Parameters: k=8         contacts per bucket, and replicas per value
+--             alpha=3     parallel calls per lookup
+--             refresh=10  seconds between refreshes
+--             buckets=160 number of buckets; the last one holds all closer contacts
 --             expire=600  seconds until a value expires
 --             lookups=0   if above 0, no check: each node looks up N random identifiers
 --             crash=0     probability that a node crashes
 --             stay        keep all nodes running after the verdict
--- Measures: the `steps` of each lookup: how many nodes in turn have named the closest one found.
---    Then each node looks up a random node: `missed` is 1 if the lookup does not find it, else 0.
+-- Measures: each lookup's `steps`: the length of the referral chain to the closest node found. Each
+--    node then looks up a random node: `missed` is 1 if it isn't found, otherwise 0.
 -- Prints: `table correct: 50 nodes, 50 values, ...` or `table wrong: reason`, once, on the first
---    node. Then all nodes end.
--- Proves: Lookups of random identifiers from random nodes find the k closest live nodes. Random
---    nodes find every value that a live or a crashed node has stored. They do not find an
---    identifier that no node has stored. Hunts include joins and leaves, and
+--    node. All nodes then exit.
+-- Proves: Looking up a random identifier from a random node finds the k closest live nodes. Random
+--    nodes can retrieve every stored value, even if the node that stored it has crashed, and find
+--    nothing under an identifier that was never stored. Hunts include joins and leaves, and
 --    `splay hunt --permanent` checks that lookups keep finding the closest nodes.
 require "splay.base"
 local cli, dht = require "splay.cli", require "splay.dht"

@@ -1,30 +1,30 @@
--- Runs Pastry alone. The first node checks the ring, or `pastry/experiment.lua` measures it.
+-- Runs Pastry on its own. The first node checks the ring, or `pastry/experiment.lua` measures it.
 --
 -- Run:    splay run apps/pastry.lua -n 50 [-- crash=0.1 leafs=16 ...]
 --    or:  splay lua apps/pastry.lua POSITION TOTAL, once per node
 -- Parameters: leafs=16        nodes in the leaf set
 --             neighbours=32   nodes in the neighbourhood set
---             period=0.5      seconds between two rounds of keep-alives; more in large rings
---             timeout=3       seconds after which a silent node counts as failed
---             proximity=true  whether nodes prefer near ones, in the table and for the join
---             repair=true     whether nodes drop and replace silent ones
---             retries=true    whether a message takes another route after a silent hop
---             crash=0         fraction of the nodes that crash within 15 seconds
+--             period=0.5      seconds between keep-alive rounds; longer in large rings
+--             timeout=3       seconds of silence before a node is considered failed
+--             proximity=true  whether to prefer nearby nodes, in the table and when joining
+--             repair=true     whether to drop and replace unresponsive nodes
+--             retries=true    whether to reroute a message when the next hop doesn't respond
+--             crash=0         fraction of nodes that crash within 15 seconds
 --             lookups=0       if above 0, no check: each node looks up N random keys
 --             after=40        seconds until these lookups begin
---             warmup=0        unmeasured lookups in the 40 seconds before, which repair tables
---             scenario=       no check, but the set-up of an experiment: hops, stretch, failures,
+--             warmup=0        unmeasured lookups in the preceding 40 seconds, to repair tables
+--             scenario=       no check: set up an experiment, one of hops, stretch, failures,
 --                             massive-failure or memory
---             messages=1000   messages of the first three scenarios, from all nodes together
---             state=all       the one state that the scenario `failures` measures, such as `failed`
+--             messages=1000   total messages across all nodes in the first three scenarios
+--             state=all       make the `failures` scenario measure one state, such as `failed`
 --             stay            keep the ring running after the verdict
--- Measures: the `hops` of each lookup. `pastry/experiment.lua` lists the measures of the scenarios.
+-- Measures: each lookup's `hops`. `pastry/experiment.lua` lists what the scenarios measure.
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
--- Proves: The leaf set of each live node holds exactly its nearest live nodes on both sides. Every
---    entry of a routing table has the prefix of its slot. Lookups of random keys from random nodes
---    find the live node closest to the key, in at most log16(n) + 2 hops on average. All this holds
---    again after crashes. Hunts include joins and leaves, and `splay hunt --permanent` checks that
---    the leaf sets become right and stay right.
+-- Proves: Each live node's leaf set holds exactly its nearest live nodes on both sides. Every
+--    routing table entry has the right prefix for its slot. Looking up a random key from a random
+--    node finds the live node closest to the key, in at most log16(n) + 2 hops on average. All of
+--    this holds again after crashes. Hunts include joins and leaves, and `splay hunt --permanent`
+--    checks that the leaf sets converge and stay correct.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

@@ -1,26 +1,26 @@
--- Runs peer sampling alone. The first node checks the views, or measures them.
+-- Runs peer sampling on its own. The first node checks the views, or measures them.
 --
 -- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
 --    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
--- Parameters: c=8          entries of a view
+-- Parameters: c=8          view size
 --             H=1, S=3     healing and swapping
 --             pull=true    whether the partner returns entries
 --             tail=true    choose the oldest entry as partner; false: a random one
---             period=0.25  seconds between two exchanges; more for over 250 nodes, at most 10
---             gossip=true  false: the views stay as they start
---             sample=0     if above 0, no check: properties of the overlay after N rounds
+--             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
+--             gossip=true  false: the initial views never change
+--             sample=0     if above 0, no check: measure overlay properties after N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: with `sample`, in a simulation, the `indegree` of each node and its `deviation`,
+-- Measures: with `sample`, in a simulation, each node's `indegree` and its `deviation`,
 --    `clustering`, `path` (mean path length), `diameter`, and `outside`: the fraction of nodes
---    outside the largest connected component after removing a percentage of them (the key).
+--    outside the largest connected component, keyed by the percentage of nodes removed.
 -- Prints: `views correct: 50 nodes, in-degree 4 to 13, deviation 2.1, ...` or `views wrong:
---    reason`, once, on the first node. Then all nodes end.
--- Proves: Views are full. They contain no node twice, no dead node and not their owner. The graph
---    of all views is connected. The number of views that contain a node is at most four times the
---    size of a view. Policies without swapping may violate this limit, as the paper shows. Hunts
---    include joins and leaves, and `splay hunt --permanent` checks that the views lose their dead
---    nodes and stay connected.
+--    reason`, once, on the first node. All nodes then exit.
+-- Proves: Every view is full, and none contains a duplicate, a dead node or its owner. The views
+--    form a connected graph. A node's in-degree is at most four times the view size, although
+--    policies without swapping may exceed this limit, as the paper shows. Hunts include joins and
+--    leaves, and `splay hunt --permanent` checks that dead nodes drop out of the views and that the
+--    overlay stays connected.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

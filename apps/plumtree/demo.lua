@@ -1,5 +1,5 @@
--- Runs Plumtree over HyParView: the program of `hyparview/demo.lua`.
+-- Runs Plumtree over HyParView, using the program in `hyparview/demo.lua`.
 --
--- Run:    splay run apps/plumtree.lua -n 50        (with the parameters of hyparview)
--- Proves: The property of hyparview: messages of random nodes reach every live node.
+-- Run:    splay run apps/plumtree.lua -n 50        (takes the same parameters as hyparview)
+-- Proves: As for hyparview, messages sent by random nodes reach every live node.
 return function(plumtree) return require "hyparview.demo"(require "hyparview", plumtree) end

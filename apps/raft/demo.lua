@@ -1,30 +1,30 @@
--- Runs Raft with named numbers as its service. Clients, faults and checks are in `experiment.lua`.
+-- Runs Raft to replicate named numbers. The clients, faults and checks are in `experiment.lua`.
 --
 -- Run:    splay run apps/raft.lua -n 50        (a head list of all nodes)
 -- Parameters: servers=9     the first N nodes keep the log; all nodes are clients
 --             period=0.1    seconds between heartbeats
---             timeout=      shortest election timeout in seconds; by default ten heartbeats
---             spread=       random addition to it; by default `timeout`, more for over ten servers
---             requests=20   commands of each client
+--             timeout=      minimum election timeout in seconds; by default ten heartbeats
+--             spread=       random jitter added to it; default `timeout`, more above ten servers
+--             requests=20   commands per client
 --             compact=20    entries between snapshots; a fifth of the nodes if that is more
 --             files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
---             crash=0       fraction of the nodes that crash permanently at a random time
+--             crash=0       fraction of nodes that crash permanently at a random time
 --             elections     simulation only, no check: each leader crashes, as in section 9.3
---             trials=0      with `elections`: crashes until the run ends; 0 sets no limit
---             down=1        with `elections`: servers that are down in a trial, with the leader
+--             trials=0      with `elections`: stop after this many crashes; 0: no limit
+--             down=1        with `elections`: servers down in each trial, including the leader
 --             short=0       with `elections`: followers whose logs lack the leader's last entry
---             write=0       with `elections`: mean seconds that a voter needs to store its vote
---             clients=0     no check: this many clients on the other nodes send without a pause
+--             write=0       with `elections`: mean seconds a voter takes to persist its vote
+--             clients=0     no check: run this many closed-loop clients on the other nodes
 --             stay          keep running after the verdict
--- Measures: with `elections`, the seconds until all live servers have heard a new leader:
---    `downtime` from the crash, and `election` from the arrival of the last heartbeat.
---    With `clients`, the `latency` of each command in seconds.
--- Prints: `log correct: 50 nodes, 1000 requests ...` or `log wrong: reason`. Then all nodes end.
--- Proves: All servers apply the same commands and never replace an applied one. Each increment of a
---    counter by a client counts once, even if sent twice. No term has two leaders. Meanwhile, a
---    server joins, a minority with the leader crashes and restarts, and a leader is removed and
---    joins again. `splay hunt --permanent` checks that clients keep getting answers, and that the
---    servers of the core apply their commands.
+-- Measures: with `elections`, the seconds until all live servers have heard from a new leader:
+--    `downtime` counts from the crash, and `election` from the arrival of the last heartbeat. With
+--    `clients`, each command's `latency` in seconds.
+-- Prints: `log correct: 50 nodes, 1000 requests ...` or `log wrong: reason`. All nodes then exit.
+-- Proves: All servers apply the same commands and never overwrite one they have applied. A client's
+--    counter increment takes effect once, even if sent twice. No term has two leaders. During the
+--    run, a server joins, a minority that includes the leader crashes and restarts, and a leader is
+--    removed and rejoins. `splay hunt --permanent` checks that clients keep getting replies and
+--    that the servers in the core apply their commands.
 require "splay.base"
 local check, cli, rpc = require "splay.check", require "splay.cli", require "splay.urpc"
 local experiment, proof = require "raft.experiment", require "splay.proof"

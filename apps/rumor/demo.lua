@@ -1,24 +1,24 @@
--- Runs rumor mongering alone, among all nodes of the job. The first node starts the rumors.
+-- Runs rumor mongering on its own, across all the job's nodes. The first node starts the rumors.
 --
 -- Run:    splay run apps/rumor.lua -n 50            (a head list of all nodes)
 --    or:  splay lua apps/rumor.lua POSITION TOTAL, once per node
 -- Parameters: mode=push      push, pull or both
---             feedback=true  lose interest only in contacts with nodes that know the rumor
---             counter=true   stop after k such contacts; false: with a probability of 1/k in each
+--             feedback=true  lose interest only on contact with nodes that already know the rumor
+--             counter=true   stop after k such contacts; false: with probability 1/k after each
 --             k=4            see `counter`
 --             rumors=10      number of rumors
---             period=0.25    seconds between two rounds; more for over 250 nodes
---             rounds=false   all nodes begin a round at the same time, as the paper simulates it
+--             period=0.25    seconds between rounds; longer above 250 nodes
+--             rounds=false   synchronize rounds across nodes, as in the paper's simulations
 --             crash=0        probability that a node crashes
 --             stay           keep all nodes running after the verdict
 -- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages per
 --    node), `t_ave` and `t_last` (rounds until a rumor first arrives, on average and at the last
 --    node). Each is a mean over the rumors.
 -- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
---    reason`, once, on the first node. Then all nodes end.
--- Proves: Every rumor stops spreading. The fraction of live nodes that it misses is at most three
---    times the fraction that the paper derives for many nodes, plus ten nodes for all rumors
---    together. A rumor takes at most k + 3 messages per node with push, and otherwise 2k + 3.
+--    reason`, once, on the first node. All nodes then exit.
+-- Proves: Every rumor dies out. The fraction of live nodes it misses is at most three times what
+--    the paper derives for large networks, with a margin of ten nodes across all rumors. A rumor
+--    costs at most k + 3 messages per node with push, and 2k + 3 otherwise.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local parallel, stats = require "splay.parallel", require "splay.stats"

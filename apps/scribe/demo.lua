@@ -3,18 +3,18 @@
 -- Run:    splay run apps/scribe.lua -n 50 [-- groups=4 crash=0.1 ...]
 --    or:  splay lua apps/scribe.lua POSITION TOTAL, once per node
 -- Parameters: groups=4   number of groups
---             renewal=1  seconds between two repeated joins
---             messages=0 if above 0, no check: N messages to each group, from its root
---             proximity=true  whether Pastry prefers near nodes
---             crash=0    fraction of the nodes that crash within 15 seconds
+--             renewal=1  seconds between membership renewals
+--             messages=0 if above 0, no check: each group's root multicasts N messages
+--             proximity=true  whether Pastry prefers nearby nodes
+--             crash=0    fraction of nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict
--- Measures: with `messages`, for each message at each member the `delay` along the tree and the
---    `direct` one, both in seconds. At the end, the number of `children` of each node.
+-- Measures: with `messages`, the `delay` along the tree and the `direct` delay, in seconds, for
+--    each message at each member. At the end, each node's number of `children`.
 -- Prints: `groups correct: 50 nodes, 4 groups, 103 members, at most 6 children` or `groups wrong:
 --    reason`, once, on the first node.
--- Proves: A message from a random node, member or not, reaches all live members of its group
---    exactly once, and no other node. Each node is in half of the groups. Before the messages, it
---    leaves one group and joins another. The property holds again after crashes.
+-- Proves: A message from a random node, member or not, reaches every live member of its group
+--    exactly once, and no other node. Each node belongs to half of the groups, and leaves one and
+--    joins another before the messages are sent. The property holds again after crashes.
 --    `splay hunt --permanent` checks that multicasts reach all members again.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
