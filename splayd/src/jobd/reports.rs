@@ -1,6 +1,9 @@
 //! Reports of one worker to splayd. It tracks the worker's instances and converts the runtime's
 //! reports into messages. It starts and stops no instance.
 
+mod checks;
+mod lifecycle;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,10 +18,9 @@ use splay_model::view::View;
 use splay_protocol::job_reports::ReportKind;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::sample_line::SampleLine;
-use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
+use splay_protocol::session::{Ending, UsageTotals};
 use splay_runtime::host::{
-    CheckKind, CheckReport, CheckStage, EndReason, FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream,
-    Report, ResourceUsage, Sample, word_of,
+    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
 };
 
 use super::WriterMessage;
@@ -26,14 +28,11 @@ use super::histories::Histories;
 use super::log_buffer::{LineResult, LogBuffer};
 use super::traffic::TrafficBuffer;
 use super::views::ViewBuffer;
-use crate::pipe::{EndReport, FromJobd, LimitReport, StartReport, USAGES_PER_MESSAGE};
+use crate::pipe::{FromJobd, LimitReport, StartReport, USAGES_PER_MESSAGE};
 
 /// Start reports wait up to this time and go out together. Many instances start at the same
 /// instant, and sending at once would delay their start.
 const MAX_START_DELAY: Duration = Duration::from_millis(100);
-
-/// The names are outside the instances' memory limits. Further states are reported each time that they are reached.
-const MAX_REMEMBERED_STATES: usize = 256;
 
 /// Reason of an ordered stop.
 #[derive(Debug, Clone)]
@@ -380,178 +379,12 @@ impl ReportWriter {
         self.after_line(at_us, instance, result);
     }
 
-    fn handle_check(&mut self, position: u32, at_us: u64, check: CheckReport) {
-        match check {
-            CheckReport::Violated { name, message, .. } => {
-                let text = format!("violated: {name}: {message}");
-                let report = ReportKind::Violated { name: shortened(&name), message: shortened(&message) };
-                if self.violations.contains_key(&position) {
-                    return self.add_text(at_us, position, &text, Some(report));
-                }
-                // The first violation stops the run, so it is reported even if the instance's log is full.
-                self.add_report(at_us, position, report);
-                self.add_text(at_us, position, &text, None);
-                self.violations.insert(position, text);
-            }
-            CheckReport::Operation { history, model, number, phase } => {
-                let history = shortened(&history);
-                match self.histories.report(position, (&history, model), number, phase) {
-                    Some(report) => self.add_report(at_us, position, report),
-                    None => self.add_stage(
-                        at_us,
-                        position,
-                        (history, CheckKind::History),
-                        CheckStage::Unsupported,
-                    ),
-                }
-            }
-            CheckReport::Stage { name, kind: CheckKind::Reachable, stage: CheckStage::Registered } => {
-                self.add_report(at_us, position, ReportKind::Declared { name: shortened(&name) });
-            }
-            CheckReport::Stage { name, kind: CheckKind::Reachable, .. } => {
-                // A program can mark the same state any number of times.
-                let name = shortened(&name);
-                if !self.reached.contains(&name) {
-                    if self.reached.len() < MAX_REMEMBERED_STATES {
-                        self.reached.insert(name.clone());
-                    }
-                    self.add_report(at_us, position, ReportKind::Reached { name });
-                }
-            }
-            CheckReport::Stage { name, kind, stage } => {
-                self.add_stage(at_us, position, (shortened(&name), kind), stage);
-            }
-            CheckReport::VerdictGiven { wrong } if self.verdicts.insert(wrong.is_some()) => {
-                self.add_report(
-                    at_us,
-                    position,
-                    ReportKind::Verdict { wrong: wrong.as_deref().map(shortened) },
-                );
-            }
-            _ => {}
-        }
-    }
-
-    /// Reports each stage of a check once, so that a program can't send more than its log allows in this way.
-    fn add_stage(&mut self, at_us: u64, position: u32, (name, kind): (String, CheckKind), stage: CheckStage) {
-        let report = ReportKind::Check { name, kind: word_of(kind), stage: word_of(stage) };
-        if self.stages.contains(&report) {
-            return;
-        }
-        if self.stages.len() < MAX_REMEMBERED_STATES {
-            self.stages.push(report.clone());
-            self.add_report(at_us, position, report);
-        } else if !std::mem::replace(&mut self.has_too_many_checks, true) {
-            let text = "the job has too many differently named checks to list them all; violations are still reported";
-            self.add_warning(at_us, position, text.to_owned());
-        }
-    }
-
-    /// Reports an ordered instance that was never loaded.
-    pub fn instance_not_loaded(&self, position: u32) {
-        self.send(FromJobd::Ended(EndReport {
-            position,
-            at_us: 0,
-            ending: Ending::Stopped,
-            own_end: Ending::Stopped.into(),
-            detail: String::new(),
-            usage: UsageTotals::default(),
-            messages: CountsByKind::new(),
-            step: 0,
-            planned_us: 0,
-            acted_us: 0,
-            instance: 0,
-            unstarted: 1,
-        }));
-    }
-
     /// Adds the text of an error, line by line. Its report counts against the instance's limit through the first line.
     fn add_text(&mut self, at_us: u64, position: u32, text: &str, mut report: Option<ReportKind>) {
         for line in text.lines() {
             let result = self.output.add_text(at_us, position, (LineKind::Err, line.as_bytes()), &mut report);
             self.after_line(at_us, position, result);
         }
-    }
-
-    fn instance_started(&mut self, position: u32, at_us: u64) {
-        self.latest_start_us = at_us;
-        let Some(instance) = self.instances.get_mut(&position) else { return };
-        instance.started = true;
-        let (planned_us, step, instance) = (instance.planned_us, instance.step, instance.number);
-        self.starts.borrow_mut().push(StartReport { position, at_us, planned_us, step, instance });
-        self.starts_since.set(self.starts_since.get().or_else(|| Some(Instant::now())));
-    }
-
-    fn instance_ended(&mut self, position: u32, at_us: u64, reason: EndReason, usage: &ResourceUsage) {
-        let messages = std::mem::take(&mut self.ending_messages);
-        // If start and stop were both late, the program had no time to run. Both are reported all
-        // the same.
-        if self.instances.get(&position).is_some_and(|instance| instance.released && !instance.started) {
-            self.instance_started(position, at_us);
-        }
-        let Some(instance) = self.instances.remove(&position) else { return };
-        self.broken.remove(&position);
-        let violation = self.violations.remove(&position);
-        if self.running().remove(&position).is_none() {
-            // The watchdog has already reported its end.
-            return;
-        }
-        let unstarted = !instance.released && reason == EndReason::Stopped;
-        let plain = |ending, detail: &str| StopReason {
-            ending,
-            detail: detail.to_owned(),
-            step: 0,
-            planned_us: 0,
-            acted_us: 0,
-        };
-        match reason {
-            EndReason::Stopped | EndReason::Lost => self.exited.remove(&position),
-            _ => self.exited.insert(position),
-        };
-        let exit_code = match reason {
-            EndReason::Exit(code) => Some(code),
-            _ => None,
-        };
-        let limit = (reason == EndReason::Memory).then(|| "max_memory_bytes".to_owned());
-        let StopReason { ending, detail, step, planned_us, acted_us } = match reason {
-            EndReason::Finished | EndReason::Exit(0) => plain(Ending::Finished, ""),
-            EndReason::Exit(code) => plain(Ending::ExitCode, &format!("exit code {code}")),
-            EndReason::Error(error) => {
-                self.add_text(at_us, position, &error, None);
-                plain(Ending::Error, &error)
-            }
-            EndReason::Memory => {
-                let allowed = self.limits.max_memory_bytes;
-                let figures = (allowed, usage.memory_bytes);
-                self.report_limit(position, at_us, "max_memory_bytes", figures, true);
-                plain(Ending::Limit, &format!("max_memory_bytes {allowed}: all used"))
-            }
-            EndReason::Stopped | EndReason::Lost => match instance.stop_reason {
-                Some(stop_reason) => stop_reason,
-                None => plain(Ending::Stopped, ""),
-            },
-        };
-        let own_end = OwnEnd { ending, exit_code, limit };
-        let (ending, detail) = match (ending, violation) {
-            (Ending::Finished | Ending::Stopped | Ending::Churn, Some(text)) => (Ending::Error, text),
-            _ => (ending, detail),
-        };
-        self.add_file_notes(at_us);
-        self.flush_with_traffic();
-        self.send(FromJobd::Ended(EndReport {
-            position,
-            at_us,
-            ending,
-            own_end,
-            detail: shortened(&detail),
-            usage: usage_totals(usage),
-            messages,
-            step,
-            planned_us,
-            acted_us,
-            instance: instance.number,
-            unstarted: unstarted.into(),
-        }));
     }
 }
 
