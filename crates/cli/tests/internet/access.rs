@@ -118,6 +118,18 @@ fn a_share_that_falls_on_one_site_is_reported() {
     workspace.write("two.csv", "1,20\n20,1\n");
     let outcome = simulate(&workspace, "-n 20 --topology two.csv --groups half=50%:nat", &[]).ended(0);
     assert!(outcome.err.contains("the 10 members of `half` are at only 1 of 2 sites"), "{}", outcome.err);
+    let outcome = simulate(&workspace, "-n 6 --topology two.csv --groups half=50%:nat", &[]).ended(0);
+    assert!(outcome.err.contains("the 3 members of `half` are at only 1 of 2 sites"), "{}", outcome.err);
+}
+
+#[test]
+fn a_site_that_is_chosen_by_number_is_named() {
+    let workspace = Workspace::with("");
+    let graph =
+        r#"graph [ node [ id 0 label "a" ] node [ id 1 label "b" ] edge [ source 0 target 1 latency 1 ] ]"#;
+    workspace.write("two.gml", graph);
+    let outcome = simulate(&workspace, "-n 2 --topology two.gml --groups g=1@1", &[]).ended(0);
+    assert!(outcome.err.contains("site 1 is `a`"), "{}", outcome.err);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::access::ACCESS_VARIABLE;
-use splay_model::groups::Groups;
+use splay_model::groups::{Group, Groups};
 use splay_model::quantity::check_delay_unit;
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Pins, SITES_VARIABLE, Shape, Topology};
@@ -41,6 +41,9 @@ impl PlacedTopology {
         // There each node has a site of its own, within its region.
         let pins =
             if regions.is_some() { Pins::default() } else { Pins::find(groups, topology).map_err(usage)? };
+        if regions.is_none() {
+            name_numbered_sites(groups, topology);
+        }
         let sites = pins.place(groups, nodes as usize, topology.sites(), is_shuffled.then_some(seed));
         warn_of_uneven_group(groups, &sites, topology.sites());
         let mut is_taken = vec![false; topology.sites()];
@@ -80,15 +83,28 @@ fn check_regions(groups: &Groups, generator: &Generator, nodes: u32) -> Result<(
     }
 }
 
-/// Warns if a group without sites of its own misses some, although it is large enough for all. Both a share and the sites are
+/// Says which site a number selects if the site has another name. Files such as Shadow's count their own ids from 0.
+fn name_numbered_sites(groups: &Groups, topology: &Topology) {
+    for word in groups.pinned().flat_map(Group::sites) {
+        let number = word.split('*').next().unwrap_or_default();
+        if let Ok(name) = topology.find_site(number).map(|site| topology.site_name(site))
+            && name != number
+        {
+            tell_once(
+                remark,
+                format!("--groups: site {number} is `{name}`, because sites are counted from 1"),
+            );
+        }
+    }
+}
+
+/// Warns if a group without sites of its own is at fewer sites than its size allows. Both a share and the sites are
 /// assigned by position, so every fifth node lands on the same one of five sites.
 fn warn_of_uneven_group(groups: &Groups, sites: &[u32], count: usize) {
-    for (group, members) in
-        groups.sizes().filter(|(group, size)| !group.is_pinned() && *size as usize >= 2 * count)
-    {
+    for (group, members) in groups.sizes().filter(|(group, size)| !group.is_pinned() && *size > 1) {
         let positions = groups.positions(group.name()).into_iter().flatten();
         let used: BTreeSet<u32> = positions.map(|position| sites[position as usize - 1]).collect();
-        if used.len() < count {
+        if used.len() < count && 2 * used.len() <= members as usize {
             let (name, used) = (group.name(), used.len());
             let advice = format!("to choose its sites, add them as in {group}@1+2");
             tell_once(

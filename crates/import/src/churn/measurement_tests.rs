@@ -423,6 +423,9 @@ fn a_closed_session_is_not_downtime() {
     let never_up = "host,start,end,state\na,0,90,up\nb,0,90,down\n";
     assert_eq!(converted(never_up, UptimeOptions::default()).0, "0");
 
+    let reconnection = "peer,start,end,state\na,0,100,closed\na,101,200,open\nb,0,50,closed\n";
+    assert!(parse(reconnection).unwrap_err().message.contains("`--state state`"));
+
     let doubtful = "peer,first_seen,last_seen,status\na,0,30,offline\nb,5,100,online\nc,10,45,offline\n";
     let error = parse(doubtful).unwrap_err();
     assert!(error.line == 2 && error.message.contains("`--state status`"), "{error}");

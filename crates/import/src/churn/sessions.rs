@@ -57,11 +57,13 @@ pub(super) fn are_sessions(
             );
         }
     }
-    if 2 * like_timeline >= down.len() {
+    // A quick reconnection looks like a timeline too, so a majority isn't enough for a word such as `closed`.
+    let is_likely_timeline = 2 * like_timeline >= down.len();
+    if is_likely_timeline && (!are_over || like_timeline == down.len()) {
         return Ok(false);
     }
     // Without any uptime, other words more likely describe outages, which has its own error.
-    if are_over || !states.contains(&Some(true)) {
+    if !is_likely_timeline && (are_over || !states.contains(&Some(true))) {
         return Ok(are_over);
     }
     let mut words = cells.clone();

@@ -82,6 +82,7 @@ pub(crate) enum Property {
     Latency {
         rank: usize,
         milliseconds: f64,
+        is_round_trip: bool,
     },
     /// A latency in a unit that is none.
     UnknownUnit(String),
@@ -110,7 +111,7 @@ impl Property {
             names.iter().position(|(known, _)| *known == plain).map(|rank| (rank, names[rank].1))
         };
         if let Some((rank, milliseconds)) = place(LATENCY) {
-            return Property::Latency { rank, milliseconds };
+            return Property::Latency { rank, milliseconds, is_round_trip: false };
         }
         if let Some((rank, bits)) = place(BANDWIDTH) {
             return Property::Bandwidth { rank: rank + 1, bits };
@@ -139,12 +140,9 @@ impl Property {
             return Property::UnknownUnit(unit);
         }
         let milliseconds = header.unit.unwrap_or(1e-3) * 1e3;
-        let statistic = header.statistic() as usize;
-        if header.round_trip() == Some(true) {
-            Property::Latency { rank: 200 + statistic, milliseconds: milliseconds / 2.0 }
-        } else {
-            Property::Latency { rank: 100 + statistic, milliseconds }
-        }
+        let is_round_trip = header.round_trip() == Some(true);
+        let rank = header.statistic() as usize + if is_round_trip { 200 } else { 100 };
+        Property::Latency { rank, milliseconds, is_round_trip }
     }
 }
 
@@ -178,6 +176,8 @@ pub(super) struct Meanings(HashMap<String, Property>);
 #[derive(Debug, Default)]
 pub(super) struct Found<'a> {
     pub latency: Option<(&'a str, &'a str, f64)>,
+    /// Whether the latency is a round-trip time.
+    pub is_round_trip: bool,
     pub bandwidth: Option<(&'a str, &'a str, f64)>,
     pub loss: Option<(&'a str, &'a str, f64)>,
     pub queue: Option<(&'a str, &'a str, f64)>,
@@ -199,7 +199,8 @@ impl Meanings {
         let (mut latency, mut bandwidth) = (usize::MAX, usize::MAX);
         for (name, value) in attributes.filter(|(_, value)| !is_missing(value)) {
             match self.of(name) {
-                Property::Latency { rank, milliseconds } if *rank < latency => {
+                Property::Latency { rank, milliseconds, is_round_trip } if *rank < latency => {
+                    found.is_round_trip = *is_round_trip;
                     (latency, found.latency) = (*rank, Some((name, value, *milliseconds)));
                 }
                 Property::Bandwidth { rank, bits } if *rank < bandwidth => {
@@ -228,6 +229,7 @@ mod tests {
     #[test]
     fn names_tell_property_and_unit() {
         let latency = |name| match Property::of(name) {
+            Property::Latency { milliseconds, is_round_trip: true, .. } => milliseconds / 2.0,
             Property::Latency { milliseconds, .. } => milliseconds,
             other => panic!("{name}: {other:?}"),
         };

@@ -15,6 +15,9 @@ use crate::table::cell::number;
 /// A length within this share of the great circle, plus a kilometre for rounding, only repeats the coordinates.
 const SAME_DISTANCE: f64 = 0.05;
 
+/// Keeps the sum along any path from overflowing.
+const MAX_LATENCY: Duration = Duration::from_hours(24 * 365);
+
 /// What the user has to be told about where a latency comes from.
 pub(super) enum LatencySource<'e> {
     /// The file gives a latency, a length with a unit, or the coordinates of both ends.
@@ -60,7 +63,8 @@ impl<'e> LinkReader<'e> {
             return Err(self
                 .wrong(format!("its `{name}` has the unit `{unit}`, which is not one such as ms, us or s")));
         }
-        self.amount(self.found.latency, |text| Ok(duration(text)?.as_secs_f64() * 1e3))
+        let given = self.amount(self.found.latency, |text| Ok(duration(text)?.as_secs_f64() * 1e3))?;
+        Ok(given.map(|ms| if self.found.is_round_trip { ms / 2.0 } else { ms }))
     }
 
     /// Returns the edge's own latency, or else the time that light in fibre takes for its distance. The most reliable
@@ -166,7 +170,10 @@ impl<'e> LinkReader<'e> {
     }
 
     fn duration(&self, latency_ms: f64) -> Result<Duration, TopologyError> {
-        Duration::try_from_secs_f64(latency_ms / 1e3).map_err(|_| self.wrong("its latency is too long"))
+        Duration::try_from_secs_f64(latency_ms / 1e3)
+            .ok()
+            .filter(|latency| *latency <= MAX_LATENCY)
+            .ok_or_else(|| self.wrong("its latency is too long"))
     }
 
     fn loss(&self) -> Result<f64, TopologyError> {

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use splay_model::topology::{Graph, Link, Role, SiteProperties, TieBreak, TopologyError, Vertex};
 
-use crate::table::cell::{is_missing, number};
+use crate::table::cell::{is_missing, may_group_thousands, number};
 use crate::table::counted;
 use attribute::{Meanings, Property};
 use distance::{FIBRE_KM_PER_MS, great_circle_km, locate};
@@ -105,6 +105,12 @@ impl RawGraph {
         let mut vertices = self.vertices(&mut unread)?;
         // Only Shadow's graphs have host bandwidths.
         let is_shadow = !vertices.properties.is_empty();
+        if is_shadow
+            && let Some(site) = vertices.sites.iter().find(|site| !vertices.properties.contains_key(site))
+        {
+            let problem = "has no host bandwidth, although other nodes do, so its instances are unlimited";
+            warnings.push(self.nodes[*site as usize].origin.wrong(problem));
+        }
         let links = self.links(&mut vertices, &mut unread, &mut notes)?;
         warnings.extend(unread.into_values());
 
@@ -122,6 +128,25 @@ impl RawGraph {
             ));
         }
         Ok((graph.with_site_properties(vertices.properties).with_tie_break(tie_break), notes))
+    }
+
+    /// Rejects values such as `1,200 km`, unless another value shows that the file uses decimal commas.
+    pub(crate) fn check_commas(self) -> Result<RawGraph, TopologyError> {
+        let (mut meanings, mut doubtful, mut is_decimal) = (Meanings::default(), None, false);
+        for edge in &self.edges {
+            for (name, value) in edge.attributes.iter().filter(|(_, value)| !value.contains('.')) {
+                let Some((whole, fraction)) = value.split_once(',') else { continue };
+                if matches!(meanings.of(name), Property::Other | Property::Unknown) {
+                    continue;
+                }
+                is_decimal |= !may_group_thousands(whole, fraction);
+                doubtful.get_or_insert_with(|| {
+                    let readings = format!("write `{whole}{fraction}` or `{whole}.{fraction}`");
+                    edge.origin.wrong(format!("its `{name}` may have thousands or decimals: {readings}"))
+                });
+            }
+        }
+        doubtful.filter(|_| !is_decimal).map_or(Ok(self), Err)
     }
 
     fn vertices(&self, unread: &mut Unread) -> Result<Vertices, TopologyError> {

@@ -148,3 +148,9 @@ fn doubtful_links_are_reported() {
         assert!(error.contains(reported), "{text}: {error}");
     }
 }
+
+#[test]
+fn an_unknown_column_with_units_is_named() {
+    let note = Read::of("from,to,ms,pipe,drop\na,b,10,10Mbps,1%\nb,c,5,10Mbps,2%\n").note;
+    assert!(note.ends_with("not used: `pipe`, `drop`"), "{note}");
+}

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use splay_model::quantity::{rate, share};
 use splay_model::topology::{Topology, TopologyError};
 
 use super::ask_about_spellings;
@@ -156,7 +157,7 @@ impl Links {
         let is_amount = |column: &&Column<'_>| {
             let is_label = column.has(&[Word::Id, Word::From, Word::To, Word::Timestamp, Word::Date]);
             !is_label
-                && column.most(|cell| measured(cell).is_some())
+                && column.most(|cell| measured(cell).is_some() || rate(cell).is_ok() || share(cell).is_ok())
                 && column.values().any(is_nonzero_amount)
         };
         let unused: Vec<String> = unused.into_iter().filter(is_amount).map(ToString::to_string).collect();

@@ -28,6 +28,12 @@ pub fn number(cell: &str) -> Option<f64> {
     }
 }
 
+/// Whether a mark between these two parts of a number could separate thousands.
+pub fn may_group_thousands(whole: &str, fraction: &str) -> bool {
+    let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
+    digits == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0')
+}
+
 /// Rewrites `1,240.5` or `1.240,5` as `1240.5`. With both marks, a number has only one reading.
 pub fn ungrouped(cell: &str) -> Option<String> {
     let (whole, fraction) = cell.rsplit_once([',', '.'])?;
@@ -154,8 +160,7 @@ impl<'a> DecimalMarks<'a> {
         let mut is_plain = cell.bytes().any(|byte| (b'1'..=b'9').contains(&byte));
         for (index, mark) in [',', '.'].into_iter().enumerate() {
             let Some((whole, fraction)) = cell.split_once(mark) else { continue };
-            let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
-            let thousands = digits == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0');
+            let thousands = may_group_thousands(whole, fraction);
             self.is_decimal[index] |= !thousands || cell.contains(['e', 'E']);
             self.first[index].get_or_insert((row, cell));
             is_plain = false;

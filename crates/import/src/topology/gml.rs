@@ -177,7 +177,7 @@ fn character(entity: &str) -> Option<char> {
         "apos" => Some('\''),
         "lt" => Some('<'),
         "gt" => Some('>'),
-        _ => (160u8..)
+        _ => (160..=u8::MAX)
             .zip(LATIN.split_whitespace())
             .find(|(_, name)| *name == entity)
             .map(|(code, _)| code.into()),

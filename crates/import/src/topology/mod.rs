@@ -27,11 +27,11 @@ pub fn read(
     let (graph, notes) = if start.is_empty() {
         return Err(TopologyError::new(None, "file", "is empty"));
     } else if start.starts_with('<') && start.contains("<graphml") {
-        graphml::parse(text)?.interpret(warnings)?
+        graphml::parse(text)?.check_commas()?.interpret(warnings)?
     } else if start.starts_with('<') {
         (Graph::from_modelnet(text, warnings)?, Vec::new())
     } else if gml::is_gml(start) {
-        gml::parse(text, warnings)?.interpret(warnings)?
+        gml::parse(text, warnings)?.check_commas()?.interpret(warnings)?
     } else if brite::is_brite(start) {
         brite::parse(text)?.interpret(warnings)?
     } else if let Some(name) = other_format(start) {

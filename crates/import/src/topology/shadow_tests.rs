@@ -136,3 +136,28 @@ fn every_node_must_reach_every_other_along_the_arrows() {
     let error = parse(&triple(1, HOST, &[(0, 1, 5, 0.0), (1, 2, 5, 0.0)])).unwrap_err().to_string();
     assert!(error.starts_with("vertex 0: cannot be reached from vertex 1"), "{error}");
 }
+
+/// A graph with two nodes, of which the first has these attributes, and an edge between them.
+fn pair(node: &str, edge: &str) -> String {
+    format!("graph [ node [ id 0 {node} ] node [ id 1 ] edge [ source 0 target 1 {edge} ] ]")
+}
+
+#[test]
+fn a_node_without_bandwidths_is_reported() {
+    assert!(submitted(&pair(HOST, "latency \"1 ms\"")).1.contains("has no host bandwidth"));
+}
+
+#[test]
+fn an_edge_has_one_reading_or_is_rejected() {
+    for edge in ["rtt 20", "rtt \"20ms\"", "length \"2,000.0 km\"", "latency \"10,000\" loss \"0,5\""] {
+        let topology = parse(&pair("label \"A&ndash;B\"", edge)).unwrap();
+        assert_eq!(PathTable::new(topology.into()).between(0, 1).latency, ms(10), "{edge}");
+    }
+    for (edge, problem) in [
+        ("length \"1,200 km\"", "write `1200 km` or `1.200 km`"),
+        ("latency 1 bandwidth_mbps \"1,000\"", "thousands or decimals"),
+        ("latency 1e22", "too long"),
+    ] {
+        assert!(parse(&pair("", edge)).unwrap_err().to_string().contains(problem), "{edge}");
+    }
+}

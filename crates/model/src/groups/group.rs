@@ -33,6 +33,11 @@ impl Group {
         !self.access.is_open()
     }
 
+    /// Its sites as the user has written them, with their weights.
+    pub fn sites(&self) -> &[String] {
+        &self.sites
+    }
+
     pub fn is_pinned(&self) -> bool {
         !self.sites.is_empty()
     }
