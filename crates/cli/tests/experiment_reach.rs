@@ -69,3 +69,12 @@ fn samples_that_contradict_the_plot_are_errors() {
         .said("e.toml:3: `arrival` in the run with seed 1: its samples have 2 different keys");
     Study::run("measure('arrival', 1) measure('arrival', 2)", keys, &[]).ended(4).said("has several samples");
 }
+
+#[test]
+fn a_message_that_starts_to_spread_during_the_warm_up_is_left_out() {
+    let program =
+        "events.sleep(job.position) measure('arrival', 9, 1) events.sleep(5) measure('arrival', 1, 2)";
+    let keys = "instances = 4\nwarm_up = '2.5s'\nplot = [{ cdf = 'arrival', over = 'nodes', messages = 1 }]";
+    let study = Study::run(program, keys, &[]).ended(0);
+    assert_eq!([study.column(1, "arrival"), study.column(1, "share")], ["1", "1"]);
+}

@@ -78,7 +78,12 @@ impl Heading {
         let written = self.unit.as_deref().or(of_metric.filter(|_| self.times == 1.0)).unwrap_or_default();
         let (prefix, factor) = prefix_of(smallest_mean * self.times);
         let Some(unit) = data_unit(written).filter(|_| !prefix.is_empty()) else { return };
-        self.text = format!("{} ({prefix}{unit})", self.text.replace(&format!(" ({written})"), ""));
+        let text = self.text.replace(&format!(" ({written})"), "");
+        // A label can spell out the same unit.
+        let own = text.strip_suffix(')').and_then(|text| text.rsplit_once(" ("));
+        let name =
+            own.filter(|(_, own)| data_unit(own) == Some(unit)).map_or(text.as_str(), |(name, _)| name);
+        self.text = format!("{name} ({prefix}{unit})");
         self.times /= factor;
     }
 

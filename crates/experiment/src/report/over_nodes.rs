@@ -1,5 +1,8 @@
 //! The line of a CDF over nodes: finds the nodes of each run, and pools what reached them.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use splay_chart::{Point, number};
 use splay_engines::failure::Failure;
 
@@ -7,7 +10,7 @@ use super::points;
 use super::reach::{Expected, Reach};
 use super::view::View;
 use crate::audience::Audience;
-use crate::metrics::{self, ENGINE, LIVE};
+use crate::metrics::{self, ENGINE, LIVE, Sample};
 use crate::parts;
 use crate::row::RunRecord;
 
@@ -30,7 +33,7 @@ impl View<'_> {
             };
             let expected = self.expected(record, group, audience).map_err(failure)?;
             let Reach { values: own, total: possible, lost_messages } =
-                expected.reach(self.samples(record, measure)).map_err(failure)?;
+                expected.reach(self.after_warm_up(record, measure)).map_err(failure)?;
             if audience.includes_publisher && group.is_none() && own.len() + expected.messages == possible {
                 one_short.push(format!(
                     "`{measure}` lacks one node per message in {}; if publishers record nothing, use over = \"receivers\"",
@@ -69,6 +72,16 @@ impl View<'_> {
         let points =
             if is_unreached { vec![Point::new(0.0, 0.0)] } else { points::distribution(values, total) };
         Ok(points.into_iter().map(|point| Point { n: Some(runs), ..point }).collect())
+    }
+
+    /// Returns the samples of the messages that reached no node during the warm-up. If a message were cut in two, its first
+    /// receivers would count as missed.
+    fn after_warm_up(&self, record: &RunRecord, measure: &str) -> Vec<Sample> {
+        let mut all = metrics::measures(&self.report.store.run(&record.id), &record.figures, Duration::ZERO);
+        let (late, early): (Vec<_>, Vec<_>) =
+            all.remove(measure).into_iter().flatten().partition(|sample| sample.is_after(self.warm_up));
+        let begun: BTreeSet<String> = early.into_iter().map(|sample| sample.key).collect();
+        late.into_iter().filter(|sample| !begun.contains(&sample.key)).collect()
     }
 
     fn expected(
