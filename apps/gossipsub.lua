@@ -30,7 +30,7 @@ local M = {}
 
 -- The defaults of the specification, in heartbeats.
 local GOSSIP_BEATS, CACHE_BEATS, SEEN_BEATS, FANOUT_BEATS = 3, 5, 120, 60
-local LEAVE_BACKOFF_SECONDS = 10
+local LEAVE_BACKOFF_SECONDS, KEEPALIVE_SECONDS = 10, 15
 local REDIAL_BEATS = 60 -- without a limit, a node under churn would dial ever more dead peers
 local MAX_REFUSED_BEATS = 8 -- between two dials of a peer that refuses them, as one behind NAT does
 local MAX_SOUGHT_TOPICS = 20 -- in one datagram
@@ -202,6 +202,8 @@ function M.start(settings)
       end
     end
   end
+
+  function on.keepalive() end
 
   function on.found(from)
     if not peers[from] then dial(from) end
@@ -423,6 +425,14 @@ function M.start(settings)
   self:join(p.topic)
   self:thread(function()
     if not overlay:wait_ready() then return end
+    local count, rank, public = self:population()
+    if public * p.d_high < p.d * (count - public) then
+      self:warn "too few public nodes to serve those behind NAT; raise `gossipsub.d_high`"
+    end
+    -- Nobody can dial a node behind NAT, so it has to notice by itself that an idle link is dead.
+    if rank > public then
+      self:every(KEEPALIVE_SECONDS, function() links.broadcast(members(peers), "keepalive") end)
+    end
     events.sleep(p.heartbeat) -- the other nodes open their ports
     discover()
     events.sleep(p.heartbeat) -- their subscriptions arrive

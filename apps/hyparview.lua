@@ -28,6 +28,7 @@ local pick = misc.random_pick_one
 
 local ATTEMPTS = 8 -- to join, times the logarithm of a node's rank, before it creates an overlay
 local KEEPALIVE_SECONDS = 25 -- below the shortest timeouts of common NATs
+local SLOTS_PER_HIDDEN = 3 -- that the public nodes need in their views for each node behind NAT
 
 -- Makes a node that has not joined yet.
 function M.new(settings)
@@ -40,6 +41,7 @@ function M.new(settings)
   local links = p.tcp and self:links() or datagrams
   local active = partial_view.new(p.active) -- an age counts the rounds since the last heartbeat
   local passive = partial_view.new(p.passive)
+  self.least_neighbours = 1 -- with fewer, its requests are urgent
   local vacancy = {} -- an event: a neighbour has failed
 
   local function neighbours_except(one, other)
@@ -140,7 +142,7 @@ function M.new(settings)
     repairing = true
     for _, node in ipairs(misc.shuffle(passive:nodes())) do
       if #active >= p.active or self.is_stopped then break end
-      send(node, "neighbour", #active == 0)
+      send(node, "neighbour", #active < self.least_neighbours)
       events.wait(self.name .. node, 4 * p.timeout) -- until it connects, refuses or fails
     end
     repairing = false
@@ -267,7 +269,12 @@ function M.begin(self, steps)
     if from == contact then contact = nil end
     connect(from)
   end
-  local p, _, rank = self.p, self:population()
+  local p, count, rank, public = self.p, self:population()
+  if public * p.active < SLOTS_PER_HIDDEN * (count - public) then
+    self:warn "too few public nodes to connect those behind NAT; raise `hyparview.active`"
+  elseif rank > public then
+    self.least_neighbours = 2 -- with one, nodes behind NAT can fill a view and form an island
+  end
   local rounds, rounds_per_attempt = 0, math.ceil(2 * p.timeout / p.period)
   local function round()
     -- Restarted nodes may have found only each other. Their contacts lead to the older ones.

@@ -60,6 +60,17 @@ async fn an_older_splayd_gets_no_private_job_and_opens_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_older_splayd_gets_no_job_with_nat() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let _old = ScriptedSplayd::enrol(&controller, "old", 1).await;
+    let environment = json!({ "SPLAY_GROUPS": "home=1", "SPLAY_ACCESS": "home:nat" });
+    let id = controller.client.submit(job(1, json!({ "environment": environment }))).await;
+    let why = controller.job_is(&id, "refused").await["why"].to_string();
+    assert!(why.contains("too old for access links, NAT"), "{why}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_private_job_cannot_have_the_open_sockets_of_traffic_tests() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

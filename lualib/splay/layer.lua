@@ -77,9 +77,9 @@ end
 ---@field close function stops answering calls
 ---@field suspects fun(period: number, recovered: function): function works like `suspects.watch`,
 --- until the layer stops
----@field find_member fun(call: string|table): splay.Node? sends the call to eight random nodes, and
---- returns one that answers true within a second. It doesn't ask any nodes during the job's first
---- second
+---@field find_member fun(call: string|table): splay.Node? sends the call to eight random members,
+--- and returns one that answers true within a second. It doesn't ask any nodes during the job's
+--- first second
 ---@field find_contact fun(call: string|table): splay.messages.Node? finds a member to join through,
 --- and returns the first one that answers the call with true. It returns nil if this node should
 --- start the overlay itself. Older members give up sooner, so usually only one node starts an
@@ -241,7 +241,8 @@ function Layer:is_member(node) return require("splay.layer_members").has(self._m
 
 --- Returns the number of live members and this node's rank among them. The oldest member has rank
 --- 1. Use this function instead of `job.total`, which under churn counts every node that ever
---- joins. As in a node list, a node that was crashed by a fault still counts as live.
+--- joins. As in a node list, a node that was crashed by a fault still counts as live. Members
+--- behind NAT rank after all the others.
 ---
 --- `flood:population() >= 1  --> true`
 ---
@@ -249,9 +250,11 @@ function Layer:is_member(node) return require("splay.layer_members").has(self._m
 --- Since: 0.5
 ---@return integer count
 ---@return integer rank
+---@return integer public the number of live members that aren't behind NAT
 function Layer:population() return require("splay.layer_members").population(self) end
 
 --- Returns random live members other than this node, regardless of what its node list contains.
+--- Like a real system's bootstrap list, the result never includes a node behind NAT.
 ---
 --- `#flood:contacts(2) <= 2  --> true`
 ---

@@ -46,7 +46,6 @@ end
 ---@return splay.layer.members members
 ---@return string? problem
 function M.read(given)
-  if given == "" then return nil end
   if type(given) == "string" and given:find "^[%d,%-]+$" then given = parse_list(given) end
   if type(given) == "string" then
     local ok, size = pcall(require("splay.groups").size, given)
@@ -133,10 +132,59 @@ local function arguments(layer)
   return node_count(), own, positions_of(layer._members)
 end
 
+---@return string[] names of the groups behind NAT
+local function hidden_groups()
+  local job, names = own_job(), {}
+  for group in (job and job.env and job.env.SPLAY_ACCESS or ""):gmatch "[^,]+" do
+    if group:find ":nat$" then names[#names + 1] = group:match "^[^:]*" end
+  end
+  return names
+end
+
+--- Returns whether the job has a group behind NAT.
+---@return boolean
+local function has_nat() return hidden_groups()[1] ~= nil end
+
+M.has_nat = has_nat
+
+-- Returns the positions of the members that can be dialled, and of those behind NAT.
+---@param members splay.layer.members
+---@return integer[] public
+---@return integer[] hidden
+local function split_by_nat(members)
+  local key = type(members) == "table" and concat(members, " ") or members or ""
+  local parts = base.common("members by NAT: " .. key, function()
+    local is_hidden, public, hidden, positions = {}, {}, {}, positions_of(members)
+    for _, name in ipairs(hidden_groups()) do
+      for _, position in ipairs(positions_of(name) or {}) do is_hidden[position] = true end
+    end
+    for i = 1, positions and #positions or node_count() do
+      local position = positions and positions[i] or i
+      local part = is_hidden[position] and hidden or public
+      part[#part + 1] = position
+    end
+    return { public, hidden }
+  end)
+  return parts[1], parts[2]
+end
+
+-- Nobody can join through a member behind NAT, so these members rank last.
 ---@param layer splay.layer.Layer
 ---@return integer count
 ---@return integer rank
-function M.population(layer) return core.population(arguments(layer)) end
+---@return integer public
+function M.population(layer)
+  local total, own, positions = arguments(layer)
+  if not has_nat() then
+    local count, rank = core.population(total, own, positions)
+    return count, rank, count
+  end
+  local public, hidden = split_by_nat(layer._members)
+  local public_count, public_rank = core.population(total, own, public)
+  local hidden_count, hidden_rank = core.population(total, own, hidden)
+  local rank = public_rank <= public_count and public_rank or public_count + hidden_rank
+  return public_count + hidden_count, rank, public_count
+end
 
 ---@param layer splay.layer.Layer
 ---@param count integer
@@ -144,17 +192,11 @@ function M.population(layer) return core.population(arguments(layer)) end
 ---@return splay.messages.Node[]
 function M.draw(layer, count, among)
   local total, own, positions = arguments(layer)
+  if has_nat() then positions = split_by_nat(layer._members) end
   local random = base.globals().math.random
   local drawn = core.draw(total, own, positions, random, count, among or total)
   for i, position in ipairs(drawn) do drawn[i] = node_at(position) end
   return drawn
-end
-
---- Returns whether the job has a group behind NAT.
----@return boolean
-function M.has_nat()
-  local job = own_job()
-  return (job and job.env and job.env.SPLAY_ACCESS or ""):find ":nat%f[,%z]" ~= nil
 end
 
 return base.common("splay.layer_members", function() return M end)

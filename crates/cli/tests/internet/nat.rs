@@ -83,22 +83,52 @@ fn subscribers_behind_nat_find_a_small_topic() {
     assert_eq!(simulate(&workspace, "-n 100 --for 55s --groups home=4:nat", &[]).ended(0).lines().len(), 8);
 }
 
+const BROADCASTS: &str = r#"require "splay.base"
+    local channel = require(arg[1]).start { deliver = function(value) print(value) end }
+    events.run(function()
+      events.sleep(10)
+      if job.position <= 2 or job.position == job.total then channel:broadcast(job.position) end
+    end)"#;
+
 #[test]
 #[ignore = "full tier: slow"]
 fn nodes_behind_nat_send_and_receive_broadcasts() {
-    let workspace = Workspace::with(
-        r#"require "splay.base"
-        local channel = require(arg[1]).start { deliver = function(value) print(value) end }
-        events.run(function()
-          events.sleep(90)
-          if job.position <= 2 or job.position == job.total then channel:broadcast(job.position) end
-        end)"#,
-    );
+    let workspace = Workspace::with(BROADCASTS);
     // A number takes the first nodes, so that even the oldest ones can't be dialled.
-    for groups in ["home=50%:nat", "home=10:nat"] {
+    for groups in ["home=60%:nat", "home=10:nat"] {
         for layer in ["gossipsub", "plumtree"] {
-            let outcome = simulate(&workspace, "-n 40 --for 100s --groups", &[groups, "--", layer]).ended(0);
-            assert_eq!(outcome.lines().len(), 3 * 40, "{layer} with {groups}");
+            let outcome =
+                simulate(&workspace, "-n 100 --seed 1 --for 16s --groups", &[groups, "--", layer]).ended(0);
+            assert_eq!(outcome.lines().len(), 3 * 100, "{layer} with {groups}");
+        }
+    }
+}
+
+#[test]
+fn nodes_behind_nat_reconnect_after_their_peers_have_rebooted() {
+    let workspace =
+        Workspace::with(&BROADCASTS.replace("sleep(10)", "sleep(job.started + 40 - misc.time())"));
+    let words = ["at 15s restart public silently", "--", "gossipsub"];
+    let outcome =
+        simulate(&workspace, "--groups public=6,home=4:nat --seed 1 --for 46s --faults", &words).ended(0);
+    assert_eq!(outcome.lines().len(), 3 * 10);
+}
+
+#[test]
+fn too_few_public_nodes_are_reported() {
+    let workspace = Workspace::with(BROADCASTS);
+    for (layer, setting, enough) in
+        [("gossipsub", "gossipsub.d_high", 24), ("plumtree", "hyparview.active", 12)]
+    {
+        for value in [enough - 1, enough] {
+            let words = [layer, &format!("{setting}={value}")];
+            let outcome = simulate(&workspace, "-n 10 --for 1s --groups home=8:nat --", &words).ended(0);
+            assert_eq!(
+                outcome.err.contains(&format!("raise `{setting}`")),
+                value < enough,
+                "{}",
+                outcome.err
+            );
         }
     }
 }
