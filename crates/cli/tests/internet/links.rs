@@ -122,6 +122,9 @@ fn last_word(busy: &str, line: &str, faults: &str) -> Vec<String> {
 fn a_close_is_only_confirmed_by_a_peer_that_has_delivered_the_messages() {
     let greets = r#"if job.position == 1 then links.send(all[2], "hello") end"#;
     assert_eq!(last_word(greets, "-- 100", "at 5s restart {1} silently"), ["broken"]);
+    let only_listens =
+        r#"if job.position == 2 then links.send(all[1], "hello") else events.sleep(1.01) os.exit() end"#;
+    assert_eq!(last_word(only_listens, "--latency 50ms -- 1", "at 900s delay 1ms"), ["broken"]);
     let leaves = r#"if job.position == 1 then links.send(all[2], "hello", ("x"):rep(1e6)) events.sleep(1) events.exit() end"#;
     assert_eq!(last_word(leaves, "--bandwidth 1Mbps -- 2", "at 900s delay 1ms"), ["broken"]);
 }
@@ -200,6 +203,24 @@ fn a_withdrawn_message_is_neither_sent_nor_dropped() {
     assert_eq!(BTreeSet::from_iter(outcome.lines()), ["2a", "3a", "3b"].into());
     let counts = &workspace.summary()["messages"]["block"];
     assert_eq!([&counts["sent"], &counts["received"], &counts["dropped"]], [3, 3, 0]);
+}
+
+/// Node 3's downlink is slow, so node 2's IDONTWANT reaches it before the publisher's block does.
+#[test]
+fn gossipsub_does_not_forward_a_block_to_a_peer_that_has_declined_it() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local channel = require("gossipsub").start { deliver = function() print "got" end }
+        events.run(function()
+          events.sleep(5)
+          if job.position == 1 then channel:broadcast(("x"):rep(200000)) end
+        end)"#,
+    );
+    for (setting, copies) in [("gossipsub.idontwant=false", 4), ("gossipsub.idontwant=true", 3)] {
+        let line = "-n 3 --seed 1 --for 15s --groups fast=2,slow=1:down=2Mbps --";
+        assert_eq!(simulate(&workspace, line, &[setting]).ended(0).lines().len(), 3);
+        assert_eq!(workspace.summary()["messages"]["gossipsub.publish"]["sent"], copies, "{setting}");
+    }
 }
 
 #[expect(clippy::zombie_processes, reason = "wait4 reaps it")]
