@@ -20,7 +20,7 @@ local rpc = require "splay.urpc" -- for the check
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
 local p = require("splay.cli").parameters { fanout = 2 }
-local period = math.max(0.25, (job.total or #job.nodes) / 1000) -- seconds between two rounds
+local period = math.max(0.25, require("splay.nodes").population() / 1000) -- seconds per round
 
 -- Protocol ------------------------------------------------------------------------------------
 

@@ -240,6 +240,7 @@ function M.new(settings)
   -- A writer whose clock is behind learns the latest version from its first attempt.
   function self.put(key, value)
     values.check(key, value)
+    self:wait_ready()
     local record, is_outdated, copies
     for _ = 1, 2 do
       record = values.new_record(key, value)
@@ -252,6 +253,7 @@ function M.new(settings)
 
   function self.get(key)
     values.check(key)
+    self:wait_ready()
     local record = values.find(key) or select(2, lookup(key, "find_value"))
     return record and record.value
   end

@@ -82,7 +82,7 @@ function M.start(protocol, settings, ...)
 
   -- A machine that loses its power closes no connection. The handler keeps the sockets open.
   function bench.fall_silent(seconds)
-    function messages.on.bench_silence() end
+    function messages.on.bench_dismiss() require("splay.cli").crash(1, 0) end
     events.thread(function()
       events.sleep(CRASH_SECONDS)
       require("splay.layer").stop_all()
@@ -115,7 +115,7 @@ end
 ---@async
 ---@param nodes table
 ---@param fraction number
----@param silent_seconds number? for so long, their connections stay open
+---@param silent_seconds number? their connections stay open for this long, or until `dismiss`
 ---@return table survivors
 function M.crash(nodes, fraction, silent_seconds)
   assert(fraction >= 0 and fraction < 1, "`fail` must be a fraction below 1")
@@ -127,6 +127,13 @@ function M.crash(nodes, fraction, silent_seconds)
   events.sleep(CRASH_SECONDS)
   table.insert(survivors, messages.me())
   return survivors
+end
+
+--- Ends the nodes that have crashed silently.
+function M.dismiss()
+  for _, node in ipairs(messages.nodes()) do
+    if is_silenced[node] then messages.send(node, "bench_dismiss") end
+  end
 end
 
 return M

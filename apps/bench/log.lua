@@ -8,7 +8,8 @@
 --             warm_up=3       seconds of load without measures
 --             seconds=10      of load with measures; in a hunt, it lasts until the faults end
 --             snapshots=true  false: the protocol gets neither `snapshot` nor `restore`
---             crash=leader    the replica that stops after the load: leader, follower or none
+--             crash=leader    the replica that stops after the load: leader, follower or none.
+--                             With fewer than four replicas, the default is none
 -- Measures: `latency`, `failed`, `throughput` and `pending` of `splay.load`, and the seconds of the
 --    `recovery` from the crash.
 -- Prints: `log correct: 6 nodes, 4 replicas, 150 commands` or `log wrong: reason`.
@@ -34,6 +35,7 @@ local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
 local sent_bytes = 0 -- by then, which is before the calls of the judge
 local crashed -- the position of the replica that the bench has stopped
+local count_at_crash -- the commands that this replica had applied when it was stopped
 
 -- Clients -------------------------------------------------------------------------------------
 
@@ -106,13 +108,15 @@ end
 
 -- The crash -----------------------------------------------------------------------------------
 
--- Stopping the layers looks like a crash to the others, and leaves the judge alive on node 1.
+-- The victim exits. Node 1 still has to give the verdict, so it only stops answering.
 local function crash(position)
   if crashed then return end
   crashed = position
   if position == job.position then
     require("splay.layer").stop_all()
-    return log.is_stopped or cli.crash(1, 0) -- a module that is no layer
+    count_at_crash = service.progress()
+    events.thread(function() rpc.stop_server(job.me.port) end) -- after the reply to this call
+    return cli.crash(1, 0)
   end
   is_finished = false
   events.thread(function()
@@ -134,7 +138,7 @@ local function choose_victim(reports)
     if not reports[position] then return nil end -- it has crashed already
     if sign * reports[position].bytes > sign * reports[victim].bytes then victim = position end
   end
-  return (victim > 1 or require("splay.layer").find(log.name)) and victim or nil
+  return victim
 end
 
 -- Verdict -------------------------------------------------------------------------------------
@@ -161,9 +165,14 @@ local function property()
   local all, after = {}, crashed and (" after the crash of replica %d"):format(crashed) or ""
   for position = 1, job.total do all[position] = nodes.in_job(position) end
   if not is_finished then return false, "a client of node 1 has no answer" .. after, all end
-  local reports = judge.ask(all, "bench_report")
+  local reports = parallel.each(all, function(node, position)
+    return position == crashed or judge.call(node, "bench_report")
+  end)
   local first = crashed == 1 and 2 or 1
   reports[1] = report()
+  if crashed == 1 and reports[1].count > count_at_crash then
+    return false, "replica 1 still applies commands after its layers have stopped", all
+  end
   if not reports[first] then return false, "replica 2 does not answer", all end
   for position = 2, job.total do
     local problem = reports[position] and position ~= crashed and compare(position, reports, first)
@@ -171,11 +180,11 @@ local function property()
   end
   local count = reports[first].count
   if count == 0 then return false, "the replicas have applied no command", all end
-  local may_crash = not crashed and p.crash ~= "none" and p.replicas >= MIN_REPLICAS_FOR_CRASH
-  local victim = may_crash and choose_victim(reports)
+  local may_crash = not crashed and p.crash ~= "none"
+  local victim = may_crash and p.crash ~= "" and choose_victim(reports)
   if victim then
     judge.call(all[victim], { "bench_crash", victim })
-    judge.ask(all, { "bench_crash", victim })
+    judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim })
     return false, "no time is left for a crash", all
   end
   local text = ("%d nodes, %d replicas, %d commands"):format(misc.size(reports), p.replicas, count)
@@ -187,13 +196,14 @@ end
 function M.run(default_protocol)
   p = cli.parameters {
     protocol = default_protocol, replicas = 4, clients = 12, think = 1, timeout = 5, warm_up = 3,
-    seconds = 10, snapshots = true, crash = "leader",
+    seconds = 10, snapshots = true, crash = "",
   }
   local is_known = p.crash == "leader" or p.crash == "follower" or p.crash == "none"
-  assert(is_known, "`crash` must be leader, follower or none")
+  assert(is_known or p.crash == "", "`crash` must be leader, follower or none")
   local has_group, group = pcall(require("splay.groups").positions, "replicas")
   p.replicas = has_group and group[1] and #group or math.min(p.replicas, job.total)
   assert(not has_group or (group[#group] or 0) == #group, "the group `replicas` must come first")
+  if p.crash == "" and p.replicas >= MIN_REPLICAS_FOR_CRASH then p.crash = "leader" end
   local settings = { replicas = p.replicas, apply = service.apply }
   if p.snapshots then settings.snapshot, settings.restore = service.snapshot, service.restore end
   bench_report, bench_crash = report, crash
@@ -202,6 +212,9 @@ function M.run(default_protocol)
   local has_members = type(log.members) == "function" and #log:members() < job.total
   if has_members or log.p and (log.p.replicas or p.replicas) ~= p.replicas then
     error("the bench chooses the replicas; set its own parameter `replicas` instead", 0)
+  end
+  if job.position == 1 and nodes.population() < job.total and log.warn then
+    log:warn "some of the bench's `clients` are on nodes that haven't joined, so the load is lower"
   end
   events.run(function()
     events.thread(run_clients)

@@ -9,6 +9,7 @@ local M = {}
 
 local SAMPLE_SIZE = 2
 local DRAWS = 40 -- of a random sample; all begin with the same node once in 2^39 times
+local OVERTIME = 180 -- seconds by which a hunt and slow answers can delay the verdict
 
 local function set_of(nodes)
   local set = {}
@@ -53,8 +54,9 @@ local function check_overlay(live)
   return views, check_views(live, views, limits)
 end
 
--- Each sample has a thread, so that a slow network doesn't delay the next one.
-local function measure_recovery(p, survivors)
+-- Each sample has a thread, so that a slow network doesn't delay the next one. Returns the first
+-- second at which the overlay was correct, if there was one.
+local function watch_recovery(p, survivors)
   local is_live = set_of(survivors)
   local is_right = parallel.times(p.watch + 1, function(i)
     events.sleep(i - 1)
@@ -66,7 +68,7 @@ local function measure_recovery(p, survivors)
     return degrees ~= nil
   end)
   for second = 0, p.watch do
-    if is_right[second + 1] then return measure("recovery", second) end
+    if is_right[second + 1] then return second end
   end
 end
 
@@ -77,7 +79,7 @@ function M.run(default_protocol)
     protocol = default_protocol, settle = 20, fail = 0.3, watch = 30, limit = 120, silent = true,
   }
   start_node(p.protocol)
-  local is_measured = false
+  local is_measured, crashed_at, recovery = false, nil, nil
 
   local function property()
     local live, reason = judge.live_nodes()
@@ -85,12 +87,17 @@ function M.run(default_protocol)
     local _, degrees, detail = check_overlay(live)
     if not degrees then return false, detail end
     if is_measured then
+      if crashed_at then measure("recovery", recovery or math.ceil(misc.time() - crashed_at)) end
+      judge.dismiss()
       return true, ("%d nodes, in-degree %d to %d"):format(#live, degrees.min, degrees.max), live
     end
     is_measured = true
     for _, indegree in ipairs(detail --[[@as table]]) do measure("indegree", indegree) end
-    local silent_seconds = p.silent and p.watch or nil
-    if p.fail > 0 then measure_recovery(p, judge.crash(live, p.fail, silent_seconds)) end
+    if p.fail > 0 then
+      local survivors = judge.crash(live, p.fail, p.silent and p.watch + p.limit + OVERTIME or nil)
+      crashed_at = misc.time()
+      recovery = watch_recovery(p, survivors)
+    end
     return property()
   end
 

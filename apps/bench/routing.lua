@@ -30,10 +30,16 @@ local function start_node(protocol)
   function bench.replicas(key) return ring:replicas(key, REPLICAS) end
 end
 
+local function ask(node, key) return rpc.call(node, { "bench.lookup", key }, LOOKUP_SECONDS + 5) end
+
 -- Returns the answers of random nodes, the most frequent owner among them, and its votes.
-local function vote(live, key)
+local function vote(live, key, on_owner)
   local askers, votes, winner = misc.random_pick(live, ASKERS), {}, nil
-  local answers = parallel.ask(rpc, askers, { "bench.lookup", key }, LOOKUP_SECONDS + 5)
+  local answers = parallel.each(askers, function(node)
+    local answer = ask(node, key)
+    if on_owner and answer and answer.owner then on_owner(answer.owner) end
+    return answer
+  end)
   for i = 1, #askers do
     local owner = answers[i] and answers[i].owner
     if owner then
@@ -44,19 +50,21 @@ local function vote(live, key)
   return answers, winner, votes[winner] or 0
 end
 
--- Nodes can agree on an owner that is dead, or that doesn't take the key for its own.
-local function is_accepted(owner, key)
-  local answer = owner and rpc.call(owner, { "bench.lookup", key }, LOOKUP_SECONDS + 5)
-  return answer and answer.owner == owner
-end
-
 -- The measure of consistency in S. Rhea et al., "Handling Churn in a DHT", USENIX ATC 2004.
 local function measure_lookups(p)
   local left = p.lookups
   for i = 1, p.lookups do
     events.thread(function()
-      local answers, winner, votes = vote(messages.nodes(), "sample " .. i)
-      local has_owner = votes > misc.size(answers) / 2 and is_accepted(winner, "sample " .. i)
+      local key, is_accepted = "sample " .. i, {}
+      -- Nodes can agree on an owner that is dead, or that doesn't take the key for its own. It's
+      -- asked immediately, because under churn the key can move before the slowest answer arrives.
+      local answers, winner, votes = vote(messages.nodes(), key, function(owner)
+        if is_accepted[owner] ~= nil then return end
+        is_accepted[owner] = false
+        local own = ask(owner, key)
+        is_accepted[owner] = own and own.owner == owner or false
+      end)
+      local has_owner = votes > misc.size(answers) / 2 and is_accepted[winner]
       for _, answer in pairs(answers) do
         local is_right = has_owner and answer.owner == winner
         measure("failed", is_right and 0 or 1)

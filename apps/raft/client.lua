@@ -7,6 +7,11 @@ return function(log, rpc, servers)
   local p = log.p
   local client = { presumed_leader = servers[(job.position - 1) % #servers + 1] }
 
+  local function random_server(silent)
+    local index = math.random(#servers)
+    return servers[servers[index] == silent and index % #servers + 1 or index]
+  end
+
   -- Calls the presumed leader, and other servers, until the leader answers or `call.is_over`.
   function client.ask(request, call)
     while not (call and call.is_over) do
@@ -15,7 +20,7 @@ return function(log, rpc, servers)
       if ok and reply[1] then return reply[2] end
       -- Another session may have found the new leader meanwhile.
       if client.presumed_leader == asked then
-        client.presumed_leader = ok and reply[2] or servers[math.random(#servers)]
+        client.presumed_leader = ok and reply[2] or random_server(not ok and asked)
       end
       events.sleep(p.period * (1 + math.random()))
     end

@@ -41,6 +41,9 @@ local function find_replicas(log, ignores_group)
   local has_group, members = pcall(require("splay.groups").positions, "replicas")
   if has_group and members[1] and not ignores_group then return members end
   for i = 1, math.min(log.p.replicas, job.total or #job.nodes) do positions[i] = i end
+  if job.position <= #positions and nodes.population() < #positions then
+    log:warn(("not all of the %d replicas are running; set `members`"):format(#positions))
+  end
   return positions
 end
 

@@ -22,7 +22,7 @@ function M.new_window(p)
   function window.send(requests, has_more, call)
     local start, answered = misc.time(), 0
     if requests[2] then
-      answered = misc.size(parallel.each(requests, function(request) return call(request) end))
+      answered = misc.size(parallel.each(requests, function(one) return call(one) end, #requests))
     elseif call(requests[1]) then
       answered = 1
     end

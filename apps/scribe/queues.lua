@@ -41,7 +41,10 @@ return function(self, rpc)
   ---@param on_failure function
   function queues.add(node, request, on_failure)
     local queue = waiting[node.id]
-    if queue and #queue >= MAX_PARTS then return on_failure() end
+    if queue and #queue >= MAX_PARTS then
+      self:warn "a child is over 4 MB behind, and misses values; broadcast large values less often"
+      return on_failure()
+    end
     if queue then return table.insert(queue, request) end
     waiting[node.id] = { request }
     self:thread(function()

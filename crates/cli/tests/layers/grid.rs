@@ -159,6 +159,13 @@ fn run(interface: &str, layer: &str, row: &Row, seed: usize) -> Option<String> {
 /// run only if it names that size, as `scripts/check grid` does.
 fn qualify(interface: &str, layer: &str, is_chosen: impl Fn(&Row) -> bool) {
     let wanted = std::env::var("SPLAY_GRID_ROWS").unwrap_or_default();
+    for word in wanted.split_whitespace() {
+        let mut known = CONDITIONS.iter().map(|(_, values)| values).chain(&INTERNET);
+        assert!(
+            known.any(|values| values.contains(&word)),
+            "SPLAY_GRID_ROWS: no condition has the value `{word}`"
+        );
+    }
     let is_affordable =
         |row: &Row| row[5] != "1000" || wanted.split_whitespace().any(|value| value == "1000");
     let rows = rows(interface, layer).into_iter().enumerate().filter(|(_, row)| is_affordable(row));

@@ -85,6 +85,42 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert_correct(sim(&workspace, "-n6 -- crash=follower"), 6);
     let outcome = sim(&workspace, "-n6").ended(1);
     assert!(outcome.out.contains("no answer after the crash of replica 2"), "{outcome:#?}");
+    sim(&workspace, "-n6 -- replicas=3 crash=leader").ended(1);
+
+    // Stopping its layer doesn't stop a server that uses plain remote calls, on the judge's node or another.
+    let plain = read("tests/layers/log/single.lua")
+        .replace("self:rpc(1)", "require 'splay.urpc'")
+        .replace("rpc.serve.execute", "_G.execute")
+        .replace("command })", "command }, 1)");
+    for server in ["1", "2"] {
+        workspace.write("single.lua", &plain.replace('2', server));
+        let outcome = sim(&workspace, "-n6").ended(1);
+        assert!(outcome.out.contains(&format!("after the crash of replica {server}")), "{outcome:#?}");
+    }
+}
+
+/// A call to the dead leader times out after 3 s.
+#[test]
+fn recovery_includes_the_time_until_clients_notice_the_crash() {
+    let workspace = bench("raft");
+    for seed in 1..=4 {
+        assert_correct(sim(&workspace, &format!("-n6 --seed={seed} -- seconds=2")), 6);
+        let samples = workspace.read("runs/app/latest/samples.csv");
+        let times = samples
+            .lines()
+            .filter_map(|line| line.split_once(",recovery,")?.1.split(',').next()?.parse().ok());
+        assert!(times.fold(0.0, f64::max) >= 3.0, "seed {seed}");
+    }
+}
+
+#[test]
+fn replicas_and_clients_that_have_not_joined_are_reported() {
+    let workspace = bench("raft");
+    workspace.write("churn", "at 1h increase 3");
+    let outcome = sim(&workspace, "-n3 --churn=churn --for=1s");
+    for text in ["not all of the 4 replicas are running", "on nodes that haven't joined"] {
+        assert!(outcome.err.contains(text), "{outcome:#?}");
+    }
 }
 
 #[test]

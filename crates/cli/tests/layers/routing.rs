@@ -72,6 +72,26 @@ fn a_lookup_that_names_a_dead_node_has_failed() {
     assert!((0.35..0.65).contains(&(failed / (failed + right))), "{failed} and {right}");
 }
 
+/// Node 2 owns every key until it crashes. The judge is still waiting for the dead node 5 by then.
+#[test]
+fn a_lookup_has_not_failed_if_its_owner_dies_later() {
+    let workspace = bench_with(
+        "routing",
+        "local layer = require 'splay.layer'
+         return { start = function(settings)
+           local self = layer.new('wrong', settings, { keys_changed = layer.ignore })
+           function self:lookup() return self:members()[2], 1 end
+           function self:replicas() return {} end
+           self:set_ready()
+           return self
+         end }",
+    );
+    workspace.write("f", "at 5s crash {5}\nat 40s crash {2}");
+    says(&workspace, "sim app.lua -n 5 --faults f -- lookups=2 during=1 fail=0 limit=1", 1, "routing wrong");
+    let samples = workspace.read("runs/app/latest/samples.csv");
+    assert_eq!([",failed,1", ",failed,0"].map(|text| samples.matches(text).count()), [0, 8]);
+}
+
 #[test]
 #[ignore = "full tier: slow"]
 fn a_first_node_that_restarts_joins_the_others() {
@@ -100,4 +120,18 @@ fn a_first_node_that_restarts_joins_the_others() {
             says(&workspace, &command, 0, "3 replicas");
         }
     }
+}
+
+#[test]
+fn kademlia_finds_a_value_immediately_after_a_restart() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local ring, key = require('kademlia').start {}, require('splay.dht').hex_id 'key'
+         events.run(function()
+           if misc.time() > job.started + 10 then return print((ring.get(key))) end
+           if job.position == 2 then ring.put(key, 'the stored value') end
+         end)",
+    );
+    workspace.write("f", "at 15s restart {3}");
+    says(&workspace, "sim app.lua -n 4 --for 20s --faults f", 0, "the stored value");
 }
