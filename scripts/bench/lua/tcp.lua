@@ -1,12 +1,14 @@
 -- Times an exchange over TCP between two instances, from the client's `connect` on.
 --
 --   tcp.lua EXCHANGE BYTES               in `splay sim` and `splay run`
+--   tcp.lua EXCHANGE BYTES whole         with one long `receive`, which the simulator batches
 --   tcp.lua EXCHANGE BYTES ROLE ADDRESS  in `splay lua`, as `client` or `server`
 require "splay.base"
 local socket = require "splay.socket"
 
 local name, bytes = arg[1], tonumber(arg[2])
 local is_server = arg[3] == "server" or (job and job.position == 1)
+local is_whole = arg[3] == "whole"
 local server = job and job.nodes[1] or { ip = arg[4], port = 9000 }
 
 local BLOCK, ROUNDS, BUFFER_BYTES = 50000, 10, 50000
@@ -18,6 +20,7 @@ local function send(c, count)
 end
 
 local function receive(c, count)
+  if is_whole then return assert(c:receive(count)) end
   for received = 0, count - 1, BLOCK do assert(c:receive(math.min(BLOCK, count - received))) end
 end
 

@@ -22,7 +22,19 @@ local function greet()
   return events.wait("reply", 0.3)
 end
 
+-- Sends a large message to two nodes, and takes it back from one of them.
+local function offer_block()
+  local links, block = messages.reliable(), ("x"):rep(70000)
+  function links.broken() end
+  function links.on.block(_, bytes) assert(#bytes == #block) end
+  events.sleep(0.9)
+  local peers = messages.nodes(2)
+  local ticket = links.offer(peers, "block", block)
+  assert(not peers[2] or links.withdraw(peers[2], ticket))
+end
+
 events.run(function()
+  if has.blocks then events.thread(offer_block) end
   if has.links then messages.reliable() end
   local own = groups.of()
   for _, node in ipairs(own and groups.members(own) or {}) do assert(groups.is(own, node)) end

@@ -24,12 +24,14 @@ fn features() -> Vec<Feature> {
         ("--faults", "at 0s twin {2}"),
         ("--topology", "regions"),
         ("--topology", "net.csv"),
+        ("--topology", "links.csv"),
         ("--topology", "scale-free:bandwidth=1Mbps"),
         ("--bandwidth", "100kbps"),
         ("--queueing", "fifo"),
         ("", "load"),
         ("", "links"),
         ("", "signatures"),
+        ("", "blocks"),
     ];
     let reference = std::fs::read_to_string(app("docs/reference/faults.md")).expect("the reference");
     let faults = reference.lines().filter(|line| line.starts_with("at 1s ") || line.starts_with("from 1s "));
@@ -120,6 +122,7 @@ fn try_pairs(step: usize) {
         let (workspace, words) = (Workspace::with(include_str!("pairs.lua")), words(pair));
         workspace.write("net.csv", "1,20,30\n20,2,40\n30,40,3\n");
         workspace.write("hosts.gml", HOSTS);
+        workspace.write("links.csv", "from,to,km\na,b,900\nb,c,4000\n");
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let outcome = splay(&workspace, &format!("sim app.lua -n 10 --for 3s --seed {seed}"), &words);
         let is_right = if pair[0].0 == "--churn" && pair[1].1.contains("twin") {

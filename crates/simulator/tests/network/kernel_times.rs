@@ -45,6 +45,16 @@ fn simulate(program: &Arc<Program>, arguments: &[&str], model: &ModelConfig, see
 #[test]
 #[ignore = "full tier: slow"]
 fn exchanges_take_as_long_as_on_linux() {
+    compare_with_linux("blocks");
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn batched_transfers_take_as_long_as_on_linux() {
+    compare_with_linux("whole");
+}
+
+fn compare_with_linux(reads: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/bench/lua/tcp.lua");
     let (program, mut misses) = (Arc::new(Program::load(&file).unwrap()), Vec::new());
     for line in include_str!("linux.csv").lines().skip(1) {
@@ -61,7 +71,7 @@ fn exchanges_take_as_long_as_on_linux() {
         };
         let (seeds, tolerance) = if model.loss > 0.0 { (LOSSY_SEEDS, TOLERANCE.1) } else { (1, TOLERANCE.0) };
         let mut times: Vec<f64> =
-            (1..=seeds).map(|seed| simulate(&program, &cells[..2], &model, seed)).collect();
+            (1..=seeds).map(|seed| simulate(&program, &[cells[0], cells[1], reads], &model, seed)).collect();
         times.sort_by(f64::total_cmp);
         let median = times[times.len() / 2];
         if ((median / linux - 1.0).abs() > tolerance) != (cells[0] == SLOWER_THAN_LINUX) {
