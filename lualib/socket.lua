@@ -1,4 +1,4 @@
---- Returns the cooperative sockets of `splay.socket` under the name of LuaSocket's module.
+--- Provides the cooperative sockets of `splay.socket` under LuaSocket's module name.
 ---
 --- Since: 0.1
 return require "splay.socket"

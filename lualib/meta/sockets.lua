@@ -108,9 +108,9 @@ function Tcp:accept() end
 ---@return integer? last on error, the index of the last byte sent
 function Tcp:send(data, i, j) end
 
---- Receives a line without its end (`"*l"`), all data until the end (`"*a"`), or a number of bytes.
---- The result starts with `prefix`, which counts towards the total if you ask for a number of
---- bytes.
+--- Receives a line without its line ending (`"*l"`), everything until the connection closes
+--- (`"*a"`), or a number of bytes. The result starts with `prefix`, which counts towards the total
+--- if you ask for a number of bytes.
 ---
 --- ```lua
 --- c:send("one\ntwo")

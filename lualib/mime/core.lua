@@ -1,4 +1,4 @@
---- Returns the low-level filters of `mime` as a module: `b64`, `unb64`, `qp`, `unqp`, `wrp`,
+--- Provides `mime`'s low-level filters as a separate module: `b64`, `unb64`, `qp`, `unqp`, `wrp`,
 --- `qpwrp`, `eol` and `dot`.
 ---
 --- Since: 0.1

@@ -16,7 +16,7 @@ M.timeout = 5 -- seconds until a call fails
 local count = 0
 
 function add(n)
-  if type(n) ~= "number" then error("a number is wanted", 0) end
+  if type(n) ~= "number" then error("expected a number", 0) end
   count = count + n
   return job.position, count
 end

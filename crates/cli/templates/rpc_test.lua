@@ -19,7 +19,7 @@ describe("a node", function()
   it("tells its caller what is wrong", function()
     local ok, reason = rpc.acall(me, { "add", "many" })
     expect(ok).is_false()
-    expect(reason).contains("a number is wanted")
+    expect(reason).contains("expected a number")
   end)
 end)
 

@@ -103,7 +103,7 @@ fn globals_are_told_with_their_fields() {
 #[test]
 fn other_names_and_native_functions() {
     let again = doc(&["events.loop"]).ended(0).out;
-    assert!(again.contains("Another name of `run`."), "{again}");
+    assert!(again.contains("An alias for `run`."), "{again}");
     let select = doc(&["socket.select"]).ended(0).out;
     assert!(select.starts_with("splay.socket.select(readers?, writers?, timeout?)\n"), "{select}");
     assert!(doc(&["url.parse"]).ended(0).out.starts_with("socket.url.parse("));

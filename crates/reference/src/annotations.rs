@@ -99,7 +99,7 @@ impl Entry {
     /// One sentence about the purpose.
     pub fn summary(&self) -> String {
         match &self.same_as {
-            Some(name) => format!("another name of `{name}`"),
+            Some(name) => format!("an alias for `{name}`"),
             None => self.about.summary(),
         }
     }
@@ -393,6 +393,6 @@ return M
         let [run, again] = &module.entries[..] else { panic!("{module:?}") };
         assert_eq!(again.name, "loop");
         assert_eq!(again.same_as.as_deref(), Some("run"));
-        assert_eq!((again.summary(), &again.parameters), ("another name of `run`".into(), &run.parameters));
+        assert_eq!((again.summary(), &again.parameters), ("an alias for `run`".into(), &run.parameters));
     }
 }

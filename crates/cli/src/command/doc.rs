@@ -240,7 +240,7 @@ fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
         None => format!("{name}.{shown}\n\n"),
     };
     if let Some(other) = &entry.same_as {
-        writeln!(text, "  Another name of `{other}`.").expect("to a string");
+        writeln!(text, "  An alias for `{other}`.").expect("to a string");
     }
     prose(&mut text, &entry.about.prose);
     if entry.waits {

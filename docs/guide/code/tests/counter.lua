@@ -8,7 +8,7 @@ M.count = 0
 
 -- Called by other instances.
 function add(n)
-  if type(n) ~= "number" then error("a number is wanted", 0) end
+  if type(n) ~= "number" then error("expected a number", 0) end
   M.count = M.count + n
   return M.count
 end

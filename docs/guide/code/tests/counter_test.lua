@@ -10,7 +10,7 @@ describe("add", function()
   end)
 
   it("wants a number", function()
-    expect(function() add("two") end).errors("a number is wanted")
+    expect(function() add("two") end).errors("expected a number")
   end)
 end)
 
@@ -24,7 +24,7 @@ describe("add_at", function()
     rpc.stop_server(node)
   end)
 
-  it("gives up after two seconds", function()
+  it("reports a refused connection", function()
     local started = misc.time()
     local count, reason = counter.add_at({ ip = "127.0.0.1", port = 20001 }, 3)
     expect(count).is_nil()
