@@ -10,7 +10,7 @@
 -- Measures: `rounds` until the last node is infected.
 -- Prints: `infected in round 4` on every node, then `all infected: 50 nodes, 8 rounds` and
 --    `epidemic correct: 50 nodes` on the first node, or `epidemic wrong: 3 of 50 nodes not
---    infected`. Then all nodes end.
+--    infected`. All nodes then exit.
 -- Proves: Every node of the job has received the message from an infected node.
 require "splay.base"
 local parallel, proof = require "splay.parallel", require "splay.proof"

@@ -13,15 +13,15 @@
 -- Interface: broadcast
 -- Settings: over=cyclon    the membership layer in which a node discovers its peers
 --           topic=all      the topic of `broadcast` and `deliver`
---           d=6            peers that a node wants in the mesh of a topic
+--           d=6            target size of each topic's mesh
 --           d_low=4        with fewer peers in a mesh, the heartbeat grafts up to `d`
 --           d_high=12      with more, it prunes down to `d`
---           d_lazy=6       lowest number of peers that get the gossip of a heartbeat
+--           d_lazy=6       minimum number of peers that receive gossip in each heartbeat
 --           factor=0.25    fraction of the subscribers outside the mesh that get it; 0 as in v1.0
 --           backoff=60     seconds without a GRAFT after a PRUNE
 --           flood=false    send own messages to all subscribed peers, as v1.1 does by default
 --           idontwant=false  tell the mesh about each new message, so that it sends no more copies
---           heartbeat=1    seconds between two heartbeats
+--           heartbeat=1    seconds between heartbeats
 --           dial=10        nodes that each node connects to
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"

@@ -13,8 +13,8 @@
 --           passive=30   nodes in the passive view
 --           arwl=6       steps of a random walk until a node enters an active view
 --           prwl=3       steps of a random walk until a node enters a passive view
---           ka=3, kp=4   entries of the active and of the passive view in a shuffle
---           period=1     seconds between two shuffles
+--           ka=3, kp=4   entries from the active and passive views in each shuffle
+--           period=1     seconds between shuffles
 --           timeout=0.5  seconds for a round trip; a neighbour may be silent for six of them
 --           rejoin=true  a failed node that answers again becomes a neighbour, so partitions merge
 --           tcp=true     false: datagrams, for a network that neither loses nor reorders them

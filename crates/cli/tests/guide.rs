@@ -219,7 +219,8 @@ fn put(page: &Page, index: usize, folder: &Path) -> Result<(), String> {
 fn execute(block: &Block, folder: &Path, path: &str) -> Result<String, String> {
     let mut shell = Command::new("sh");
     shell.args(["-e", "-c", &format!("exec 2>&1\n{}", block.text)]);
-    shell.current_dir(folder).env("PATH", path).env_remove("NO_COLOR").timeout(Duration::from_secs(90));
+    // All pages run at once, so a command can take nearly as long as the whole test.
+    shell.current_dir(folder).env("PATH", path).env_remove("NO_COLOR").timeout(Duration::from_secs(200));
     let outcome = Outcome::of(shell);
     let expected = block.value("status").map_or(0, |status| status.parse().expect("status=NUMBER"));
     if outcome.status == Some(expected) {
