@@ -22,6 +22,7 @@
 --           flood=false    send own messages to all subscribed peers, as v1.1 does by default
 --           idontwant=false  tell the mesh about each new message, so that it sends no more copies
 --           heartbeat=1    seconds between heartbeats
+--           history=5      heartbeats for which a node keeps a message, to answer IWANT
 --           dial=10        nodes that each node connects to
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
@@ -29,7 +30,8 @@ local layer, messages = require "splay.layer", require "splay.messages"
 local M = {}
 
 -- The defaults of the specification, in heartbeats.
-local GOSSIP_BEATS, CACHE_BEATS, SEEN_BEATS, FANOUT_BEATS = 3, 5, 120, 60
+local GOSSIP_BEATS, FANOUT_BEATS = 3, 60
+local TRANSFER_BEATS = 120 -- for which a queued copy can be withdrawn
 local LEAVE_BACKOFF_SECONDS, KEEPALIVE_SECONDS = 10, 15
 local REDIAL_BEATS = 60 -- without a limit, a node under churn would dial ever more dead peers
 local MAX_REFUSED_BEATS = 8 -- between two dials of a peer that refuses them, as one behind NAT does
@@ -49,11 +51,12 @@ end
 function M.start(settings)
   local self = layer.new("gossipsub", settings, {
     over = "cyclon", topic = "all", d = 6, d_low = 4, d_high = 12, d_lazy = 6, factor = 0.25,
-    backoff = 60, flood = false, idontwant = false, heartbeat = 1, dial = 10,
+    backoff = 60, flood = false, idontwant = false, heartbeat = 1, history = 5, dial = 10,
     deliver = layer.ignore, receive = layer.ignore,
   })
   local p, on, me = self.p, self.on, messages.me()
   assert(p.d_low <= p.d and p.d <= p.d_high, "`d` must lie between `d_low` and `d_high`")
+  assert(p.history >= GOSSIP_BEATS and p.history % 1 == 0, "`history` must be an integer above 2")
   local overlay, links = self:below("sample", "wait_ready"), self:links()
   local peers = {} -- by connected node: the set of its topics
   local breaks = {} -- by node: heartbeats of failed dials since its last subscriptions
@@ -61,9 +64,9 @@ function M.start(settings)
   local fanout = {} -- by other topic in which this node publishes: a set of peers
   local last_published = {} -- by topic: a heartbeat
   local backoff = {} -- by peer and topic: the time before which neither side may graft
+  -- `seen` never expires. On slow links, a late copy would otherwise circulate for ever.
   local seen, cache = {}, {} -- by identifier: true; the message
   local beat, history = 0, { [0] = {} } -- by heartbeat: the identifiers first seen after it
-  local delivered = {} -- by identifier: true. A copy can arrive after `seen` has forgotten it
 
   -- The peers that subscribe to a topic and are not in a set.
   local function subscribers(topic, except)
@@ -251,7 +254,6 @@ function M.start(settings)
   -- The callbacks get a copy, because peers can still ask for the cached message.
   local function deliver(message)
     local copy = misc.dup(message)
-    delivered[message.id] = true
     p.receive(copy)
     if message.topic == p.topic then p.deliver(copy.data, message.author) end
   end
@@ -259,7 +261,7 @@ function M.start(settings)
   local function accept(message)
     seen[message.id], cache[message.id] = true, message
     table.insert(history[beat], message.id)
-    if mesh[message.topic] and not delivered[message.id] then deliver(message) end
+    if mesh[message.topic] then deliver(message) end
   end
 
   -- By identifier: the peers that don't want it, the tickets of its queued copies, and a heartbeat.
@@ -310,7 +312,8 @@ function M.start(settings)
   function on.i_want(from, ids)
     late_wants = cache[ids[1]] and 0 or late_wants + 1
     if late_wants == LATE_WANTS then
-      self:warn "peers ask for messages that have left the cache; raise `gossipsub.heartbeat`"
+      self:warn("peers ask for messages that have left the cache; raise `gossipsub.heartbeat`"
+        .. " or `gossipsub.history`")
     end
     for _, id in ipairs(ids) do
       if cache[id] then forward({ from }, cache[id]) end
@@ -390,12 +393,11 @@ function M.start(settings)
 
   local function age_messages()
     beat = beat + 1
-    for _, id in ipairs(history[beat - CACHE_BEATS] or {}) do cache[id] = nil end
-    for _, id in ipairs(history[beat - SEEN_BEATS] or {}) do seen[id] = nil end
+    for _, id in ipairs(history[beat - p.history] or {}) do cache[id] = nil end
     for id, state in pairs(transfers) do
-      if state.beat <= beat - SEEN_BEATS then transfers[id] = nil end
+      if state.beat <= beat - TRANSFER_BEATS then transfers[id] = nil end
     end
-    history[beat], history[beat - SEEN_BEATS] = {}, nil
+    history[beat], history[beat - p.history] = {}, nil
   end
 
   local function heartbeat()

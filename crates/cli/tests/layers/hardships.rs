@@ -207,3 +207,16 @@ fn a_faulty_hotstuff_replica_cannot_keep_another_from_fetching() {
     workspace.write("f", "from 2s to 12s partition {4} from rest");
     says(&workspace, "sim app.lua -n 5 --faults f --for 60s --seed 1", 0, "submitted\ttrue");
 }
+
+/// The publisher's copy reaches node 3 two hundred heartbeats after node 2's.
+#[test]
+fn gossipsub_does_not_forward_a_very_late_copy() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('gossipsub').start { heartbeat = 0.1 }
+         events.run(function() events.sleep(5) if job.position == 1 then channel:broadcast 'once' end end)",
+    );
+    workspace.write("f", "at 4s delay 20s between {1} and {3}");
+    super::splay(&workspace, "sim app.lua -n 3 --seed 1 --for 90s --faults f").ended(0);
+    assert_eq!(workspace.summary()["messages"]["gossipsub.publish"]["sent"], 3);
+}

@@ -45,6 +45,7 @@ local function start()
     return require("gossipsub").start {
       over = over, heartbeat = math.max(1, grid.round_trip), topic = has_topic and
         not grid.is_member() and "other" or "all",
+      history = 5 + (p.bytes > 1e5 and grid.transfer(FANOUT * p.bytes) or 0),
     }
   end
   if is_tree then
