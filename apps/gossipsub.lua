@@ -8,7 +8,8 @@
 -- mutual. In place of libp2p's discovery, a node that knows too few subscribers of a topic asks
 -- random nodes. Left out: validation and signatures, several control messages in one frame, peer
 -- exchange, a size threshold and a priority for IDONTWANT, and the defences against attackers
--- (scores, outbound quotas, opportunistic grafting, limits on spam).
+-- (scores, outbound quotas, opportunistic grafting, limits on spam). Unlike in the specification,
+-- a node never forgets that it has seen a message.
 --
 -- Interface: broadcast
 -- Settings: over=cyclon    the membership layer in which a node discovers its peers
@@ -23,6 +24,7 @@
 --           idontwant=false  tell the mesh about each new message, so that it sends no more copies
 --           heartbeat=1    seconds between heartbeats
 --           history=5      heartbeats for which a node keeps a message, to answer IWANT
+--           wants=0        maximum number of IWANTs for one message; 0 means no limit
 --           dial=10        nodes that each node connects to
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
@@ -37,6 +39,7 @@ local REDIAL_BEATS = 60 -- without a limit, a node under churn would dial ever m
 local MAX_REFUSED_BEATS = 8 -- between two dials of a peer that refuses them, as one behind NAT does
 local MAX_SOUGHT_TOPICS = 20 -- in one datagram
 local LATE_WANTS = 4 -- in a row, before a node warns that the network is too slow for its gossip
+local MANY_WANTS = 24 -- for one message, which is four times the copies of a default mesh
 
 local members = misc.table_keyset
 
@@ -52,7 +55,7 @@ function M.start(settings)
   local self = layer.new("gossipsub", settings, {
     over = "cyclon", topic = "all", d = 6, d_low = 4, d_high = 12, d_lazy = 6, factor = 0.25,
     backoff = 60, flood = false, idontwant = false, heartbeat = 1, history = 5, dial = 10,
-    deliver = layer.ignore, receive = layer.ignore,
+    wants = 0, deliver = layer.ignore, receive = layer.ignore,
   })
   local p, on, me = self.p, self.on, messages.me()
   assert(p.d_low <= p.d and p.d <= p.d_high, "`d` must lie between `d_low` and `d_high`")
@@ -264,11 +267,12 @@ function M.start(settings)
     if mesh[message.topic] then deliver(message) end
   end
 
-  -- By identifier: the peers that don't want it, the tickets of its queued copies, and a heartbeat.
+  -- By identifier: the peers that don't want it, the tickets of its queued copies, how often it
+  -- was announced while missing, and a heartbeat.
   local transfers = {}
 
   local function transfer(id)
-    transfers[id] = transfers[id] or { unwanted = {}, tickets = {}, beat = beat }
+    transfers[id] = transfers[id] or { unwanted = {}, tickets = {}, wants = 0, beat = beat }
     return transfers[id]
   end
 
@@ -298,11 +302,22 @@ function M.start(settings)
     accept(message)
   end
 
+  -- On a slow link, many announcements of a message arrive while it's being downloaded.
+  local function may_want(id)
+    local state = transfer(id)
+    state.wants = state.wants + 1
+    if p.wants > 0 then return state.wants <= p.wants end
+    if state.wants == MANY_WANTS then
+      self:warn "nodes keep asking for messages that are still on their way; set `gossipsub.wants`"
+    end
+    return true
+  end
+
   function on.i_have(from, topic, ids)
     if not mesh[topic] then return end
     local wanted = {}
     for _, id in ipairs(ids) do
-      if not seen[id] then wanted[#wanted + 1] = id end
+      if not seen[id] and may_want(id) then wanted[#wanted + 1] = id end
     end
     if #wanted > 0 then links.send(from, "i_want", wanted) end
   end

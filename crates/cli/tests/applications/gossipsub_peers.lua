@@ -87,7 +87,7 @@ function scenarios.cache()
   send("i_have", "blocks", { id })
   expect(0, "i_want", 128, 131)
   send("i_have", "blocks", { id })
-  expect(1, "i_want", 131, 132)
+  expect(0, "i_want", 131, 132) -- the specification would have forgotten the identifier by now
 end
 
 -- Six of 40 peers: two random choices are equal once in 3.8 million times.

@@ -217,6 +217,24 @@ fn gossipsub_does_not_forward_a_very_late_copy() {
          events.run(function() events.sleep(5) if job.position == 1 then channel:broadcast 'once' end end)",
     );
     workspace.write("f", "at 4s delay 20s between {1} and {3}");
-    super::splay(&workspace, "sim app.lua -n 3 --seed 1 --for 90s --faults f").ended(0);
+    splay(&workspace, "sim app.lua -n 3 --seed 1 --for 90s --faults f").ended(0);
     assert_eq!(workspace.summary()["messages"]["gossipsub.publish"]["sent"], 3);
+}
+
+/// Node 1 needs many heartbeats to download the value, while all of its peers announce it.
+#[test]
+fn gossipsub_can_limit_its_requests_for_a_message_that_is_on_its_way() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('gossipsub').start { factor = 1, dial = 35 }
+         events.run(function()
+           events.sleep(5)
+           if job.position == 2 then channel:broadcast(('x'):rep(300000)) end
+           events.sleep(5)
+           if job.position == 1 then print(require('splay.messages').counts()['gossipsub.i_want'].sent) end
+         end)",
+    );
+    let command = "sim app.lua -n 36 --seed 1 --for 11s --groups slow=1:down=1Mbps -- cyclon.c=30";
+    assert!(splay(&workspace, command).ended(0).err.contains("set `gossipsub.wants`"));
+    assert_eq!(splay(&workspace, &format!("{command} gossipsub.wants=3")).ended(0).lines(), ["3"]);
 }

@@ -46,6 +46,7 @@ local function start()
       over = over, heartbeat = math.max(1, grid.round_trip), topic = has_topic and
         not grid.is_member() and "other" or "all",
       history = 5 + (p.bytes > 1e5 and grid.transfer(FANOUT * p.bytes) or 0),
+      wants = p.bytes > 1e5 and 3 or 0,
     }
   end
   if is_tree then
