@@ -1,4 +1,4 @@
--- Kademlia, a distributed hash table in which each node knows many nearby nodes and a few distant
+-- Kademlia, a distributed hash table in which each node knows many nearby nodes but few distant
 -- ones, as measured by XOR distance.
 --
 -- P. Maymounkov, D. Mazieres, "Kademlia: A Peer-to-peer Information System Based on the XOR

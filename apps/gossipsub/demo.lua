@@ -15,7 +15,7 @@
 --             size=100       payload size in bytes
 --             crash=0        probability that a node crashes
 --             sample         no check: all nodes subscribe to one topic, and measure
---             patience=120   with `sample`: seconds a node waits for a message before giving up
+--             patience=120   with `sample`: seconds without a new message before a node gives up
 --             stay           keep all nodes running after the verdict
 -- Measures: with `sample`, each delivery's `delay`, which requires synchronized clocks. For each
 --    node, its mesh `degree`, the fraction of messages it has `delivered`, and its `duplicates` per
