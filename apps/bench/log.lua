@@ -20,7 +20,7 @@ local nodes, parallel = require "splay.nodes", require "splay.parallel"
 local proof, rpc = require "splay.proof", require "splay.urpc"
 local judge, service = require "bench.judge", require "bench.log_service"
 
-bench_report, bench_crash = nil, nil -- set at the start
+bench_report, bench_crash, bench_move_judge = nil, nil, nil -- set at the start
 
 local M = {}
 
@@ -35,7 +35,7 @@ local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
 local sent_bytes = 0 -- by then, which is before the calls of the judge
 local crashed -- the position of the replica that the bench has stopped
-local count_at_crash -- the commands that this replica had applied when it was stopped
+local judge_position, judge_thread -- node 1 judges, unless it has to crash
 
 -- Clients -------------------------------------------------------------------------------------
 
@@ -108,15 +108,13 @@ end
 
 -- The crash -----------------------------------------------------------------------------------
 
--- The victim exits. Node 1 still has to give the verdict, so it only stops answering.
 local function crash(position)
   if crashed then return end
   crashed = position
   if position == job.position then
     require("splay.layer").stop_all()
-    count_at_crash = service.progress()
-    events.thread(function() rpc.stop_server(job.me.port) end) -- after the reply to this call
-    return cli.crash(1, 0)
+    events.thread(function() os.exit(0) end) -- after the reply to this call
+    return
   end
   is_finished = false
   events.thread(function()
@@ -164,31 +162,44 @@ end
 local function property()
   local all, after = {}, crashed and (" after the crash of replica %d"):format(crashed) or ""
   for position = 1, job.total do all[position] = nodes.in_job(position) end
-  if not is_finished then return false, "a client of node 1 has no answer" .. after, all end
+  local own = job.position
+  if not is_finished then
+    return false, ("a client of node %d has no answer%s"):format(own, after), all
+  end
   local reports = parallel.each(all, function(node, position)
     return position == crashed or judge.call(node, "bench_report")
   end)
-  local first = crashed == 1 and 2 or 1
-  reports[1] = report()
-  if crashed == 1 and reports[1].count > count_at_crash then
-    return false, "replica 1 still applies commands after its layers have stopped", all
-  end
-  if not reports[first] then return false, "replica 2 does not answer", all end
-  for position = 2, job.total do
-    local problem = reports[position] and position ~= crashed and compare(position, reports, first)
+  reports[own] = report()
+  for position = 1, job.total do
+    local problem = reports[position] and position ~= crashed and compare(position, reports, own)
     if problem then return false, problem .. after, all end
   end
-  local count = reports[first].count
+  local count = reports[own].count
   if count == 0 then return false, "the replicas have applied no command", all end
   local may_crash = not crashed and p.crash ~= "none"
   local victim = may_crash and p.crash ~= "" and choose_victim(reports)
-  if victim then
+  if victim == own then
+    judge.ask(nodes.without(all, all[own]), { "bench_move_judge", own % p.replicas + 1 })
+    events.sleep(RECOVERY_SECONDS) -- the new judge crashes this node
+    return false, "the next replica has not taken over as the judge", all
+  elseif victim then
     judge.call(all[victim], { "bench_crash", victim })
     judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim })
     return false, "no time is left for a crash", all
   end
   local text = ("%d nodes, %d replicas, %d commands"):format(misc.size(reports), p.replicas, count)
   return true, may_crash and text .. "; the bench could not crash a replica" or text, all
+end
+
+local function move_judge(position)
+  if position == judge_position then return end
+  if judge_thread then events.kill(judge_thread) end
+  judge_position, judge_thread = position, events.thread(function()
+    proof.judge {
+      what = "log", rpc = rpc, property = judge.counting_missing(property), position = position,
+      limit = p.warm_up + p.seconds + RECOVERY_SECONDS,
+    }
+  end)
 end
 
 --- Runs the bench, and ends the program.
@@ -204,9 +215,10 @@ function M.run(default_protocol)
   p.replicas = has_group and group[1] and #group or math.min(p.replicas, job.total)
   assert(not has_group or (group[#group] or 0) == #group, "the group `replicas` must come first")
   if p.crash == "" and p.replicas >= MIN_REPLICAS_FOR_CRASH then p.crash = "leader" end
+  assert(p.replicas > 1 or p.crash == "" or p.crash == "none", "`crash` needs a second replica")
   local settings = { replicas = p.replicas, apply = service.apply }
   if p.snapshots then settings.snapshot, settings.restore = service.snapshot, service.restore end
-  bench_report, bench_crash = report, crash
+  bench_report, bench_crash, bench_move_judge = report, crash, move_judge
   assert(rpc.server(job.me.port))
   log = require(p.protocol).start(settings)
   local has_members = type(log.members) == "function" and #log:members() < job.total
@@ -218,10 +230,7 @@ function M.run(default_protocol)
   end
   events.run(function()
     events.thread(run_clients)
-    local limit = p.warm_up + p.seconds + RECOVERY_SECONDS
-    proof.judge {
-      what = "log", rpc = rpc, property = judge.counting_missing(property), limit = limit,
-    }
+    move_judge(1)
   end)
 end
 

@@ -150,6 +150,8 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- 0.1 per instance
 ---@field every number? the minimum time between attempts, in seconds; defaults to 1
 ---@field stay boolean? if true, all instances keep running after the verdict
+---@field position integer? the instance that acts as the judge, if not the first. All instances must
+--- pass the same value
 
 -- Ends many nodes at the same time. A busy node or a broken connection needs a second call.
 local function dismiss(rpc, list)
@@ -163,23 +165,24 @@ local function dismiss(rpc, list)
   end
 end
 
--- Whether the first instance is still judging. A busy one may not answer the first call.
-local function is_judging(rpc, sleep)
+-- Whether the judge is still at work. A busy one may not answer the first call.
+local function is_judging(settings, sleep)
   local job = _G.job
+  local judge = settings.position and nodes.in_job(settings.position) or job.first
   for _ = 1, job.list_type == "random" and 0 or 3 do
-    local ok, results = rpc.acall(job.first, "job.judges", 10)
+    local ok, results = settings.rpc.acall(judge, "job.judges", 10)
     if ok then return results[1] end
     sleep(10 * math.random())
   end
 end
 
--- Instances other than the first wait to be ended while the first one judges.
+-- The other instances wait until the judge stops them.
 local function wait_for_the_end(settings, limit)
   local sleep = require("splay.events").sleep
   sleep(limit + 30)
   if settings.stay then return end
   sleep(10 * math.random()) -- spreads the calls of all instances
-  while is_judging(settings.rpc, sleep) do sleep(30) end
+  while is_judging(settings, sleep) do sleep(30) end
   os.exit(1)
 end
 
@@ -228,7 +231,7 @@ function M.judge(settings)
   local sleep = require("splay.events").sleep
   local limit = recovery_time() + (settings.limit or 60 + (job.total or #job.nodes) / 10)
   core.awaits_verdict()
-  if job.position > 1 then return wait_for_the_end(settings, limit) end
+  if job.position ~= (settings.position or 1) then return wait_for_the_end(settings, limit) end
   local over, pause = now() + limit, settings.every or 1
   local returned, ok, text, detail
   job.judges = true -- the other instances read it by remote call

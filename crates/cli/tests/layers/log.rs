@@ -99,6 +99,23 @@ fn the_bench_rejects_a_single_server_without_failover() {
     }
 }
 
+/// The module hides its layer from `stop_all`, like one that is written without layers. Node 1 has the shortest timeout, and leads.
+#[test]
+fn the_bench_accepts_a_correct_module_whose_leader_is_the_judge() {
+    let workspace = bench("own");
+    workspace.write(
+        "own.lua",
+        "return { start = function(settings)
+           settings.timeout, settings.spread = job.position == 1 and 0.5 or 2, 0.5
+           local log = require('raft').start(settings)
+           require('splay.base_core').own().layers = nil
+           return log
+         end }",
+    );
+    let outcome = sim(&workspace, "-n6 --seed=1 -- seconds=2").ended(0);
+    assert!(outcome.out.lines().any(|line| line.starts_with("[2]") && line.contains("log correct: 6 nodes")));
+}
+
 /// A call to the dead leader times out after 3 s.
 #[test]
 fn recovery_includes_the_time_until_clients_notice_the_crash() {
