@@ -61,24 +61,29 @@ fn a_simulation_runs_under_valgrind() {
     under("memcheck", COMPUTED_NAME, "sim app.lua").ended(0);
 }
 
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn memcheck_finds_nothing_in_applications() {
-    if is_installed("valgrind") {
-        under("memcheck", "", "sim plumtree -n65 --for=5s").ended(0);
-        under("memcheck", "", "sim raft -n3 --for=5s --sandbox").ended(0);
-    }
-}
+mod long {
+    use super::*;
 
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn memcheck_finds_a_use_of_a_collected_string() {
-    if is_installed("valgrind") {
-        under("memcheck", USE_AFTER_FREE, "sim app.lua -n1").ended(0);
-        let outcome = under("memcheck", USE_AFTER_FREE, "sim app.lua -n1 -- collect").ended(STATUS_FINDING);
-        assert!(
-            outcome.err.contains("Invalid read of size 1") && outcome.err.contains("free'd"),
-            "{outcome:?}"
-        );
+    #[test]
+    #[ignore = "long tier"]
+    fn memcheck_finds_nothing_in_applications() {
+        if is_installed("valgrind") {
+            under("memcheck", "", "sim plumtree -n65 --for=5s").ended(0);
+            under("memcheck", "", "sim raft -n3 --for=5s --sandbox").ended(0);
+        }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn memcheck_finds_a_use_of_a_collected_string() {
+        if is_installed("valgrind") {
+            under("memcheck", USE_AFTER_FREE, "sim app.lua -n1").ended(0);
+            let outcome =
+                under("memcheck", USE_AFTER_FREE, "sim app.lua -n1 -- collect").ended(STATUS_FINDING);
+            assert!(
+                outcome.err.contains("Invalid read of size 1") && outcome.err.contains("free'd"),
+                "{outcome:?}"
+            );
+        }
     }
 }

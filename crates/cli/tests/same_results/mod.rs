@@ -150,23 +150,6 @@ fn programs_on_real_sockets() {
     }));
 }
 
-#[test]
-#[ignore = "full tier: slow"]
-fn programs_of_the_guide() {
-    assert_right(GUIDE.iter().map(|&(name, size)| {
-        let file = folder(&format!("../../docs/guide/code/{name}.lua"));
-        let mut subject = Subject::read(&file);
-        for module in fs::read_dir(file.parent().unwrap()).unwrap().flatten() {
-            fs::copy(module.path(), subject.workspace.path().join(module.file_name())).unwrap();
-        }
-        let plain = subject.vary(size, |outcome| outcome.status == Some(0) || !outcome.out.is_empty());
-        if !OUTSIDE_THE_SANDBOX.contains(&name) {
-            subject.run("sim", size, SANDBOX, |other| other.status == plain.status && other.out == plain.out);
-        }
-        subject
-    }));
-}
-
 fn examples() -> Workspace {
     let workspace = Workspace::new();
     Outcome::of(workspace.splay(&["doc", "--examples", "examples"])).ended(0);
@@ -184,6 +167,25 @@ fn libraries_on_real_sockets() {
 
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn programs_of_the_guide() {
+        assert_right(GUIDE.iter().map(|&(name, size)| {
+            let file = folder(&format!("../../docs/guide/code/{name}.lua"));
+            let mut subject = Subject::read(&file);
+            for module in fs::read_dir(file.parent().unwrap()).unwrap().flatten() {
+                fs::copy(module.path(), subject.workspace.path().join(module.file_name())).unwrap();
+            }
+            let plain = subject.vary(size, |outcome| outcome.status == Some(0) || !outcome.out.is_empty());
+            if !OUTSIDE_THE_SANDBOX.contains(&name) {
+                subject.run("sim", size, SANDBOX, |other| {
+                    other.status == plain.status && other.out == plain.out
+                });
+            }
+            subject
+        }));
+    }
 
     /// The lines "N passed, M failed" of all instances.
     fn totals(outcome: &Outcome) -> Vec<&str> {
