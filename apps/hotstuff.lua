@@ -15,6 +15,7 @@
 --           timeout=1     seconds before a client retries or a replica abandons a view
 --           turn=8        views per leader; with fewer than 4, one crash can stop all commits
 --           batch=100     maximum requests per block
+--           batch_bytes=32000  a block is also full once its commands reach this size
 --           linear=true   false: replicas broadcast their votes, as in PBFT
 --           reliable      send all messages over TCP instead of as datagrams
 local benc, events = require "splay.benc", require "splay.events"
@@ -326,7 +327,7 @@ end
 ---@return splay.layer.Layer
 function M.start(settings, harness)
   local self = layer.new("hotstuff", settings, {
-    replicas = 4, timeout = 1, batch = 100, turn = 8, linear = true,
+    replicas = 4, timeout = 1, batch = 100, batch_bytes = 32000, turn = 8, linear = true,
     reliable = false, apply = layer.ignore, snapshot = layer.ignore, restore = layer.ignore,
   })
   local service = require("pbft.node").new(self, harness)

@@ -275,6 +275,7 @@ function M.begin(self, steps)
   elseif rank > public then
     self.least_neighbours = 2 -- with one, nodes behind NAT can fill a view and form an island
   end
+  self.joins_until = (job.started or 0) + 2 * M.join_time(count)
   local rounds, rounds_per_attempt = 0, math.ceil(2 * p.timeout / p.period)
   local function round()
     -- Restarted nodes may have found only each other. Their contacts lead to the older ones.

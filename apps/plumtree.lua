@@ -50,6 +50,10 @@ function M.start(settings)
     p.deliver(misc.dup(payload).value, payload.origin)
   end
 
+  -- A message that a new parent has only announced would wait for the timeout once the old parent
+  -- is pruned, so the tree changes only while nothing else is missing.
+  local function misses_only(id) return next(announced) == id and not next(announced, id) end
+
   function on.gossip(from, id, payload, hops)
     if got[id] and p.flood then return end
     local asked_at = grafted[id] and grafted[id][from]
@@ -62,7 +66,7 @@ function M.start(settings)
     self:note_reply(is_late or grafted[id] and not asked_at) -- or it was on its way after all
     lazy[from] = nil
     spread(id, payload, hops + 1, from) -- first, or a grafted node would prune at a duplicate
-    for _, other in ipairs(announced[id] or {}) do
+    for _, other in ipairs(misses_only(id) and announced[id] or {}) do
       if hops - other.hops >= p.threshold then -- a shorter path becomes part of the tree
         lazy[other.node], lazy[from] = nil, true
         send(other.node, "graft")
@@ -124,6 +128,9 @@ function M.start(settings)
     payload = misc.dup(payload)
     self:thread(function()
       if not self:wait_ready() then return end
+      if misc.time() < (overlay.joins_until or 0) then
+        self:warn "a value was broadcast while nodes were still joining, and they may never get it"
+      end
       if not next(is_neighbour) then unsent[#unsent + 1] = id end
       spread(id, payload, 0, me)
     end)

@@ -52,6 +52,7 @@ local function measure_overlay()
       local removed = misc.random_pick(indices, math.floor(overlay.count * percent / 100))
       local largest = overlay:without(removed):components()[1]
       measure("outside", 1 - largest / (overlay.count - #removed), percent)
+      events.yield() -- all removals together can exceed the slice
     end
   end
 end

@@ -41,7 +41,7 @@ local rpc = require "splay.urpc"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
-local total, population = job.total or #job.nodes, require("splay.nodes").population()
+local population = require("splay.nodes").population()
 local p = cli.parameters {
   active = 5, passive = 30, arwl = 6, prwl = 3, ka = 3, kp = 4,
   period = math.max(1, population / 300),
@@ -179,6 +179,6 @@ return function(hyparview, plumtree)
     proof.announce()
     if proof.is_hunted() and p.crash == 0 then require "hyparview.recovery"(overlay, tree) end
     hyparview.begin(overlay, steps)
-    check(2 * hyparview.join_time(total) + 3 * p.period)
+    check(2 * hyparview.join_time(population) + 3 * p.period)
   end)
 end

@@ -34,7 +34,7 @@ job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 local bits = 128
 local p, ring -- the parameters and the layer
 pastry, view = nil, nil -- set at the start
-local total = job.total or #job.nodes
+local population = require("splay.nodes").population()
 local crash_time -- seconds within which instances crash
 local started = misc.time()
 
@@ -74,7 +74,7 @@ end
 
 local function property()
   local now = misc.time() -- it is before the start if the clock was set back
-  if started <= now and now < started + pastry.join_time(total) + crash_time + 1 then
+  if started <= now and now < started + pastry.join_time(population) + crash_time + 1 then
     return nil, "nodes are still joining or crashing", "unfinished"
   end
   local nodes, reason = proof.alive(rpc, p.crash, job.get_live_nodes())
@@ -126,7 +126,7 @@ return function(module)
     pastry.start()
     proof.judge {
       what = "ring", rpc = rpc, property = property, stay = p.stay,
-      limit = 60 + crash_time + 4 * pastry.join_time(total),
+      limit = 60 + crash_time + 4 * pastry.join_time(population),
     }
   end)
 end

@@ -22,7 +22,7 @@ local parallel, rpc = require "splay.parallel", require "splay.urpc"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
-local total = job.total or #job.nodes
+local population = require("splay.nodes").population()
 local p = cli.parameters {
   groups = 4, renewal = 1, messages = 0, proximity = true, crash = 0, stay = false,
 }
@@ -120,7 +120,7 @@ return function(module)
   local ring = require("pastry").new { plain = "pastry" }
   local groups = module.new { plain = "scribe" }
   scribe, me, view = groups.node, ring.node.me, ring.view
-  scribe.send, scribe.state, change_time = send, own_state, 6 + ring.node.join_time(total)
+  scribe.send, scribe.state, change_time = send, own_state, 6 + ring.node.join_time(population)
   for i = 1, p.groups do ids[i], received[i] = scribe.group("group " .. i), {} end
   function view.parent() return scribe.parent(scribe.group "group 1") end
   function view.status() return view.parent() ~= false and "in the tree" or "outside" end

@@ -17,5 +17,15 @@ return function(scribe)
       if scribe.p[name] ~= default then changes[name] = scribe.p[name] end
     end
     ring.node.start(changes)
+    for name in pairs(pastry.defaults()) do
+      local own, used = scribe.p[name], ring.p[name]
+      -- Scribe uses `timeout` itself, and only passes the other settings on.
+      if name ~= "timeout" and type(own) ~= "function" and used ~= nil then
+        scribe.p[name] = used
+        if changes[name] ~= nil and own ~= used then
+          scribe:warn(("`%s` has no effect, because Pastry has its own setting"):format(name))
+        end
+      end
+    end
   end
 end

@@ -155,7 +155,7 @@ fn run(interface: &str, layer: &str, row: &Row, seed: usize) -> Option<String> {
     (!has_passed).then(|| format!("splay '{}'\n{}", words.join("' '"), outcome.err))
 }
 
-/// `SPLAY_GRID_ROWS="1.5s 50"` runs only the rows with these values. The rows with 1,000 nodes take up to two minutes each, so they
+/// `SPLAY_GRID_ROWS="1.5s 50"` runs only the rows with these values. The rows with 1,000 nodes take up to six minutes each, so they
 /// run only if it names that size, as `scripts/check grid` does.
 fn qualify(interface: &str, layer: &str, is_chosen: impl Fn(&Row) -> bool) {
     let wanted = std::env::var("SPLAY_GRID_ROWS").unwrap_or_default();

@@ -238,3 +238,56 @@ fn gossipsub_can_limit_its_requests_for_a_message_that_is_on_its_way() {
     assert!(splay(&workspace, command).ended(0).err.contains("set `gossipsub.wants`"));
     assert_eq!(splay(&workspace, &format!("{command} gossipsub.wants=3")).ended(0).lines(), ["3"]);
 }
+
+#[test]
+fn plumtree_warns_of_a_broadcast_during_the_joins() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('plumtree').start { deliver = function() print 'delivered' end }
+         events.run(function() events.sleep(tonumber(arg[1])) if job.position == 1 then channel:broadcast 'x' end end)",
+    );
+    for (seconds, is_early) in [(0, true), (4, false)] {
+        let outcome =
+            splay(&workspace, &format!("sim app.lua -n 12 --seed 1 --for 9s -- {seconds}")).ended(0);
+        assert_eq!(outcome.lines().len() < 12, is_early, "{outcome:#?}");
+        assert_eq!(outcome.err.contains("still joining"), is_early, "{outcome:#?}");
+    }
+}
+
+#[test]
+fn scribe_reports_the_settings_that_pastry_uses() {
+    let workspace = Workspace::with(
+        "local channel = require('scribe').start { leafs = 4 }
+         events.run(function() channel:wait_ready() print(channel.p.leafs) end)",
+    );
+    let outcome = splay(&workspace, "sim app.lua -n 2 --for 9s -- pastry.leafs=8").ended(0);
+    assert_eq!(outcome.lines(), ["8", "8"]);
+    assert!(outcome.err.contains("`leafs` has no effect"), "{outcome:#?}");
+}
+
+#[test]
+fn scribe_warns_if_the_network_is_too_slow() {
+    let workspace = Workspace::with(
+        "local channel = require('scribe').start { deliver = function() end }
+         events.run(function() events.sleep(20) for _ = 1, arg[1] do channel:broadcast(('x'):rep(1e6)) end end)",
+    );
+    says(&workspace, "sim app.lua -n 2 --seed 1 --for 40s --bandwidth 1Mbps -- 6", 0, "over 4 MB behind");
+    says(&workspace, "sim app.lua -n 4 --seed 1 --for 2m --latency 2s -- 0", 0, ".timeout`");
+}
+
+/// Forty commands of 5 kB are waiting at any time. The fewer fit into a batch, the fewer are done after a minute.
+#[test]
+#[ignore = "full tier: slow"]
+fn the_bytes_of_a_batch_are_a_setting() {
+    let workspace = Workspace::with(LOG);
+    for protocol in ["pbft", "hotstuff"] {
+        let count = |bytes: u32| -> u32 {
+            let settings = format!("{protocol}.timeout=100 {protocol}.batch_bytes={bytes}");
+            let command =
+                format!("sim app.lua -n 5 --seed 1 --latency 500ms -- {protocol} 0 5000 40 0 {settings}");
+            let out = splay(&workspace, &command).ended(0).out;
+            out.lines().filter_map(|line| line.split('\t').nth(1)?.parse().ok()).max().expect("a count")
+        };
+        assert!(count(50_000) > 2 * count(5000), "{protocol}");
+    }
+}
