@@ -24,7 +24,7 @@ try_submitted_files() {
   refused 'was deleted' resubmit "$waiting"
 }
 
-try_job_records_with_churn_and_topology() {
+try_job_records__including_churn_and_topology() {
   { echo 'at 0s join 1'; printf '#%999s\n' $(seq 6000); } >long.churn
   id=$(mal submit hi.lua --churn long.churn --label absent --detach)
   refused 'the submissions of mal take' submit hi.lua --churn long.churn --label absent
@@ -38,7 +38,7 @@ mal_uploads() { # options of curl
 }
 
 # The requests end at times before, while and after the controller stores their files. They have twice the user's quota.
-try_files_of_a_submission_whose_request_was_cut() {
+try_interrupted_uploads() {
   local before milliseconds
   before=$(du --summarize --bytes data | cut -f 1)
   for milliseconds in $(seq 20 20 400); do
@@ -49,7 +49,7 @@ try_files_of_a_submission_whose_request_was_cut() {
 }
 
 # Each instance fails with a long text, unless a busy machine lets it leave first. So the trace goes on until the history is full.
-try_history() {
+try_job_history() {
   has_small_disks || return 0
   leave_room 2048
   for _ in $(seq 12); do seq -s ' ' 0 0.1 60; done >failing.trace
@@ -62,7 +62,7 @@ try_history() {
 }
 
 # Three jobs fill their histories at once. Together they get half of the room.
-try_growth_of_histories_and_views_after_their_submission() {
+try_history_and_view_growth_after_submission() {
   local failing=() free_pages
   has_small_disks || return 0
   for _ in $(seq 4); do seq -s ' ' 0 0.1 60; done >failing.trace
@@ -82,7 +82,7 @@ try_growth_of_histories_and_views_after_their_submission() {
   rm data/filler
 }
 
-try_log_lines_and_the_samples_among_them() {
+try_logs__including_samples() {
   mal_runs logs -n 2
   must_say 'the logs of mal have reached' mal job "$id"
   mal delete "$id" >/dev/null
@@ -103,13 +103,13 @@ try_number_of_result_files() {
   rm data/filler
 }
 
-try_keys() {
+try_keys_per_job() {
   mal_runs keys --etcd
   must_say ' [1-9] keys$' mal logs "$id"
 }
 
 # Each store stays below `max_etcd_bytes`, but its changes take up to 1 MiB of the database.
-try_keys_of_all_jobs() {
+try_keys_per_user() {
   local filled=()
   until ((${#filled[@]} > 0)) && says 'no space' mal logs "$id"; do
     ((${#filled[@]} < 7)) || fail "the keys of a user have no bound"
@@ -134,13 +134,13 @@ try_views() {
   (($(mal_curl "/jobs/$id/overlay" | wc -c) < 2 * 32768)) || fail "views have no bound"
 }
 
-try_kinds_of_messages() {
+try_message_kinds() {
   mal_runs kinds -n 8
   job_has "$id" '.messages | length <= 257 and has("(unknown)")' || fail "kinds of messages have no bound"
 }
 
 # The controller cleans up at its start.
-try_ended_jobs_with_logs_and_results() {
+try_logs_and_results_from_finished_jobs() {
   local first
   first=$(mal_submits hi.lua)
   until_true 20 "the first job" job_has "$first" '.ended_at != null'
@@ -167,7 +167,7 @@ try_audit_log() {
 }
 
 # Only administrators and machines make these grow.
-try_changes_of_a_machine_s_state() { refused 'only an admin' node one --drain; }
+try_machine_state_changes() { refused 'only an admin' node one --drain; }
 try_join_tokens() { refused 'only an admin' join-tokens add; }
 try_native_libraries() { refused 'only an admin' libs add "$(type -P true)" --name mine; }
 try_users__their_limits_and_the_blacklist() {
@@ -183,7 +183,7 @@ try_machines() {
 }
 
 # The user writes more than the disk has.
-try_write_ahead_log_of_SQLite() {
+try_SQLite_write_ahead_log() {
   for _ in $(seq 10); do
     make_input 7000000
     mal_uploads --fail >/dev/null || fail "the write-ahead log takes the room of submissions"

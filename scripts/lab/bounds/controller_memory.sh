@@ -20,12 +20,12 @@ try_seats() {
   admin users limit mal --seat-hours 0 >/dev/null
 }
 
-try_jobs_with_their_schedules_of_churn() {
+try_jobs_and_their_churn_schedules() {
   seq -s ' ' 0 0.00002 2 >fast.trace
   refused 'larger than the whole quota' submit hi.lua --churn fast.trace
 }
 
-try_submissions_in_transfer() {
+try_uploads_in_progress() {
   local slow=() status=0
   make_input 1000000
   for _ in $(seq 8); do
@@ -39,7 +39,7 @@ try_submissions_in_transfer() {
   wait "${slow[@]}"
 }
 
-try_streams_of_logs__events_and_results() {
+try_log__event_and_result_streams() {
   id=$(mal_submits hi.lua --at 2100-01-01)
   # The probe takes a stream too, and can cost a follower its place. So each probe adds a follower.
   has_no_stream() {

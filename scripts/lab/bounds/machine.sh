@@ -10,7 +10,7 @@ try_file_cache() {
   done
 }
 
-try_files_of_a_job() {
+try_job_input_files() {
   has_small_disks || return 0
   make_input 7000000
   refused "no room for the job's files" submit hi.lua --file input.bin --splayd one --wait --strict
@@ -21,7 +21,7 @@ try_files_of_a_job() {
 
 has_no_leftovers() { [ -z "$(find two/jobs two/cache -mindepth 1 '(' -type d -o -name '*.part' ')')" ]; }
 
-try_files_in_transfer() {
+try_file_transfers_in_progress() {
   make_input 7000000
   kill -STOP "${splayd_pid[two]}"
   mal_kills "$(mal submit hi.lua --file input.bin --splayd two --detach)"
@@ -30,7 +30,7 @@ try_files_in_transfer() {
   until_true 20 "the removal of the transfer" has_no_leftovers
 }
 
-try_memory__files__sockets__traffic_and_log_of_an_instance() {
+try_per_instance_memory__files__sockets__traffic_and_logs() {
   local limit
   for limit in memory:max_memory_bytes files:max_files disk:max_disk_bytes sockets:max_sockets traffic:max_send_bytes logs:max_log_bytes; do
     mal_runs "${limit%:*}" --max-files 20 --max-disk 100kB --max-sockets 20 --max-send 100kB --max-log 10kB
@@ -39,7 +39,7 @@ try_memory__files__sockets__traffic_and_log_of_an_instance() {
   done
 }
 
-try_files_of_all_instances_of_a_job() {
+try_total_disk_usage_per_job() {
   has_small_disks || return 0
   id=$(mal_submits greedy.lua -n 4 -- disk keep)
   until_true 30 "the disk of mal's job" says 'No disk space' mal logs "$id"
@@ -49,7 +49,7 @@ try_files_of_all_instances_of_a_job() {
 }
 
 # Each job would take half of what the others have left. Its spare seats give it no larger part.
-try_last_free_space_of_the_disk() {
+try_space_on_a_nearly_full_disk() {
   local holding=()
   has_small_disks || return 0
   for _ in $(seq 7); do
@@ -67,7 +67,7 @@ try_seats_and_ports() {
 }
 
 # The controller stands still while both users write lines.
-try_reports_that_the_controller_does_not_have() {
+try_undelivered_reports() {
   id=$(mal_submits greedy.lua -n 6 -- spool)
   until_true 20 "mal's job" job_has "$id" '.running == 6'
   submitted_at=-1 val_submits
@@ -80,7 +80,7 @@ try_reports_that_the_controller_does_not_have() {
   must_say 'spool' mal job "$id"
 }
 
-try_folders_of_jobs_after_a_crash() {
+try_job_folders_left_by_a_crash() {
   id=$(mal submit greedy.lua --splayd two --max-disk 1MB --detach -- disk keep)
   until_true 20 "the files of mal's job" says 'No disk space' mal logs "$id"
   { kill -9 "${splayd_pid[two]}" && wait "${splayd_pid[two]}"; } 2>/dev/null || true
