@@ -32,7 +32,12 @@ class Cluster:
         self.study = self.folder / "front/tmp/study"
         self.script("hosts", "start", str(nodes))
         for name in PROGRAMS:
-            shutil.copy(Path(os.environ["SPLAY_PROGRAMS"], name), self.folder / "bin")
+            # Copies would keep the disk busy, and delay the tests that wait for `fsync`.
+            program = Path(os.environ["SPLAY_PROGRAMS"], name)
+            try:
+                os.link(program, self.folder / "bin" / name)
+            except OSError:
+                shutil.copy(program, self.folder / "bin")
         self.run("mkdir /tmp/study")
 
     def stop(self) -> None:

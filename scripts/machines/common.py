@@ -118,7 +118,8 @@ class Study(unittest.TestCase):
 
 
 class Machines(Study):
-    def test_a_detached_raft_through_a_partition_and_a_restart(self):
+    def test_raft_detached_through_a_partition_and_a_restart(self):
+        # The name puts this test after the start of all clusters, whose writes would stall Raft's `fsync`.
         self.cluster.write("split.faults", SPLIT)
         self.cluster.run(f"splay run failover.lua -n 5 --for 13s --faults split.faults {self.on} --detach")
         self.assertFalse((self.cluster.study / "runs").exists())
@@ -127,7 +128,7 @@ class Machines(Study):
         self.assertEqual(len(self.rows("runs/failover/latest/faults.csv")), 3 * 3)
         samples = [list(row.values()) for row in self.rows("runs/failover/latest/samples.csv")]
         answers = [float(at) for at, _, name, *_ in samples if name == "latency"]
-        self.assertTrue(min(answers) < 7 and max(answers) > 8)
+        self.assertTrue(min(answers) < 7 and max(answers) > 8, (min(answers), max(answers)))
         self.assertEqual(self.cluster.run("splay follow --list"), "")
         self.assert_nothing_remains()
 
@@ -140,9 +141,9 @@ class Machines(Study):
 
     def test_sweep_that_loses_a_machine(self):
         self.cluster.start(f"splay experiment run /tmp/study/sweep.toml {self.on}")
-        wait_until(lambda: self.stored_runs() or self.cluster.read("status"), "the first run")
         # The sweep must not end before the machine does.
-        self.cluster.run("kill -STOP $(cat pid) || { cat log; false; }")
+        first_run = "until compgen -G 'runs/experiments/sweep/runs/*/run.json' || [ -e status ]; do sleep 0.01; done"
+        self.cluster.run(first_run + "; kill -STOP $(cat pid) || { cat log; false; }")
         self.lose_a_machine()
         self.cluster.run("kill -CONT $(cat pid)")
         self.assertIn("is lost, and other machines repeat", self.cluster.wait_for_status(0))

@@ -14,6 +14,7 @@ class Slurm(common.Machines):
 
     def tearDown(self):
         self.cluster.run("scancel --me")
+        wait_until(lambda: not self.allocations(), "an empty queue")
 
     def allocations(self):
         return self.cluster.run("squeue --noheader").splitlines()
@@ -33,7 +34,7 @@ class Slurm(common.Machines):
         self.cluster.run("kill -KILL $(cat pid)")
         self.assert_nothing_remains()
 
-    def test_a_run_stops_before_the_time_limit(self):
+    def test_run_stops_before_the_time_limit(self):
         self.cluster.write("save.lua", 'io.open("results/kept", "w"):write("yes") ' + common.STAY)
         output = self.cluster.run(
             "SLURM_LABELIO=1 splay run save.lua -n 2 --for 150s --on 'slurm:-N 2 -t 1'", status=16
