@@ -275,7 +275,8 @@ function M.begin(self, steps)
   elseif rank > public then
     self.least_neighbours = 2 -- with one, nodes behind NAT can fill a view and form an island
   end
-  self.joins_until = (job.started or 0) + 2 * M.join_time(count)
+  -- The time by which the members that were there from the start should have joined.
+  self.joins_until = (job.started or 0) + 2 * M.join_time(count) + p.timeout
   local rounds, rounds_per_attempt = 0, math.ceil(2 * p.timeout / p.period)
   local function round()
     -- Restarted nodes may have found only each other. Their contacts lead to the older ones.

@@ -2,8 +2,9 @@
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "Epidemic Broadcast Trees", SRDS 2007. The program
 -- implements algorithms 1 to 4: eager and lazy push, graft and prune, neighbour changes, and tree
--- optimization. Left out: batching announcements. The tree needs stable neighbours: over a
--- membership layer that keeps replacing them, Plumtree degrades to flooding.
+-- optimization, which pauses while broadcasts overlap. Left out: batching announcements. The tree
+-- needs stable neighbours: over a membership layer that keeps replacing them, Plumtree degrades to
+-- flooding.
 --
 -- Interface: broadcast
 -- Settings: over=hyparview  the membership layer

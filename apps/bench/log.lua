@@ -35,7 +35,8 @@ local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
 local sent_bytes = 0 -- by then, which is before the calls of the judge
 local crashed -- the position of the replica that the bench has stopped
-local judge_position, judge_thread -- node 1 judges, unless it has to crash
+local count_at_crash -- the commands that this replica had applied when it was stopped
+local judge_position, judge_thread -- node 1 judges, unless it has to exit
 
 -- Clients -------------------------------------------------------------------------------------
 
@@ -108,13 +109,21 @@ end
 
 -- The crash -----------------------------------------------------------------------------------
 
-local function crash(position)
+-- The victim exits. If it is the judge, it only stops answering.
+local function crash(position, is_timely)
   if crashed then return end
   crashed = position
   if position == job.position then
     require("splay.layer").stop_all()
-    events.thread(function() os.exit(0) end) -- after the reply to this call
-    return
+    count_at_crash = service.progress()
+    events.thread(function() -- after the reply to this call
+      rpc.stop_server(job.me.port)
+      if position == judge_position then return end
+      print "crashes"
+      _G.view = nil
+      os.exit(0)
+    end)
+    return true
   end
   is_finished = false
   events.thread(function()
@@ -124,7 +133,7 @@ local function crash(position)
       finish(client)
       longest = math.max(longest, misc.time() - start)
     end
-    measure("recovery", longest)
+    if is_timely then measure("recovery", longest) end
     is_finished = true
   end)
 end
@@ -137,6 +146,17 @@ local function choose_victim(reports)
     if sign * reports[position].bytes > sign * reports[victim].bytes then victim = position end
   end
   return victim
+end
+
+-- Only an exit stops a module that is no layer, so node 2 becomes the judge and crashes this node.
+-- Returns if node 2 fails before that.
+local function hand_over(all)
+  local others = nodes.without(all, all[1])
+  judge_position = 2
+  judge.ask(others, { "bench_move_judge", 2 })
+  repeat events.sleep(1) until not judge.call(all[2], "job.judges")
+  judge_position = 1
+  judge.ask(others, { "bench_move_judge", 1 })
 end
 
 -- Verdict -------------------------------------------------------------------------------------
@@ -169,22 +189,27 @@ local function property()
   local reports = parallel.each(all, function(node, position)
     return position == crashed or judge.call(node, "bench_report")
   end)
+  local first = crashed == 1 and 2 or 1
   reports[own] = report()
-  for position = 1, job.total do
-    local problem = reports[position] and position ~= crashed and compare(position, reports, own)
+  if crashed == own and reports[own].count > count_at_crash then
+    return false, "replica 1 still applies commands after its layers have stopped", all
+  end
+  if not reports[first] then return false, ("replica %d does not answer"):format(first), all end
+  for position = 2, job.total do
+    local problem = reports[position] and position ~= crashed and compare(position, reports, first)
     if problem then return false, problem .. after, all end
   end
-  local count = reports[own].count
+  local count = reports[first].count
   if count == 0 then return false, "the replicas have applied no command", all end
   local may_crash = not crashed and p.crash ~= "none"
   local victim = may_crash and p.crash ~= "" and choose_victim(reports)
-  if victim == own then
-    judge.ask(nodes.without(all, all[own]), { "bench_move_judge", own % p.replicas + 1 })
-    events.sleep(RECOVERY_SECONDS) -- the new judge crashes this node
-    return false, "the next replica has not taken over as the judge", all
+  if victim == 1 and own == 1 and require("splay.layer").find(log.name) ~= log then
+    hand_over(all)
+    return false, "replica 2 has not taken over as the judge", all
   elseif victim then
-    judge.call(all[victim], { "bench_crash", victim })
-    judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim })
+    -- If the reply is lost, the outage can be over before the clients hear of it.
+    local is_timely = judge.call(all[victim], { "bench_crash", victim })
+    judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim, is_timely })
     return false, "no time is left for a crash", all
   end
   local text = ("%d nodes, %d replicas, %d commands"):format(misc.size(reports), p.replicas, count)
