@@ -7,7 +7,10 @@ use std::path::PathBuf;
 use std::{env, fs};
 
 fn main() {
-    println!("cargo:rustc-link-arg-bins=-rdynamic");
+    let exports = fs::canonicalize("../crates/luajit/exports.list").expect("the list of exported symbols");
+    println!("cargo:rerun-if-changed={}", exports.display());
+    println!("cargo:rustc-link-arg-bins=-Xlinker");
+    println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());
     let apps = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("set by cargo")).join("../apps");
     let files = embed::lua_files(&apps.canonicalize().expect("the folder of the applications"), &["runs"]);
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("set by cargo"));

@@ -26,7 +26,10 @@ const HOOKED: [&str; 16] = [
 ];
 
 fn main() {
-    println!("cargo:rustc-link-arg-bins=-rdynamic");
+    let exports = fs::canonicalize("../luajit/exports.list").expect("the list of exported symbols");
+    println!("cargo:rerun-if-changed={}", exports.display());
+    println!("cargo:rustc-link-arg-bins=-Xlinker");
+    println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());
     for name in HOOKED {
         // `_FORTIFY_SOURCE` turns a call without a mode into one of `__open_2`.
         let hook = name.trim_matches(|letter: char| !letter.is_ascii_alphabetic());
