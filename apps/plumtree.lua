@@ -2,9 +2,8 @@
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "Epidemic Broadcast Trees", SRDS 2007. The program
 -- implements algorithms 1 to 4: eager and lazy push, graft and prune, neighbour changes, and tree
--- optimization, which pauses while broadcasts overlap. Left out: batching announcements. The tree
--- needs stable neighbours: over a membership layer that keeps replacing them, Plumtree degrades to
--- flooding.
+-- optimization. Left out: batching announcements. The tree needs stable neighbours: over a
+-- membership layer that keeps replacing them, Plumtree degrades to flooding.
 --
 -- Interface: broadcast
 -- Settings: over=hyparview  the membership layer
@@ -32,6 +31,7 @@ function M.start(settings)
   local announced = {} -- by missing message: array of { node, hops }
   local got, payloads, old_payloads = {}, {}, {} -- by message: its hops, and its content
   local grafted = {} -- by message and node: when this one asked that node for it
+  local new_parent -- the neighbour that the latest optimization has chosen
   local unsent = {} -- own messages that have found no neighbour yet
   links.broken = layer.ignore -- failures are the business of the membership
 
@@ -51,9 +51,14 @@ function M.start(settings)
     p.deliver(misc.dup(payload).value, payload.origin)
   end
 
-  -- A message that a new parent has only announced would wait for the timeout once the old parent
-  -- is pruned, so the tree changes only while nothing else is missing.
-  local function misses_only(id) return next(announced) == id and not next(announced, id) end
+  -- Neither parent would send the messages that the new one has only announced so far.
+  local function graft_missing(parent)
+    for id, list in pairs(announced) do
+      for _, other in ipairs(got[id] and {} or list) do
+        if other.node == parent then send(parent, "graft", id) end
+      end
+    end
+  end
 
   function on.gossip(from, id, payload, hops)
     if got[id] and p.flood then return end
@@ -67,10 +72,11 @@ function M.start(settings)
     self:note_reply(is_late or grafted[id] and not asked_at) -- or it was on its way after all
     lazy[from] = nil
     spread(id, payload, hops + 1, from) -- first, or a grafted node would prune at a duplicate
-    for _, other in ipairs(misses_only(id) and announced[id] or {}) do
+    for _, other in ipairs(announced[id] or {}) do
       if hops - other.hops >= p.threshold then -- a shorter path becomes part of the tree
-        lazy[other.node], lazy[from] = nil, true
+        lazy[other.node], lazy[from], new_parent = nil, true, other.node
         send(other.node, "graft")
+        graft_missing(other.node)
         send(from, "prune")
         break
       end
@@ -90,6 +96,8 @@ function M.start(settings)
 
   function on.i_have(from, id, hops)
     if got[id] then return end
+    -- An announcement from the new parent has crossed the graft on its way.
+    if from == new_parent and not lazy[from] then send(from, "graft", id) end
     local list = announced[id] or {}
     list[#list + 1] = { node = from, hops = hops }
     if announced[id] then return end

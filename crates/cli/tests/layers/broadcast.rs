@@ -122,3 +122,24 @@ fn plumtree_keeps_a_value_until_it_has_a_neighbour() {
     );
     assert_eq!(splay(&workspace, "sim app.lua -n 2 --for 10s").ended(0).lines(), ["early"; 2]);
 }
+
+/// No timeout expires, so each value has to arrive along the tree, which the slow links cause to be optimized.
+#[test]
+fn plumtree_keeps_delivering_while_its_tree_changes() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('plumtree').start { timeout = 1000, deliver = function(value) if #value > 1 then print 'delivered' end end }
+         events.run(function()
+           events.sleep(10)
+           if job.position > 1 then return end
+           channel:broadcast 'x'
+           events.sleep(5)
+           for _ = 1, 5 do channel:broadcast(('x'):rep(20000)) events.sleep(1) end
+         end)",
+    );
+    for seed in 1..=2 {
+        let command =
+            format!("sim app.lua -n 50 --seed {seed} --topology regions --bandwidth 1Mbps --for 40s");
+        assert_eq!(splay(&workspace, &command).ended(0).lines().len(), 5 * 50, "seed {seed}");
+    }
+}
