@@ -150,8 +150,8 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- 0.1 per instance
 ---@field every number? the minimum time between attempts, in seconds; defaults to 1
 ---@field stay boolean? if true, all instances keep running after the verdict
----@field position integer? the instance that acts as the judge, if not the first. All instances must
---- pass the same value
+---@field position integer? the instance that acts as the judge, if not the first. All instances
+--- must pass the same value
 
 -- Ends many nodes at the same time. A busy node or a broken connection needs a second call.
 local function dismiss(rpc, list)
