@@ -29,7 +29,10 @@ end
 
 local function look_at_overlay()
   local live, views = live_views()
-  return graph.new(views, live)
+  events.yield() -- with 100,000 nodes, these steps together can exceed the slice
+  local overlay = graph.new(views, live)
+  events.yield()
+  return overlay
 end
 
 local function measure_paths(overlay, round)
