@@ -148,8 +148,8 @@ local function choose_victim(reports)
   return victim
 end
 
--- Only an exit stops a module that is no layer, so node 2 becomes the judge and crashes this node.
--- Returns if node 2 fails before that.
+-- Only an exit stops a module that isn't a layer, so node 2 becomes the judge and crashes this
+-- node. Returns if node 2 fails before that.
 local function hand_over(all)
   local others = nodes.without(all, all[1])
   judge_position = 2
@@ -209,6 +209,10 @@ local function property()
   elseif victim then
     -- If the reply is lost, the outage can be over before the clients hear of it.
     local is_timely = judge.call(all[victim], { "bench_crash", victim })
+    if not is_timely then
+      local warning = "the crash wasn't confirmed, so the bench doesn't measure `recovery`"
+      if log.warn then log:warn(warning) else print(warning) end
+    end
     judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim, is_timely })
     return false, "no time is left for a crash", all
   end
