@@ -1,29 +1,29 @@
--- GossipSub, publish and subscribe over a mesh of bounded degree, with gossip about recent
--- messages.
+-- GossipSub, a publish/subscribe protocol that combines a bounded-degree mesh with gossip about
+-- recent messages.
 --
 -- D. Vyzovitis et al., "GossipSub: Attack-Resilient Message Propagation in the Filecoin and ETH2.0
--- Networks", arXiv 2020, and the specifications of libp2p. This is v1.0, with the PRUNE backoff,
--- adaptive gossip and flood publishing of v1.1, and the IDONTWANT of v1.2. Added: a node dials a
--- peer again after its link has broken. That peer then repeats its GRAFT, so mesh links stay
--- mutual. In place of libp2p's discovery, a node that knows too few subscribers of a topic asks
--- random nodes. Left out: validation and signatures, several control messages in one frame, peer
--- exchange, a size threshold and a priority for IDONTWANT, and the defences against attackers
--- (scores, outbound quotas, opportunistic grafting, limits on spam). Unlike in the specification,
--- a node never forgets that it has seen a message.
+-- Networks", arXiv 2020, and the libp2p specifications. The module implements v1.0, plus PRUNE
+-- backoff, adaptive gossip and flood publishing from v1.1, and IDONTWANT from v1.2. Added: a node
+-- redials a peer if their link breaks. The peer then resends its GRAFT, keeping mesh links
+-- symmetric. In place of libp2p's discovery, a node that knows too few of a topic's subscribers
+-- asks random nodes. Left out: validation and signatures, batching control messages in one frame,
+-- peer exchange, IDONTWANT's size threshold and priority, and attack defences (peer scoring,
+-- outbound quotas, opportunistic grafting, spam limits). Unlike in the specification, a node never
+-- forgets that it has seen a message.
 --
 -- Interface: broadcast
--- Settings: over=cyclon    the membership layer in which a node discovers its peers
---           topic=all      the topic of `broadcast` and `deliver`
+-- Settings: over=cyclon    the membership layer used for peer discovery
+--           topic=all      the topic used by `broadcast` and `deliver`
 --           d=6            target size of each topic's mesh
---           d_low=4        with fewer peers in a mesh, the heartbeat grafts up to `d`
---           d_high=12      with more, it prunes down to `d`
---           d_lazy=6       minimum number of peers that receive gossip in each heartbeat
---           factor=0.25    fraction of the subscribers outside the mesh that get it; 0 as in v1.0
---           backoff=60     seconds without a GRAFT after a PRUNE
---           flood=false    send own messages to all subscribed peers, as v1.1 does by default
---           idontwant=false  tell the mesh about each new message, so that it sends no more copies
+--           d_low=4        below this mesh size, the heartbeat grafts up to `d`
+--           d_high=12      above this mesh size, the heartbeat prunes down to `d`
+--           d_lazy=6       minimum number of peers to gossip to on each heartbeat
+--           factor=0.25    fraction of non-mesh subscribers to gossip to; 0 behaves like v1.0
+--           backoff=60     seconds to wait after a PRUNE before sending a GRAFT
+--           flood=false    publish to all subscribed peers, as v1.1 does by default
+--           idontwant=false  tell the mesh about each new message to suppress duplicates
 --           heartbeat=1    seconds between heartbeats
---           history=5      heartbeats for which a node keeps a message, to answer IWANT
+--           history=5      number of heartbeats that a message stays cached for IWANT requests
 --           wants=0        maximum number of IWANTs for one message; 0 means no limit
 --           dial=10        nodes that each node connects to
 local events, misc = require "splay.events", require "splay.misc"

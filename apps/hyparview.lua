@@ -1,22 +1,22 @@
--- HyParView, a small symmetric overlay that repairs itself from a larger list of other nodes.
+-- HyParView, a small symmetric overlay that repairs itself from a larger list of backup peers.
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "HyParView: a Membership Protocol for Reliable Gossip-Based
--- Broadcast", DSN 2007. The program implements the join, the shuffle, and the repair of the active
--- view from the passive one. As in the paper, a broken TCP connection reveals a failed node, so
--- each forwarded message tests the neighbours. Added: a node with a full view tests them before it
--- answers a neighbour request. Neighbours send each other a heartbeat in every round. Heartbeats
--- can wait behind large messages, so a node probes a silent neighbour with datagrams, and drops it
+-- Broadcast", DSN 2007. The program implements joining, shuffling, and repairing the active view
+-- from the passive one. As in the paper, a broken TCP connection reveals a failed node, so each
+-- forwarded message tests the neighbours. Added: a node with a full view probes them before
+-- answering a neighbour request. Neighbours exchange heartbeats every round. Heartbeats can get
+-- stuck behind large messages, so a node probes a silent neighbour with datagrams, and drops it
 -- after three rounds without any sign of life. Left out: voluntary departure.
 --
 -- Interface: membership
 -- Settings: active=5     nodes in the active view
 --           passive=30   nodes in the passive view
---           arwl=6       steps of a random walk until a node enters an active view
---           prwl=3       steps of a random walk until a node enters a passive view
+--           arwl=6       random-walk steps before a node is added to an active view
+--           prwl=3       random-walk steps before a node is added to a passive view
 --           ka=3, kp=4   entries from the active and passive views in each shuffle
 --           period=1     seconds between shuffles
---           timeout=0.5  seconds for a round trip; a neighbour may be silent for six of them
---           rejoin=true  a failed node that answers again becomes a neighbour, so partitions merge
+--           timeout=0.5  round-trip timeout in seconds; a neighbour may be silent for six timeouts
+--           rejoin=true  restore a failed node as a neighbour once it responds, so partitions merge
 --           tcp=true     false: datagrams, for a network that neither loses nor reorders them
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"

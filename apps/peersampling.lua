@@ -12,7 +12,7 @@
 --           tail=true  choose the oldest entry as partner; false: a random one
 --           period=1   seconds between exchanges
 --           timeout=2  seconds to wait for a partner's reply
---           data       a function that returns the data of this node's entry; `entries` is the view
+--           data       a function that returns this node's entry data; `entries` is the view
 local events, layer = require "splay.events", require "splay.layer"
 local messages, partial_view = require "splay.messages", require "splay.partial_view"
 

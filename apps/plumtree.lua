@@ -1,4 +1,4 @@
--- Plumtree, a broadcast along a tree of neighbours, repaired by announcements on the other links.
+-- Plumtree, which broadcasts along a tree and repairs it using announcements on the other links.
 --
 -- J. Leitao, J. Pereira, L. Rodrigues, "Epidemic Broadcast Trees", SRDS 2007. The program
 -- implements algorithms 1 to 4: eager and lazy push, graft and prune, neighbour changes, and tree
@@ -7,7 +7,7 @@
 --
 -- Interface: broadcast
 -- Settings: over=hyparview  the membership layer
---           timeout=0.5     seconds from an announcement to a graft
+--           timeout=0.5     seconds to wait after an announcement before grafting
 --           threshold=3     hops that a shorter path must save; the paper uses 7 for many senders
 --           flood=false     send each message to all neighbours
 --           tcp=true        false: datagrams, for a network that neither loses nor reorders them

@@ -10,7 +10,7 @@
 -- Parameters: size=256  file size in KiB; at most 30,000 per tree
 --             block=16  block size in KiB
 --             trees=2   1 or 2
---             limit=60  seconds until all nodes must have the file; more in large jobs
+--             limit=60  deadline for delivering the file, in seconds; longer in large jobs
 -- Measures: each node's `completion` time in seconds since the first block, and the `first` and
 --    `last` of these times. On a testbed, they include clock offsets.
 -- Prints: `file correct: 50 nodes, 16 blocks, complete after 0.5 to 0.7 s` or `file wrong: reason`.

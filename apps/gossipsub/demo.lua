@@ -3,8 +3,8 @@
 -- Run:    splay run apps/gossipsub.lua -n 50        (a head list of all nodes)
 --    or:  splay lua apps/gossipsub.lua POSITION TOTAL, once per node
 -- Parameters: d=6            target number of peers in a topic's mesh
---             d_low=4        with fewer peers in a mesh, the heartbeat grafts up to `d`
---             d_high=12      with more, it prunes down to `d`
+--             d_low=4        below this mesh size, the heartbeat grafts up to `d`
+--             d_high=12      above this mesh size, the heartbeat prunes down to `d`
 --             d_lazy=6       minimum number of peers to gossip to on each heartbeat
 --             factor=0.25    fraction of non-mesh subscribers to gossip to; 0 behaves like v1.0
 --             backoff=60     seconds to wait after a PRUNE before sending a GRAFT

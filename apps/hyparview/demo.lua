@@ -8,7 +8,7 @@
 --             prwl=3       random-walk steps before a node is added to a passive view
 --             ka=3, kp=4   active-view and passive-view entries per shuffle
 --             period=1     seconds between shuffles; longer above 300 nodes
---             timeout=0.5  seconds from an announcement to a graft, and for probing neighbours
+--             timeout=0.5  seconds to wait for a probe reply, or to graft after an announcement
 --             threshold=3  hops that a shorter path must save; the paper uses 7 for many senders
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes

@@ -1,4 +1,4 @@
--- Runs Raft to replicate named numbers. The clients, faults and checks are in `experiment.lua`.
+-- Runs Raft on a map of names to numbers. The clients, faults and checks are in `experiment.lua`.
 --
 -- Run:    splay run apps/raft.lua -n 50        (a head list of all nodes)
 -- Parameters: servers=9     the first N nodes keep the log; all nodes are clients
