@@ -1,4 +1,4 @@
---- Provides the module of lua-etcd: the client of `splay.etcd`.
+--- Exposes the `splay.etcd` client under lua-etcd's module name.
 ---
 ---
 --- ```lua not run: a server is needed

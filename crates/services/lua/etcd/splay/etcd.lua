@@ -1,6 +1,5 @@
---- Provides clients of etcd's v2 API with the interface of lua-etcd, and a store within the
---- program. A request suspends only the calling thread. Clients keep their connections for further
---- requests.
+--- Provides an etcd v2 client with the same interface as lua-etcd, and an embedded server. A
+--- request suspends only the calling thread, and clients reuse their connections between requests.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -10,13 +9,13 @@
 --- cli:get("/message").body.node.value  --> "hello"
 --- ```
 ---
---- Every method returns an answer, or nil and a reason. An answer is a table. Its field `status` is
---- a number. Its field `header` contains the header fields under lowercase names. Its field `body`
---- is a table if the server sent JSON, else a string. After a timeout the answer is `{ status = 408
---- }`.
+--- Every method returns a response, or nil and an error message. A response is a table: `status` is
+--- the numeric HTTP status, `header` contains the headers keyed by lowercase name, and `body` is a
+--- table if the server sent JSON or a string otherwise. A request that times out returns
+--- `{ status = 408 }`.
 ---
---- The client stores values as JSON: `set("/k", "v")` stores `"v"` with its quotes. Only `get` of a
---- key decodes the value.
+--- The client stores values as JSON, so `set("/k", "v")` stores `"v"`, including the quotes. A
+--- value is decoded only when you call `get` on its key.
 ---
 --- Since: 0.1
 local cjson = require "cjson"
@@ -29,29 +28,31 @@ local setmetatable, concat = setmetatable, table.concat
 
 local M = {}
 
---- Longest chain of redirections that the client follows.
+--- Maximum number of redirects to follow for one request.
 local MOST_REDIRECTIONS = 5
 
 local FORM = "application/x-www-form-urlencoded"
 
 ---@class splay.etcd.Options
----@field host string? URL of the server, default `job.etcd`, the store of the job. A program
---- without a job uses `http://127.0.0.1:4001`
----@field peer string? URL for administration, default `job.etcd` if `host` is absent too, else
---- `http://127.0.0.1:7001` (port 7001 of this machine)
----@field ttl integer? lifetime of keys in seconds for calls that give none, default -1 (unlimited)
----@field prefix string? path before every key
----@field timeout integer? seconds for a request, default 60; 0 means no limit
----@field failover boolean? false: do not ask `peer` for other servers
----@field headers table<string, string>? further header fields of every request
+---@field host string? the server's URL; defaults to the job's store, `job.etcd`, or to
+--- `http://127.0.0.1:4001` outside a job
+---@field peer string? the admin API's URL; defaults to `job.etcd` if `host` is also omitted, and
+--- otherwise to `http://127.0.0.1:7001` (port 7001 on the local machine)
+---@field ttl integer? time to live (TTL) for keys, in seconds, when a call doesn't specify one;
+--- defaults to -1 (no expiry)
+---@field prefix string? path to prepend to every key
+---@field timeout integer? request timeout in seconds, or 0 for no timeout; defaults to 60
+---@field failover boolean? if false, the client doesn't ask `peer` for other servers to fail over
+--- to
+---@field headers table<string, string>? extra headers to send with every request
 
 ---@class splay.etcd.Answer
 ---@field status integer
 ---@field header table<string, string>?
 ---@field body any
----@field failover string? the server that answered in place of the requested one
----@field initFailoverURIs boolean? whether the client knows the other servers
----@field err string? reason if it does not know them
+---@field failover string? the server that responded, if it wasn't the one originally addressed
+---@field initFailoverURIs boolean? whether the client discovered the other servers
+---@field err string? the error message if discovery failed
 
 --- ```lua
 --- etcd.serve(2379)
@@ -91,12 +92,12 @@ local function another(self, which, tried)
   end
 end
 
---- Asks the server at `peer` for the other servers. The first request does it too, unless the
---- option `failover` is false.
+--- Discovers the cluster's other servers by querying `peer`. The first request does this
+--- automatically unless the `failover` option is false.
 ---
 --- `cli:initFailoverURIs()  --> true`
 ---
---- Errors: `false, "reason"` if that server does not answer.
+--- Errors: `false, "reason"` if the server at `peer` doesn't respond.
 ---
 --- Since: 0.2
 ---@async
@@ -104,19 +105,19 @@ end
 ---@return string? reason
 function Client:initFailoverURIs() return learn(self) end
 
---- Sends any other request.
+--- Sends a raw request, for anything the other methods don't cover.
 ---
 --- `cli:request("keys", "GET", "/health").body  --> "{\"health\":\"true\"}"`
 ---
---- Errors: `nil, "reason"` with a reason of the connection, or if the answer is not valid HTTP or
---- JSON. A refusal by the server is an answer, not an error: see its `status`.
+--- Errors: `nil, "reason"` if the connection fails or the response isn't valid HTTP or JSON. If the
+--- server rejects the request, you get a response rather than an error, so check its `status`.
 ---@async
----@param which "keys"|"admin" "keys": the server at `host`; "admin": the one at `peer`
+---@param which "keys"|"admin" "keys" for the server at `host`, or "admin" for the server at `peer`
 ---@param method string
----@param target string path and query
+---@param target string path and query string
 ---@param body string?
----@param timeout integer? seconds; 0 means no limit
----@param kind string? content type of the body, default that of a form
+---@param timeout integer? timeout in seconds, or 0 for no timeout
+---@param kind string? the body's content type; defaults to `application/x-www-form-urlencoded`
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:request(which, method, target, body, timeout, kind)
@@ -192,16 +193,17 @@ local function write(self, method, key, value, ttl, query)
   return self:request("keys", method, target(self, key, query), body)
 end
 
---- Gets the value of a key and decodes it.
+--- Reads a key and decodes its value.
 ---
 --- `cli:set("/k", { 1, 2 })`
 --- `cli:get("/k").body.node.value  --> { 1, 2 }`
 --- `cli:get("/none").body.errorCode  --> 100`
 ---
---- Errors: like `request`. Also `nil, "reason"` if the key is no string or the value is no JSON.
+--- Errors: the same as for `request`, plus `nil, "reason"` if the key isn't a string or the value
+--- isn't valid JSON.
 ---@async
 ---@param key string
----@param consistent boolean? true: ask the leader (etcd 0.4)
+---@param consistent boolean? if true, reads from the leader (etcd 0.4)
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:get(key, consistent)
@@ -221,46 +223,46 @@ function Client:get(key, consistent)
   return answer, reason
 end
 
---- Sets the value of a key.
+--- Sets a key's value.
 ---
 --- `cli:set("/k", "v", 10).body.node.value  --> "\"v\""`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key, value or ttl.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key, value or TTL.
 ---@async
 ---@param key string
----@param value any any value that JSON can represent
----@param ttl integer? lifetime in seconds; -1 means unlimited
+---@param value any any value that can be encoded as JSON
+---@param ttl integer? time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:set(key, value, ttl) return write(self, "PUT", key, value, ttl) end
 
---- Sets the value of a key only if the key does not exist.
+--- Sets a key's value, but only if the key doesn't already exist.
 ---
 --- `cli:setnx("/nx", "v").status  --> 201`
 --- `cli:setnx("/nx", "v").status  --> 412`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key, value or ttl.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key, value or TTL.
 ---@async
 ---@param key string
----@param value any any value that JSON can represent
----@param ttl integer? lifetime in seconds; -1 means unlimited
+---@param value any any value that can be encoded as JSON
+---@param ttl integer? time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:setnx(key, value, ttl)
   return write(self, "PUT", key, value, ttl, { "prevExist", "false" })
 end
 
---- Sets the value of a key only if the key exists. With `modifiedIndex`, the last change of the key
---- must also have this index.
+--- Sets a key's value, but only if the key already exists. If you pass `modifiedIndex`, the key
+--- must also have been last modified at that index (compare-and-swap).
 ---
 --- `cli:setx("/none", "v").status  --> 404`
 ---
---- Errors: like `set`. Also `nil, "modifiedIndex must be unsigned integer"`.
+--- Errors: the same as for `set`, plus `nil, "modifiedIndex must be unsigned integer"`.
 ---@async
 ---@param key string
----@param value any any value that JSON can represent
----@param ttl integer? lifetime in seconds; -1 means unlimited
----@param modifiedIndex integer? required index of the last change
+---@param value any any value that can be encoded as JSON
+---@param ttl integer? time to live in seconds, or -1 for no expiry
+---@param modifiedIndex integer? index at which the key must have been last modified
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:setx(key, value, ttl, modifiedIndex)
@@ -271,32 +273,32 @@ function Client:setx(key, value, ttl, modifiedIndex)
   return write(self, "PUT", key, value, ttl, query)
 end
 
---- Adds a value to a directory. The server names the new key so that keys sort in the order of
---- their creation.
+--- Appends a value to a directory. The server names the new key so that keys sort in creation
+--- order.
 ---
 --- `cli:push("/queue", "job").status  --> 201`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key, value or ttl.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key, value or TTL.
 ---@async
 ---@param key string
----@param value any any value that JSON can represent
----@param ttl integer? lifetime in seconds; -1 means unlimited
+---@param value any any value that can be encoded as JSON
+---@param ttl integer? time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:push(key, value, ttl) return write(self, "POST", key, value, ttl) end
 
---- Deletes a key. If `value` or `modifiedIndex` is given, the key must have this value or this
---- index of its last change.
+--- Deletes a key. If you pass `value` or `modifiedIndex`, the key is deleted only if its current
+--- value or last-modified index matches (compare-and-delete).
 ---
 --- `cli:set("/k", "v")`
 --- `cli:delete("/k", "other").status  --> 412`
 --- `cli:delete("/k", "v").status  --> 200`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key, value or index.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key, value or index.
 ---@async
 ---@param key string
----@param value any required value
----@param modifiedIndex integer? required index of the last change
+---@param value any value that the key must currently have
+---@param modifiedIndex integer? index at which the key must have been last modified
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:delete(key, value, modifiedIndex)
@@ -327,50 +329,50 @@ local function wait(self, key, modifiedIndex, timeout, recursive)
   return self:request("keys", "GET", target(self, key, query), nil, timeout)
 end
 
---- Waits for a change of a key.
+--- Waits for a key to change.
 ---
 --- `local was = cli:set("/k", "v").body.node.modifiedIndex`
 --- `cli:wait("/k", was).body.action  --> "set"`
 --- `cli:wait("/k", was + 1, 1)  --> { status = 408 }`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key, index or timeout.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key, index or timeout.
 ---@async
 ---@param key string
----@param modifiedIndex integer? index from which changes count, default the next change
----@param timeout integer? seconds; 0 means no limit
+---@param modifiedIndex integer? index to start watching from; by default, waits for the next change
+---@param timeout integer? timeout in seconds, or 0 for no timeout
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:wait(key, modifiedIndex, timeout)
   return wait(self, key, modifiedIndex, timeout, false)
 end
 
---- Waits for a change of a directory or of any key below it.
+--- Waits for a directory, or any key under it, to change.
 ---
 --- `local was = cli:set("/d/k", "v").body.node.modifiedIndex`
 --- `cli:waitdir("/d", was).body.node.key  --> "/d/k"`
 ---
---- Errors: like `wait`.
+--- Errors: the same as for `wait`.
 ---@async
 ---@param key string
----@param modifiedIndex integer? index from which changes count, default the next change
----@param timeout integer? seconds; 0 means no limit
+---@param modifiedIndex integer? index to start watching from; by default, waits for the next change
+---@param timeout integer? timeout in seconds, or 0 for no timeout
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:waitdir(key, modifiedIndex, timeout)
   return wait(self, key, modifiedIndex, timeout, "true")
 end
 
---- Lists a directory. If the key is no directory, the answer has the status 404 and its `node.dir`
+--- Lists a directory. If the key isn't a directory, the response has status 404 and its `node.dir`
 --- is false.
 ---
 --- `cli:set("/d/k", "v")`
 --- `cli:readdir("/d").body.node.nodes[1].key  --> "/d/k"`
 ---
---- Errors: like `request`. Also `nil, "reason"` for a parameter of the wrong type.
+--- Errors: the same as for `request`, plus `nil, "reason"` if an argument has the wrong type.
 ---@async
 ---@param key string
----@param recursive boolean? true: include all levels below
----@param consistent boolean? true: ask the leader (etcd 0.4)
+---@param recursive boolean? if true, lists subdirectories recursively
+---@param consistent boolean? if true, reads from the leader (etcd 0.4)
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:readdir(key, recursive, consistent)
@@ -401,23 +403,23 @@ end
 ---
 --- `cli:mkdir("/made").body.node.dir  --> true`
 ---
---- Errors: like `request`. Also `nil, "reason"` for an invalid key or ttl.
+--- Errors: the same as for `request`, plus `nil, "reason"` for an invalid key or TTL.
 ---@async
 ---@param key string
----@param ttl integer? lifetime in seconds; -1 means unlimited
+---@param ttl integer? time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:mkdir(key, ttl) return mkdir(self, key, ttl) end
 
---- Creates a directory only if the key does not exist.
+--- Creates a directory, but only if the key doesn't already exist.
 ---
 --- `cli:mkdirnx("/dnx").status  --> 201`
 --- `cli:mkdirnx("/dnx").status  --> 412`
 ---
---- Errors: like `mkdir`.
+--- Errors: the same as for `mkdir`.
 ---@async
 ---@param key string
----@param ttl integer? lifetime in seconds; -1 means unlimited
+---@param ttl integer? time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:mkdirnx(key, ttl) return mkdir(self, key, ttl, { "prevExist", "false" }) end
@@ -428,10 +430,10 @@ function Client:mkdirnx(key, ttl) return mkdir(self, key, ttl, { "prevExist", "f
 --- `cli:rmdir("/d").status  --> 403`
 --- `cli:rmdir("/d", true).status  --> 200`
 ---
---- Errors: like `request`. Also `nil, "reason"` for a parameter of the wrong type.
+--- Errors: the same as for `request`, plus `nil, "reason"` if an argument has the wrong type.
 ---@async
 ---@param key string
----@param recursive boolean? true: delete everything below it too
+---@param recursive boolean? if true, also deletes everything in the directory
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:rmdir(key, recursive)
@@ -444,16 +446,16 @@ function Client:rmdir(key, recursive)
   return self:request("keys", "DELETE", target(self, key, query))
 end
 
---- Changes the lifetime of a key or directory. The server refuses if another client changes the key
---- at the same time.
+--- Changes the TTL of a key or directory. The server rejects the update if another client modifies
+--- the key concurrently.
 ---
 --- `cli:set("/k", "v")`
 --- `cli:setTTL("/k", 10).body.node.ttl  --> 10`
 ---
---- Errors: like `mkdir`.
+--- Errors: the same as for `mkdir`.
 ---@async
 ---@param key string
----@param ttl integer lifetime in seconds; -1 means unlimited
+---@param ttl integer time to live in seconds, or -1 for no expiry
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:setTTL(key, ttl)
@@ -475,17 +477,16 @@ function Client:setTTL(key, ttl)
   return self:request("keys", "PUT", target(self, key, query), body)
 end
 
---- Renews the lifetime of a key without a change of its value. Clients that wait for a change get
---- no notice.
+--- Refreshes a key's TTL without changing its value or notifying watchers.
 ---
 --- `cli:set("/k", "v", 5)`
 --- `cli:refresh("/k", 10).body.node.ttl  --> 10`
 ---
---- Errors: like `set`.
+--- Errors: the same as for `set`.
 ---@async
 ---@param key string
----@param ttl integer lifetime in seconds
----@param value any? required value
+---@param ttl integer time to live in seconds
+---@param value any? value that the key must currently have
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:refresh(key, ttl, value)
@@ -504,14 +505,14 @@ end
 
 for name, method in pairs(require "splay.etcd.admin") do Client[name] = method end
 
---- Creates a client. The client connects at its first request.
+--- Creates a client. It doesn't connect until you make the first request.
 ---
 --- `etcd.new { prefix = "/app", timeout = 5 }  --> ...`
 --- `etcd.new { ttl = "x" }  --> nil, "opts.ttl must be int"`
 ---
---- Errors: `nil, "reason"` for an option of the wrong type or an invalid URL.
+--- Errors: `nil, "reason"` if an option has the wrong type or a URL is invalid.
 ---@param opts splay.etcd.Options?
----@return splay.etcd.Client? client nil for an invalid option
+---@return splay.etcd.Client? client nil if an option is invalid
 ---@return string? reason
 function M.new(opts)
   if opts ~= nil and type(opts) ~= "table" then return nil, "opts must be table" end
@@ -541,14 +542,14 @@ function M.new(opts)
   }, Client)
 end
 
---- Runs a store within the program that answers like etcd 3.4. It stores nothing on disk.
+--- Starts an embedded, in-memory server that responds like etcd 3.4. Nothing is written to disk.
 ---
 --- `etcd.serve(2380):stop()`
 ---
---- Errors: `nil, "reason"` if the port cannot be bound.
----@param port integer|table port, or node with the address to bind
----@param name string? name of the server, default "default"
----@return splay.etcd.Server? server nil if the port cannot be bound
+--- Errors: `nil, "reason"` if the port can't be bound.
+---@param port integer|table port number, or a node that specifies the address to bind to
+---@param name string? the server's name; defaults to "default"
+---@return splay.etcd.Server? server nil if the port can't be bound
 ---@return string? reason
 function M.serve(port, name) return require("splay.etcd.server").serve(port, name) end
 

@@ -1,4 +1,4 @@
---- Implements requests about the server and its cluster. This file is part of `splay.etcd`.
+--- Implements the server and cluster administration requests. This file is part of `splay.etcd`.
 local url = require "socket.url"
 local cjson = require "cjson"
 
@@ -10,62 +10,62 @@ local function machines(name)
   return "/v2/admin/machines" .. (name and "/" .. url.escape(name) or "")
 end
 
---- Gets the version of the server.
+--- Fetches the server's version.
 ---
 --- `cli:version().body.etcdcluster  --> "3.4.0"`
 ---
---- Errors: like `request`.
+--- Errors: the same as for `request`.
 ---@async
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:version() return ask(self, "/version") end
 
---- Gets the leader's counters of its followers.
+--- Fetches the statistics that the leader keeps on its followers.
 ---
 --- `cli:statsLeader().body.followers  --> {}`
 ---
---- Errors: like `request`.
+--- Errors: the same as for `request`.
 ---@async
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:statsLeader() return ask(self, "/v2/stats/leader") end
 
---- Gets the state of the server.
+--- Fetches the server's own state.
 ---
 --- `cli:statsSelf().body.state  --> "StateLeader"`
 ---
---- Errors: like `request`.
+--- Errors: the same as for `request`.
 ---@async
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:statsSelf() return ask(self, "/v2/stats/self") end
 
---- Gets the number of operations by their kind.
+--- Fetches the store's counters for each type of operation.
 ---
 --- `cli:statsStore().body.watchers  --> 0`
 ---
---- Errors: like `request`.
+--- Errors: the same as for `request`.
 ---@async
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:statsStore() return ask(self, "/v2/stats/store") end
 
---- Gets the settings of the cluster (etcd 0.4).
+--- Fetches the cluster configuration (etcd 0.4).
 ---
 --- `cli:adminConfig().body.activeSize  --> 9`
 ---
---- Errors: like `request`.
+--- Errors: the same as for `request`.
 ---@async
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:adminConfig() return self:request("admin", "GET", "/v2/admin/config") end
 
---- Changes the settings of the cluster (etcd 0.4).
+--- Updates the cluster configuration (etcd 0.4).
 ---
 --- `cli:setAdminConfig({ activeSize = 5 }).body.activeSize  --> 5`
 ---
---- Errors: like `request`. Also `nil, "reason"` if the settings are no table or JSON cannot
---- represent them.
+--- Errors: the same as for `request`, plus `nil, "reason"` if `config` isn't a table or can't be
+--- encoded as JSON.
 ---@async
 ---@param config { activeSize: integer?, removeDelay: number?, syncInterval: number? }
 ---@return splay.etcd.Answer? answer nil if the request fails
@@ -77,11 +77,11 @@ function Client:setAdminConfig(config)
   return self:request("admin", "PUT", "/v2/admin/config", text, nil, "application/json")
 end
 
---- Lists the members of the cluster, or one of them (etcd 0.4).
+--- Lists the cluster's members, or looks one up by name (etcd 0.4).
 ---
 --- `cli:adminMachines().body[1].name  --> "default"`
 ---
---- Errors: like `request`. Also `nil, "name must be string"`.
+--- Errors: the same as for `request`, plus `nil, "name must be string"`.
 ---@async
 ---@param name string?
 ---@return splay.etcd.Answer? answer nil if the request fails
@@ -95,7 +95,7 @@ end
 ---
 --- `cli:removeAdminMachines("other").status  --> 200`
 ---
---- Errors: like `request`. Also `nil, "name must be string"`.
+--- Errors: the same as for `request`, plus `nil, "name must be string"`.
 ---@async
 ---@param name string
 ---@return splay.etcd.Answer? answer nil if the request fails

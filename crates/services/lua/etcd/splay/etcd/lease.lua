@@ -1,29 +1,29 @@
---- Renews keys as long as their holder runs. This file is part of `splay.etcd.patterns`.
+--- Keeps keys alive while their holder is running. This file is part of `splay.etcd.patterns`.
 local events = require "splay.events"
 local core = require "splay.misc_core"
 
 local M = {}
 
---- Lifetime of a key in seconds without a renewal.
+--- Seconds until a key expires unless it is renewed.
 M.TTL = 5
---- Seconds between a failed request and the next attempt.
+--- Seconds to wait before retrying a failed request.
 M.RETRY = 0.5
 
---- Highest relative difference in speed between the clocks of a holder and of the server.
+--- Maximum clock drift between a holder and the server, as a fraction of elapsed time.
 M.DRIFT = 0.02
 
---- Returns the time until which a key surely exists after a request that set or renewed it.
----@param sent number time of the request
----@param ttl integer seconds
+--- Returns the earliest time a key can expire after a request has set or renewed it.
+---@param sent number when the request was sent
+---@param ttl integer time to live in seconds
 ---@return number time
 function M.until_when(sent, ttl) return sent + ttl * (1 - M.DRIFT) end
 
---- Returns the index of the store at the time of its answer.
+--- Returns the store's index at the time it responded.
 ---@param answer splay.etcd.Answer
 ---@return integer
 function M.index_of(answer) return tonumber(answer.header["x-etcd-index"]) end
 
---- Returns the reason of a failed request.
+--- Returns the error message for a failed request.
 ---@param answer splay.etcd.Answer?
 ---@param reason string?
 ---@return string
@@ -35,11 +35,11 @@ function M.reason_of(answer, reason)
   return "status " .. answer.status
 end
 
---- Renews a key until its holder gives it up. Calls the holder's method `_lose` if the key is lost.
----@param holder table a table with a method `_lose`
+--- Keeps renewing a key until its holder releases it. Calls `holder:_lose()` if the key is lost.
+---@param holder table a table with a `_lose` method
 ---@param cli splay.etcd.Client
 ---@param key string
----@param ttl integer lifetime in seconds
+---@param ttl integer time to live in seconds
 function M.keep(holder, cli, key, ttl)
   holder.key, holder.valid_until = key, M.until_when(core.now(), ttl)
   holder.keeper = events.thread(function()

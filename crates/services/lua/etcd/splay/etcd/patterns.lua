@@ -1,9 +1,9 @@
---- Coordinates programs through keys in etcd, with queues, locks, elections, barriers, counters and
---- registries. They use a client of `splay.etcd`, which can talk to any server.
+--- Provides coordination primitives built on etcd keys: queues, locks, leader elections, barriers,
+--- counters and registries. They take a `splay.etcd` client, which can point at any server.
 ---
---- The holder of a lock renews its key periodically, and so does a leader or a member. It loses the
---- key if the server does not hear from it for `ttl` seconds. By its own clock, the holder
---- considers the key lost earlier than the server does.
+--- Lock holders, leaders and registry members renew their keys periodically. A key expires if the
+--- server doesn't hear from its holder for `ttl` seconds. The holder also tracks the deadline on
+--- its own clock, and treats the key as lost before the server expires it.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -34,13 +34,13 @@ local function left(deadline)
 end
 
 ---@class splay.etcd.LineOptions
----@field ttl integer? lifetime of an entry in seconds without a renewal, default 5
----@field value any? value of the entry, which other clients can read
+---@field ttl integer? seconds until an entry expires unless it is renewed; defaults to 5
+---@field value any? value to store in the entry for other clients to read
 ---@field lost fun()? called when the holder loses its entry
 
---- A queue of clients, on which locks and elections are built. The first client in it holds the
---- lock or leads. Each client waits only for the one before it, so that a change does not wake them
---- all.
+--- A queue of waiting clients, used to build locks and elections. The client at the front is the
+--- lock holder or leader. Each client watches only its predecessor, so a change doesn't wake the
+--- whole queue.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -48,12 +48,13 @@ end
 --- local line = patterns.line(cli, "/line", { value = "me" })
 --- ```
 ---@class splay.etcd.Line
----@field key string? key of the client's entry, nil without an entry
----@field index integer? index at which the client took its entry; it grows from holder to holder
+---@field key string? key of this client's entry, or nil if it has none
+---@field index integer? index at which this client's entry was created; increases with each new
+--- holder
 local Line = {}
 Line.__index = Line
 
---- Creates a queue of clients in a directory.
+--- Creates a queue of waiting clients, stored in the directory `dir`.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -98,17 +99,18 @@ local function place_before(nodes, own, index)
   return before, found
 end
 
---- Joins the end of the queue and waits until this client is the first.
+--- Joins the back of the queue and waits until this client reaches the front.
 ---
 --- `line:enter()  --> such as 4`
 --- `line:held()   --> true`
 --- `line:leave()  --> true`
 ---
---- Errors: `nil, "timeout"`; `nil, "lost"` if the server has lost the entry; or `nil` and the
---- reason why the server does not answer. After an error the client has no entry.
+--- Errors: `nil, "timeout"`; `nil, "lost"` if the server no longer has the entry; or
+--- `nil, "reason"` if the server doesn't respond. In each case, the client is left without an
+--- entry.
 ---@async
----@param timeout number? seconds
----@return integer? index index of the entry, which grows from holder to holder; nil after an error
+---@param timeout number? maximum time to wait, in seconds
+---@return integer? index the entry's index, which increases with each new holder, or nil on failure
 ---@return string? reason
 function Line:enter(timeout)
   local deadline = timeout and core.now() + timeout
@@ -150,18 +152,18 @@ function Line:enter(timeout)
   return nil, "lost"
 end
 
---- Tells whether this client is the first in the queue. The function asks no server, but compares
---- the local clock with the lifetime of the entry.
+--- Returns whether this client is at the front of the queue. It checks the entry's expiry time
+--- against the local clock, without contacting the server.
 ---
 --- `line:held()  --> false`
 ---@return boolean
 function Line:held() return self.first == true and core.now() < self.valid_until end
 
---- Gives up the entry.
+--- Leaves the queue, deleting this client's entry.
 ---
 --- `line:leave()  --> false`
 ---@async
----@return boolean left false if there was no entry, or if the server did not answer
+---@return boolean left false if the client had no entry or the server didn't respond
 function Line:leave()
   local key = self.key
   if not key then return false end
@@ -179,7 +181,7 @@ end
 local Lock = {}
 Lock.__index = Lock
 
---- Creates a lock. It has one holder at a time. Clients get it in the order of their requests.
+--- Creates an exclusive lock. Clients acquire it in the order they requested it.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -194,32 +196,30 @@ function M.lock(cli, dir, opts)
   return setmetatable({ line = M.line(cli, dir, opts) }, Lock)
 end
 
---- Waits for the lock. The returned token grows from holder to holder. A protected resource can
---- therefore refuse a slow holder that has lost the lock.
+--- Waits to acquire the lock and returns a fencing token. The token increases with each new holder,
+--- so a protected resource can reject a slow client that has since lost the lock.
 ---
 --- `lock:acquire(10)  --> such as 4`
 --- `lock:release()    --> true`
 ---
---- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil` and the reason why the server does not answer.
+--- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil, "reason"` if the server doesn't respond.
 ---@async
----@param timeout number? seconds
----@return integer? token nil after an error
+---@param timeout number? maximum time to wait, in seconds
+---@return integer? token nil on failure
 ---@return string? reason
 function Lock:acquire(timeout) return self.line:enter(timeout) end
 
---- Tells whether this client holds the lock, according to the local clock and the lifetime of the
---- key.
+--- Returns whether this client holds the lock, based on the local clock and the key's TTL.
 ---
 --- `lock:held()  --> false`
 ---@return boolean
 function Lock:held() return self.line:held() end
 
---- Releases the lock for the next client.
+--- Releases the lock so that the next client can acquire it.
 ---
 --- `lock:release()  --> false`
 ---@async
----@return boolean released false if the client did not hold the lock, or if the server did not
---- answer
+---@return boolean released false if the client didn't hold the lock or the server didn't respond
 function Lock:release() return self.line:leave() end
 
 --- ```lua
@@ -231,7 +231,7 @@ function Lock:release() return self.line:leave() end
 local Election = {}
 Election.__index = Election
 
---- Creates an election. One of its candidates leads at a time.
+--- Creates a leader election. Only one candidate is the leader at a time.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -240,31 +240,31 @@ Election.__index = Election
 --- ```
 ---@param cli splay.etcd.Client
 ---@param dir string
----@param opts splay.etcd.LineOptions? its `value` describes the leader to other clients
+---@param opts splay.etcd.LineOptions? the `value` option identifies the leader to other clients
 ---@return splay.etcd.Election
 function M.election(cli, dir, opts)
   return setmetatable({ line = M.line(cli, dir, opts) }, Election)
 end
 
---- Becomes a candidate and waits until this client leads.
+--- Enters this client as a candidate and waits until it is elected leader.
 ---
 --- `election:campaign()  --> such as 4`
 --- `election:resign()    --> true`
 ---
---- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil` and the reason why the server does not answer.
+--- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil, "reason"` if the server doesn't respond.
 ---@async
----@param timeout number? seconds
----@return integer? term term, which grows from leader to leader; nil after an error
+---@param timeout number? maximum time to wait, in seconds
+---@return integer? term the term, which increases with each new leader, or nil on failure
 ---@return string? reason
 function Election:campaign(timeout) return self.line:enter(timeout) end
 
---- Tells whether this client leads, according to the local clock and the lifetime of the key.
+--- Returns whether this client is the leader, based on the local clock and the key's TTL.
 ---
 --- `election:leads()  --> false`
 ---@return boolean
 function Election:leads() return self.line:held() end
 
---- Waits until this client stops leading.
+--- Waits until this client is no longer the leader.
 ---
 --- `election:campaign()`
 --- `events.thread(function() events.sleep(1) election:resign() end)`
@@ -276,25 +276,25 @@ function Election:wait_end()
   end
 end
 
---- Gives up the lead and the candidacy.
+--- Withdraws from the election, stepping down if this client is the leader.
 ---
 --- `election:resign()  --> false`
 ---@async
----@return boolean resigned false if the client was no candidate, or if the server did not answer
+---@return boolean resigned false if the client wasn't a candidate or the server didn't respond
 function Election:resign()
   local left_line = self.line:leave()
   events.fire(self.line)
   return left_line
 end
 
---- Returns the value and the term of the leader.
+--- Returns the current leader's value and term.
 ---
 --- `election:leader()  --> nil, nil`
 ---
---- Errors: `nil, "reason"` if the server does not answer or refuses.
+--- Errors: `nil, "reason"` if the server doesn't respond or rejects the request.
 ---@async
----@return any value value of the leader; nil without a leader and after an error
----@return integer|string|nil term term of the leader, or the reason of an error
+---@return any value the leader's value, or nil if there is no leader or the request fails
+---@return integer|string|nil term the leader's term, or the error message on failure
 function Election:leader()
   local nodes, reason = places(self.line)
   if not nodes then return nil, reason end
@@ -307,7 +307,8 @@ function Election:leader()
   return ok and value or nil, first.createdIndex
 end
 
---- Waits at a barrier until a given number of clients have arrived. Later clients pass at once.
+--- Waits at a barrier until `count` clients have arrived. Clients that arrive after that pass
+--- through immediately.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -315,13 +316,13 @@ end
 --- patterns.barrier(cli, "/start", 1)  --> true
 --- ```
 ---
---- Errors: `nil, "timeout"`, or `nil` and the reason why the server does not answer.
+--- Errors: `nil, "timeout"`, or `nil, "reason"` if the server doesn't respond.
 ---@async
 ---@param cli splay.etcd.Client
 ---@param dir string
 ---@param count integer number of clients to wait for
----@param timeout number? seconds
----@return true? open nil after an error
+---@param timeout number? maximum time to wait, in seconds
+---@return true? open nil on failure
 ---@return string? reason
 function M.barrier(cli, dir, count, timeout)
   local deadline = timeout and core.now() + timeout
@@ -356,7 +357,7 @@ end
 local Counter = {}
 Counter.__index = Counter
 
---- Creates a counter that several clients can change.
+--- Creates a shared counter that multiple clients can update.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -368,16 +369,16 @@ Counter.__index = Counter
 ---@return splay.etcd.Counter
 function M.counter(cli, key) return setmetatable({ cli = cli, key = key }, Counter) end
 
---- Gets the value of the counter. It is 0 before the first change.
+--- Reads the counter's value, which starts at 0.
 ---
 --- `counter:get()  --> 0, nil`
 ---
---- Errors: `nil, "reason"` if the server does not answer or refuses; `nil, "not a number"` if the
---- key has another value.
+--- Errors: `nil, "reason"` if the server doesn't respond or rejects the request;
+--- `nil, "not a number"` if the key holds a non-numeric value.
 ---@async
----@return number? value nil after an error
----@return integer|string|nil index index of the last change, nil before the first; or the reason of
---- an error
+---@return number? value nil on failure
+---@return integer|string|nil index index of the last update, nil if there hasn't been one, or the
+--- error message on failure
 function Counter:get()
   local answer, reason = self.cli:get(self.key)
   if answer and answer.status == 404 then return 0, nil end
@@ -387,15 +388,15 @@ function Counter:get()
   return node.value, node.modifiedIndex
 end
 
---- Adds to the counter. Changes by other clients at the same time are not lost.
+--- Adds to the counter atomically, so concurrent updates from other clients aren't lost.
 ---
 --- `counter:add(2)  --> 2`
 --- `counter:add()   --> 3`
 ---
---- Errors: like `get`.
+--- Errors: the same as for `get`.
 ---@async
----@param amount number? number to add, default 1
----@return number? value new value; nil after an error
+---@param amount number? amount to add; defaults to 1
+---@return number? value the new value, or nil on failure
 ---@return string? reason
 function Counter:add(amount)
   while true do
@@ -414,7 +415,7 @@ function Counter:add(amount)
   end
 end
 
---- Creates a registry of members under names of their choice.
+--- Creates a membership registry, in which each member chooses its own name.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -423,8 +424,8 @@ end
 --- ```
 ---@param cli splay.etcd.Client
 ---@param dir string
----@param opts { ttl: integer? }? `ttl`: seconds without a renewal after which a member is removed,
---- default 5
+---@param opts { ttl: integer? }? a member is removed if it doesn't renew its entry for `ttl`
+--- seconds (5 by default)
 ---@return splay.etcd.Registry
 function M.registry(cli, dir, opts) return require("splay.etcd.registry").new(cli, dir, opts) end
 

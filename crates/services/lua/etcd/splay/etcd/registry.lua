@@ -1,4 +1,4 @@
---- Implements the registry of members of `splay.etcd.patterns`.
+--- Implements the membership registry for `splay.etcd.patterns`.
 local events = require "splay.events"
 local cjson = require "cjson"
 local core = require "splay.misc_core"
@@ -17,7 +17,7 @@ local keep, index_of, reason_of = lease.keep, lease.index_of, lease.reason_of
 --- local registry = patterns.registry(cli, "/nodes")
 --- ```
 ---@class splay.etcd.Registry
----@field key string? key of this client's entry, nil without an entry
+---@field key string? key of this client's entry, or nil if it has none
 local Registry = {}
 Registry.__index = Registry
 
@@ -32,17 +32,16 @@ function Registry:_lose()
   end)
 end
 
---- Registers this client under a name. The entry exists until the client leaves or stops renewing
---- it.
+--- Registers this client as `name`. The entry lasts until the client leaves or stops renewing it.
 ---
 --- `registry:join("c", { port = 1 })  --> true`
 --- `registry:leave()  --> true`
 ---
---- Errors: `nil, "reason"` if the server does not answer or refuses.
+--- Errors: `nil, "reason"` if the server doesn't respond or rejects the request.
 ---@async
----@param name string name without slashes
----@param value any? value that other clients can read, default true
----@return true? joined nil after an error
+---@param name string the member's name, which must not contain slashes
+---@param value any? value for other clients to read; defaults to true
+---@return true? joined nil on failure
 ---@return string? reason
 function Registry:join(name, value)
   if value == nil then value = true end
@@ -57,12 +56,13 @@ function Registry:join(name, value)
   return true
 end
 
---- Tells whether other clients see this member, according to the local clock and the lifetime of
---- the entry. The result is an index, which changes only if the member was gone in between. A
---- member can use it as a lease, for work that others take over when it is gone.
+--- Checks whether this member is still visible to other clients, based on the local clock and the
+--- entry's TTL. It returns an index that changes only when the member rejoins or calls `join`.
+--- You can use the index as a lease on work that other members take over when this one disappears.
 ---
 --- `registry:here()  --> nil`
----@return integer? since index at which the member joined; nil if it is gone or may be gone
+---@return integer? since index at which the member joined, or nil if it has left or its entry may
+--- have expired
 function Registry:here()
   if self.key and core.now() < self.valid_until then return self.since end
 end
@@ -71,7 +71,7 @@ end
 ---
 --- `registry:leave()  --> false`
 ---@async
----@return boolean left false if the client was not registered, or if the server did not answer
+---@return boolean left false if the client wasn't registered or the server didn't respond
 function Registry:leave()
   local key = self.key
   self.key, self.name = nil, nil
@@ -92,15 +92,15 @@ local function read(self)
   return members, answer
 end
 
---- Returns the values of all members by name.
+--- Returns a table that maps each member's name to its value.
 ---
 --- `registry:join("a", 1)`
 --- `registry:members()  --> { a = 1 }`
 --- `registry:leave()  --> true`
 ---
---- Errors: like `join`.
+--- Errors: the same as for `join`.
 ---@async
----@return table<string, any>? members nil after an error
+---@return table<string, any>? members nil on failure
 ---@return string? reason
 function Registry:members()
   local members, reason = read(self)
@@ -108,9 +108,9 @@ function Registry:members()
   return members
 end
 
---- Calls a function when a member joins and another one when a member leaves. It first reports all
---- present members. While the server does not answer, changes wait. The functions are called for
---- them later.
+--- Watches the registry, calling `came` when a member joins and `gone` when one leaves. It starts
+--- by reporting all existing members. Changes that happen while the server isn't responding are
+--- reported later.
 ---
 --- ```lua
 --- registry:watch(function(name) print(name .. " came") end)
@@ -120,7 +120,7 @@ end
 --- ```
 ---@param came fun(name: string, value: any)? called for each member that joins
 ---@param gone fun(name: string, value: any)? called for each member that leaves
----@return string thread thread to kill to end the watch
+---@return string thread the watcher thread; kill it to stop watching
 function Registry:watch(came, gone)
   local known = {}
   local function set(name, value)

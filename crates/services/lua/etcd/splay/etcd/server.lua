@@ -1,5 +1,5 @@
---- Serves a store with etcd's v2 API within the program. It speaks HTTP over the sockets of the
---- instance, so that it also runs in a simulation. This file is part of `splay.etcd`.
+--- Implements an embedded server for the etcd v2 API. It speaks HTTP over the instance's sockets,
+--- so it also works in a simulation. This file is part of `splay.etcd`.
 local events = require "splay.events"
 local socket = require "socket"
 local core = require "splay.etcd_core"
@@ -7,11 +7,11 @@ local is_node = require("splay.base_core").is_node
 
 local M = {}
 
---- Highest size of the header of a request in bytes.
+--- Maximum total size of a request's headers, in bytes.
 local LIMIT = 65536
---- Highest size of a body in bytes.
+--- Maximum size of a request body, in bytes.
 local MOST_BODY = 10485760
---- Seconds between searches for expired keys, as in etcd.
+--- Seconds between sweeps for expired keys. etcd uses the same interval.
 local SWEEP = 0.5
 
 --- `local server = etcd.serve(2379)`
@@ -179,7 +179,7 @@ end
 --- Creates a server; see `splay.etcd`.
 ---@param port integer|table
 ---@param name string?
----@return splay.etcd.Server? server nil if the port cannot be bound
+---@return splay.etcd.Server? server nil if the port can't be bound
 ---@return string? reason
 function M.serve(port, name)
   local ip = "*"

@@ -1,4 +1,4 @@
---- Sends requests of etcd clients over kept connections. This file is part of `splay.etcd`.
+--- Sends etcd client requests over persistent connections. This file is part of `splay.etcd`.
 local socket = require "socket"
 local url = require "socket.url"
 local http = require "socket.http"
@@ -10,7 +10,7 @@ local pairs, pcall, tonumber, tostring, concat = pairs, pcall, tonumber, tostrin
 
 local M = {}
 
---- Returns a path without empty parts, `.` and `..`.
+--- Normalises a path by dropping empty segments and resolving `.` and `..`.
 ---@param path string
 ---@return string
 function M.normalise(path)
@@ -25,9 +25,9 @@ function M.normalise(path)
   return "/" .. concat(parts, "/")
 end
 
---- Escapes a text for use in a URL.
+--- Percent-encodes a string for use in a URL.
 ---@param text string
----@param kept string? characters that stay unescaped
+---@param kept string? characters to leave unescaped
 ---@return string
 function M.escape(text, kept)
   return (text:gsub("[^%w%-%._~" .. (kept or "") .. "]", function(c)
@@ -35,8 +35,8 @@ function M.escape(text, kept)
   end))
 end
 
---- Encodes names and values as a query or form, in their order. It leaves out pairs whose value is
---- false.
+--- Encodes alternating names and values as a query string or form body, preserving their order.
+--- Pairs whose value is false are omitted.
 ---@param list table
 ---@return string
 function M.fields(list)
@@ -47,9 +47,9 @@ function M.fields(list)
   return concat(parts, "&")
 end
 
---- Returns the data that a connection to a server needs.
+--- Parses a server's URL into the parameters needed to connect to it.
 ---@param address string URL
----@return table? where nil for an invalid URL
+---@return table? where nil if the URL is invalid
 ---@return string? reason
 function M.endpoint(address)
   local parts = url.parse(address, { scheme = "http" })
@@ -104,13 +104,13 @@ local function is_json(header)
   return kind and kind:match("^%s*([^;%s]+)") == "application/json"
 end
 
---- Returns the answer of one server.
+--- Sends a request to a single server and returns its response.
 ---@async
 ---@param where table an endpoint
 ---@param ask { method: string, target: string, body: string?, kind: string?, timeout: integer,
 --- headers: table<string, string> }
----@return splay.etcd.Answer? answer nil after an error, then the reason and whether the server was
---- reached
+---@return splay.etcd.Answer? answer nil on failure, followed by the error message and whether the
+--- server was reached
 ---@return string? reason
 ---@return boolean? connected
 function M.once(where, ask)
