@@ -4,7 +4,7 @@ local messages, signatures = require "splay.messages", require "splay.signatures
 local check = require "splay.check"
 
 local quorum = tonumber(arg and arg[1]) or math.floor(job.total / 2) + 1
-local proposal = math.random(1000) -- only that of node 1 is used
+local proposal = math.random(1000) -- only node 1's proposal is used
 local echoes, echoed, delivered = {}, nil, nil
 
 local function send_to_all(...)
@@ -19,7 +19,7 @@ local function is_certified(value, certificate)
   return signers >= quorum
 end
 
--- A node signs one value, and never another.
+-- Each node signs only the first value it receives.
 function messages.on.propose(sender, value)
   if sender.position ~= 1 then return end
   echoed = echoed or value

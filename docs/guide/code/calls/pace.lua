@@ -1,4 +1,4 @@
--- Measures small calls over rpc, urpc and rpcq: one after the other, and fifty at a time.
+-- Times small calls over rpc, urpc or rpcq, first sequentially and then fifty at a time.
 require "splay.base"
 local cli, parallel = require "splay.cli", require "splay.parallel"
 

@@ -1,4 +1,4 @@
--- Calls to a slow node, to an address without a server, and with large data.
+-- Tries calling a slow node, calling an address with no server, and sending a large payload.
 require "splay.base"
 local messages = require "splay.messages"
 local rpcs = {

@@ -1,4 +1,4 @@
--- Collects what others pick; two threads may do so at the same time.
+-- Builds a view by asking each node to pick a random peer.
 require "splay.base"
 local rpc = require "splay.rpc"
 
@@ -7,7 +7,7 @@ local view = {}
 function pick() return misc.random_pick(job.nodes) end
 
 local function ask(node)
-  -- Harmless as long as a single thread asks.
+  -- This is safe as long as only one thread calls `ask` at a time.
   view[#view + 1] = rpc.call(node, { "pick" }) -- splay: allow(torn-update)
 end
 

@@ -1,7 +1,7 @@
 require "splay.base"
 local etcd, patterns = require "splay.etcd", require "splay.etcd.patterns"
 
--- Repeats a request until it succeeds: a connection can break, and a pause can end a candidacy.
+-- Retries a request until it succeeds. Connections can drop, and a paused node's key can expire.
 local function insist(request, ...)
   local result = request(...)
   if result then return result end
@@ -20,7 +20,7 @@ events.run(function()
   events.sleep(0.3)
   print("still leading: " .. tostring(election:leads()))
 
-  if job.position > 1 and count % 2 == 0 then os.exit(0) end -- without notice
+  if job.position > 1 and count % 2 == 0 then os.exit(0) end -- exit without resigning
   election:resign()
   if job.position == 1 then
     while insist(terms.get, terms) < #job.nodes do events.sleep(0.5) end

@@ -1,4 +1,4 @@
--- A replicated register. The protocols differ in the answers that reads and writes wait for.
+-- A replicated register. The protocols differ in how many replies a read or write waits for.
 require "splay.base"
 local groups, load = require "splay.groups", require "splay.load"
 local messages = require "splay.messages"

@@ -1,11 +1,11 @@
--- Three gossip protocols, compared by gossip.toml. Every node spreads the messages that it knows.
+-- Three gossip protocols for gossip.toml to compare. Each node spreads the messages it has seen.
 require "splay.base"
 local cli, measure = require "splay.cli", require "splay.measure"
 local messages = require "splay.messages"
 
 local p = cli.parameters { protocol = "push", fanout = 3, rounds = 4, period = 0.5, messages = 10 }
-local known = {} -- messages by identifier
-local hot = {} -- for how many more rounds to send each of them
+local known = {} -- the messages seen so far, keyed by ID
+local hot = {} -- how many more rounds to keep sending each message
 
 ---@param message { id: string, sent: number }
 ---@return boolean is_new
@@ -33,7 +33,7 @@ end
 
 function messages.on.push(_, message) receive(message) end
 
--- Keeps sending a new message until a few nodes have replied that they already knew it.
+-- Keeps sending a new message until a few nodes reply that they've already seen it.
 function protocols.rumor()
   for id in pairs(hot) do messages.broadcast(messages.nodes(1), "rumor", known[id]) end
 end
@@ -44,7 +44,7 @@ end
 
 function messages.on.stale(_, id) cool(id) end
 
--- Compares all messages with one random node in each round.
+-- Compares its full set of messages with one random node every round.
 function protocols.pushpull()
   local has = {}
   for id in pairs(known) do has[id] = true end

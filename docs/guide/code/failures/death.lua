@@ -18,14 +18,14 @@ events.run(function()
   for _, rpc in ipairs(rpcs) do assert(rpc.server(messages.me())) end
   if job.position == 2 then
     events.sleep(1)
-    os.exit(0) -- immediately, without warning
+    os.exit(0) -- exit abruptly, without telling anyone
   end
   events.sleep(0.5)
   local node, left = messages.nodes()[2], 2
   for _, rpc in ipairs(rpcs) do
     events.thread(function()
-      ask(rpc, node) -- it dies during this call
-      ask(rpc, node) -- it is already dead
+      ask(rpc, node) -- the node dies during this call
+      ask(rpc, node) -- by now, the node is already dead
       left = left - 1
       if left == 0 then events.exit() end
     end)

@@ -1,4 +1,4 @@
--- Push-pull averaging: every node learns the mean of the positions of all nodes.
+-- Push-pull averaging: every node estimates the mean of all the nodes' positions.
 require "splay.base"
 local messages = require "splay.messages"
 local on, send = messages.on, messages.send
@@ -17,7 +17,7 @@ events.run(function()
   local stop = messages.every(1, function() send(messages.nodes(1)[1], "push", estimate) end)
   events.sleep(20)
   stop()
-  events.sleep(1) -- for the messages in flight
+  events.sleep(1) -- let in-flight messages arrive
   if job.position == 1 then
     local push = messages.counts().push
     print(("estimate %.1f, %d pushes sent, %d received"):format(estimate, push.sent, push.received))

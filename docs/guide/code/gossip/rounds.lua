@@ -1,12 +1,12 @@
--- A rumor that counts its rounds: how many does it take to reach all nodes?
+-- Counts how many rounds it takes for a rumor to reach every node.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local messages, parallel = require "splay.messages", require "splay.parallel"
-local rpc = require "splay.urpc" -- for the judge
+local rpc = require "splay.urpc" -- used by the judge
 
 local p = cli.parameters { fanout = 2, period = 0.1, patience = 20 }
-local round -- the current round; nil until heard
-rounds = nil -- the round in which this node heard it, for the judge
+local round -- the current round, or nil until this node hears the rumor
+rounds = nil -- the round in which the rumor arrived; global so that the judge can read it
 
 local function tell()
   round = round + 1
@@ -19,7 +19,7 @@ function messages.on.rumor(_, at_round)
   messages.every(p.period, tell, p.period)
 end
 
--- Whether all nodes have heard it, and the round of the last one.
+-- Returns whether every node has heard the rumor and, if so, how many rounds it took.
 local function property()
   local heard, count = parallel.ask(rpc, messages.nodes(), "rounds")
   local last, missing = 0, 0

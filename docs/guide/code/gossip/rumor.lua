@@ -1,10 +1,10 @@
--- A rumor: each node that has heard it tells a few random nodes in every round.
+-- Spreads a rumor. Every round, each node that has heard it tells a few random peers.
 require "splay.base"
 local messages = require "splay.messages"
 
-local fanout = 2 -- nodes told in each round
-local period = 0.2 -- seconds between two rounds
-local rumor, teller -- nil until heard
+local fanout = 2 -- how many nodes to tell per round
+local period = 0.2 -- seconds between rounds
+local rumor, teller -- nil until this node hears the rumor
 
 local function tell()
   messages.broadcast(messages.nodes(fanout), "rumor", rumor)
@@ -17,7 +17,7 @@ function messages.on.rumor(from, text)
   messages.every(period, tell)
 end
 
--- For a picture of the paths of the rumor: splay run rumor.lua -n 20 --plot tree
+-- To draw how the rumor spread: splay run rumor.lua -n 20 --plot tree
 view = { parent = function() return teller end }
 
 events.run(function()

@@ -1,5 +1,5 @@
--- Node 1 lends a lock for 0.2 s, with a token that grows. The others write with their token.
--- With fenced=0 the resource, on node 1 too, does not look at it.
+-- Node 1 grants 0.2 s leases with increasing fencing tokens, which clients attach to their writes.
+-- It also hosts the protected resource, which rejects stale tokens unless you pass fenced=0.
 require "splay.base"
 local rpc, check, cli = require "splay.urpc", require "splay.check", require "splay.cli"
 local p = cli.parameters { fenced = 1 }

@@ -1,4 +1,4 @@
-# A workflow for GitHub Actions: each night, ten minutes of new runs after those that earlier nights kept.
+# A GitHub Actions workflow that hunts for ten minutes every night, starting from the saved corpus.
 on:
   schedule: [{ cron: "0 2 * * *" }]
   workflow_dispatch:

@@ -13,7 +13,7 @@ local OPTIONS = "--groups servers=10,client=1 --sandbox --for 30s --latency 50ms
 
 local MAX_FILE_BLOCKS = 40000 -- about 20 MB, so that endless printing can't fill the disk
 local MAX_DETAILS_BYTES = 200
-local KILLED, FILE_TOO_LARGE = 128 + 9, 128 + 25 -- a shell's statuses for SIGKILL and SIGXFSZ
+local KILLED, FILE_TOO_LARGE = 128 + 9, 128 + 25 -- shell exit statuses for SIGKILL and SIGXFSZ
 local LAB = arg[0]:gsub("[^/]*$", "") .. "lab.lua"
 
 ---@class Grade
@@ -47,7 +47,7 @@ local function read_file(path)
   return text
 end
 
---- Returns how a server stopped working, if one did.
+--- If a server failed, returns what happened to it.
 ---@param summary table the run's summary.json
 ---@return Grade?
 local function server_failure(summary)
@@ -71,7 +71,7 @@ local function server_failure(summary)
   end
 end
 
---- Returns why the client wasn't satisfied, if it wasn't. Silence doesn't count as success.
+--- If the client's checks didn't pass, returns the reason. Silence doesn't count as success.
 ---@param summary table the run's summary.json
 ---@return Grade?
 local function client_failure(summary)
@@ -85,7 +85,7 @@ local function client_failure(summary)
   end
 end
 
---- Simulates the broadcast.lua in a folder once.
+--- Runs one simulation of the given folder's broadcast.lua.
 ---@param folder string
 ---@param seed string
 ---@return Grade
@@ -111,7 +111,7 @@ local function grade_run(folder, seed)
   return { result = result, messages = totals.messages }
 end
 
---- Grades one file. It has to pass with every seed, and gets its highest message count.
+--- Grades one file, which must pass with every seed. Reports the highest message count.
 ---@param path string
 ---@param folder string an empty working folder
 ---@param seeds string[]

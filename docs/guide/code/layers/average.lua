@@ -1,4 +1,4 @@
--- Averaging by push-sum over any membership. Each node starts with its position.
+-- Push-sum averaging over any membership layer. Each node's initial value is its position.
 require "splay.base"
 local measure, messages = require "splay.measure", require "splay.messages"
 local p = require("splay.cli").parameters { over = "cyclon", rounds = 40 }

@@ -1,4 +1,4 @@
--- A bank over any replicated log: splay sim bank.lua -n 8 --for 30s -- over=pbft
+-- A bank built on any replicated log. Try: splay sim bank.lua -n 8 --for 30s -- over=pbft
 require "splay.base"
 local p = require("splay.cli").parameters { over = "raft", transfers = 10 }
 

@@ -1,4 +1,4 @@
--- A broadcast over any membership: each node passes a new value to all its neighbours.
+-- Flooding over any membership layer: each node forwards new values to all its neighbours.
 local layer, messages = require "splay.layer", require "splay.messages"
 local M = {}
 

@@ -2,8 +2,8 @@
 require "splay.base"
 local check, groups = require "splay.check", require "splay.groups"
 
--- A shard owns a key from adopting it until releasing it. Each handover begins a new epoch, so a
--- late one has no effect. At first, the east owns every key.
+-- A shard owns a key from when it adopts it until it releases it. Each handover starts a new epoch,
+-- so stale handovers are ignored. Initially, the east shard owns every key.
 local function start_shard(name)
   local records = {}
   local function apply(command)
@@ -24,7 +24,7 @@ end
 local shards = { east = start_shard "east", west = start_shard "west" }
 local ring = require("chord").start {}
 
--- A key belongs to the group of its owner in the ring, so it can move when a node crashes.
+-- A key lives in the same group as its Chord owner, so it may move when a node crashes.
 local function execute(key, value)
   while true do
     local name = groups.of(ring:lookup(key) or job.me)

@@ -1,10 +1,10 @@
--- A store over any routing layer. Node 1 has all keys at first, and they move while nodes join.
+-- A key-value store on any routing layer. All keys start on node 1, and migrate as nodes join.
 require "splay.base"
 local rpc = require "splay.urpc"
 local p = require("splay.cli").parameters { over = "chord", keys = 30, after = 40 }
 
 local values, checks_left = {}, 0
--- Lookups agree only some seconds after a change, so a node checks its keys several times.
+-- Lookups take a few seconds to converge after a change, so recheck the keys several times.
 local function check_soon() checks_left = 10 end
 local ring = require(p.over).start { keys_changed = check_soon }
 

@@ -5,7 +5,7 @@ local parallel, stats = require "splay.parallel", require "splay.stats"
 local rpc = require "splay.urpc"
 
 local p = cli.parameters { calls = 20, gap = 0.02 }
-measured = nil -- a plain table: other instances can read it
+measured = nil -- will hold a plain table, which other instances can read
 
 local function measure()
   local delays, mine = stats.running(), {}
@@ -26,7 +26,7 @@ events.run(function()
   assert(rpc.server(job.me))
   events.sleep(0.3)
   local mine = measure()
-  if job.position > 1 then return events.sleep(60) end -- until the first one ends all
+  if job.position > 1 then return events.sleep(60) end -- wait for instance 1 to stop everyone
 
   print("mine, in ms:", stats.summary(mine))
   events.sleep(0.5)

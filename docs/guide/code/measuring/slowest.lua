@@ -1,4 +1,4 @@
--- When did the last instance start, and which one ended first? splay lua slowest.lua events.jsonl
+-- Finds the last instance to start and the first to exit. Usage: splay lua slowest.lua events.jsonl
 local cjson = require "cjson"
 
 local last_start, first_end

@@ -1,4 +1,4 @@
--- A disk whose second half breaks, slowly.
+-- A faulty disk: reads from its second half stall briefly and then fail.
 require "splay.base"
 local nbd = require "splay.nbd"
 
@@ -7,7 +7,7 @@ local whole = disk.pread
 
 function disk.pread(h, count, offset)
   if offset >= 524288 then
-    events.sleep(0.1) -- other threads continue meanwhile
+    events.sleep(0.1) -- other threads keep running in the meantime
     error { errno = "EIO", message = "bad sector at " .. offset }
   end
   return whole(h, count, offset)

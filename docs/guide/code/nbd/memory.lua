@@ -1,5 +1,5 @@
 #!/usr/sbin/nbdkit lua
--- A disk in memory, for nbdkit and for splay nbd.
+-- An in-memory disk that works with both nbdkit and splay nbd.
 
 local page_size = 4096
 local empty = string.rep("\0", page_size)

@@ -1,4 +1,4 @@
--- A class: counters in the map of an object.
+-- An object class that keeps a counter in the object's key-value map.
 function add(input, output)
   local by = tonumber(input:str())
   if not by then return -cls.EINVAL end

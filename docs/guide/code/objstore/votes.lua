@@ -14,7 +14,7 @@ local counter = [[
 
 local first = job.nodes[1]
 
--- Reads and writes by two calls: another node may come between.
+-- Reads and writes in separate calls, so another node may update the counter in between.
 local function slowly(store)
   local count = tonumber((store:map_get_val("slow", "count"))) or 0
   store:map_set_val("slow", "count", tostring(count + 1))

@@ -1,8 +1,8 @@
--- A program written for the SPLAY of 2009.
+-- A program written for the 2009 version of SPLAY.
 require"splay.base"
 rpc = require"splay.rpc"
 
-if not job then -- run by hand: position, number of nodes
+if not job then -- started by hand, with the position and node count as arguments
   local utils = require"splay.utils"
   job = utils.generate_job(tonumber(arg[1]), tonumber(arg[2]), 9001)
 end

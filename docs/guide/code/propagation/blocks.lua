@@ -10,7 +10,7 @@ local channel = require("gossipsub").start {
 
 events.run(function()
   local publishers = groups.members("fast")
-  events.sleep(10) -- the meshes form
+  events.sleep(10) -- wait for the meshes to form
   for number = 1, p.blocks do
     if publishers[number].position == job.position then
       channel:broadcast { number = number, sent = misc.time(), body = ("x"):rep(p.size) }

@@ -22,7 +22,7 @@ successor = me -- a node on its own is a ring of one
 predecessor = nil
 local finger, next_finger = {}, 1 -- finger[i]: the node responsible for my_id + 2^(i-1)
 
--- The farthest known node that still precedes a key.
+-- Returns the known node that most closely precedes a key.
 local function closest_preceding_node(id)
   for i = m, 1, -1 do
     if finger[i] and dht.between(id_of(finger[i]), my_id, id) then return finger[i] end
@@ -30,7 +30,7 @@ local function closest_preceding_node(id)
   return successor
 end
 
--- The node responsible for a key, and the number of hops to find it.
+-- Returns the node responsible for a key, and the number of hops it took to find it.
 function find_successor(id)
   if id == id_of(successor) or dht.between(id, my_id, id_of(successor)) then return successor, 0 end
   local found, hops = rpc.call(closest_preceding_node(id), { "find_successor", id })

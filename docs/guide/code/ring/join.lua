@@ -1,4 +1,4 @@
--- Step 1: every node joins by asking a node it knows for its successor.
+-- Step 1: each node joins by looking up its own successor through a known node.
 require "splay.base"
 local dht = require "splay.dht"
 local messages, rpc = require "splay.messages", require "splay.urpc"
@@ -17,7 +17,7 @@ local me = messages.me()
 local my_id = id_of(me)
 successor = me -- a node on its own is a ring of one
 
--- The node responsible for a key: the first one at or after it.
+-- Returns the node responsible for a key, which is the first node at or after it.
 function find_successor(id)
   if id == id_of(successor) or dht.between(id, my_id, id_of(successor)) then return successor end
   return rpc.call(successor, { "find_successor", id })

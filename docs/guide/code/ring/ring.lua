@@ -9,8 +9,8 @@ local p = cli.parameters {
   successors = 4, -- the length of the successor list
   period = 0.1, -- seconds between maintenance rounds
   timeout = 1, -- seconds without an answer before a node is presumed dead
-  time = 4, -- crashes happen between time / 2 and this many seconds
-  patience = 10, -- further seconds that the ring gets to repair itself
+  time = 4, -- crashes happen between `time / 2` and `time` seconds into the run
+  patience = 10, -- grace period for the ring to repair itself, in seconds
 }
 local m = 24 -- bits per identifier, so the ring has 2^24 positions
 local ids = {} -- caches each node's identifier
@@ -24,10 +24,10 @@ end
 
 local me = messages.me()
 local my_id = id_of(me)
-successors = { me } -- the next ones on the ring, nearest first
+successors = { me } -- the next few nodes on the ring, nearest first
 predecessor = nil
 local finger, next_finger = {}, 1
-local found -- a possible successor from `merge`
+local found -- a candidate successor, set by `merge`
 rpc.settings.default_timeout = p.timeout
 events.l_o.level = 4 -- dead nodes make us skip rounds, so don't warn about that
 
@@ -40,14 +40,14 @@ local function closest_preceding_node(id)
   return successors[1]
 end
 
--- The node responsible for a key, or nil and a reason.
+-- Returns the node responsible for a key, or nil and an error message.
 function find_successor(id)
   local successor = successors[1]
   if id == id_of(successor) or dht.between(id, my_id, id_of(successor)) then return successor end
   local hop, i = closest_preceding_node(id)
   local ok, results = rpc.acall(hop, { "find_successor", id }, 4 * p.timeout)
   if ok then return unpack(results) end
-  if i and finger[i] == hop then finger[i] = nil end -- the next lookup takes another path
+  if i and finger[i] == hop then finger[i] = nil end -- route the next lookup around this node
   return nil, results
 end
 
@@ -87,7 +87,7 @@ local function fix_fingers()
   finger[next_finger] = find_successor((my_id + 2 ^ (next_finger - 1)) % 2 ^ m)
 end
 
--- A partition leaves two rings. A lookup through a node of the other ring finds a successor there.
+-- A partition splits the ring in two. To merge them, look up our successor in the other ring.
 local function merge(known) found = rpc.call(known, { "find_successor", my_id }, 4 * p.timeout) end
 
 local function check_predecessor()
@@ -114,7 +114,7 @@ local function closed()
   return true, count .. " nodes"
 end
 
-local is_early = true -- until the crashes are over; a timer, because the time of day can jump
+local is_early = true -- until the crashes are over; uses a timer, since the wall clock can jump
 events.thread(function() events.sleep(p.time) is_early = false end)
 local function property()
   if is_early then return nil, "too early to judge" end

@@ -1,4 +1,4 @@
--- Step 2: every node keeps asking its successor for its predecessor.
+-- Step 2: each node periodically checks its successor's predecessor.
 require "splay.base"
 local dht = require "splay.dht"
 local messages, rpc = require "splay.messages", require "splay.urpc"
@@ -42,7 +42,7 @@ function notify(candidate)
   end
 end
 
--- Follows the ring once. Returns the number of nodes and the state of the ring.
+-- Walks once around the ring, and returns the node count and the ring's state.
 local function walk()
   local count, at = 0, me
   repeat
@@ -59,7 +59,7 @@ view = { id = my_id, size = 2 ^ m, links = function() return { successor } end }
 events.run(function()
   assert(rpc.server(me))
   events.sleep(0.3)
-  if job.position > 1 then join(messages.nodes()[1]) end -- all at the same time
+  if job.position > 1 then join(messages.nodes()[1]) end -- everyone joins at once
   events.periodic(period, stabilize)
   for _ = 1, 5 do
     events.sleep(0.5)

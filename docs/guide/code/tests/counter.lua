@@ -1,4 +1,4 @@
--- A shared counter: an application that its test can require.
+-- A shared counter, structured so that a test can load it as a module.
 require "splay.base"
 local rpc = require "splay.rpc"
 
@@ -27,6 +27,6 @@ function M.main()
   events.exit()
 end
 
-if job then events.run(M.main) end -- required by its test, it has no job
+if job then events.run(M.main) end -- `job` is nil when a test loads this file
 
 return M

@@ -1,11 +1,11 @@
--- Each thread reads a balance, waits, and writes it: the threads undo each other's work.
+-- Each thread reads the balance, waits, and writes it back, overwriting the others' updates.
 require "splay.base"
 
 local balance = 0
 
 local function deposit(amount)
   local before = balance
-  events.sleep(0.01) -- a remote call would wait as well
+  events.sleep(0.01) -- stands in for a remote call
   balance = before + amount
 end
 

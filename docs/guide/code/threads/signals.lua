@@ -1,4 +1,4 @@
--- Events: a thread waits for a name, another fires it.
+-- Two threads wait for a named event, and a third fires it.
 require "splay.base"
 
 events.run(function()
@@ -10,10 +10,10 @@ events.run(function()
   events.sleep(0.1)
 
   print("fired", events.fire("order", "tea", 5))
-  print("again", events.fire("order", "coffee", 6)) -- the first is not delivered yet
+  print("again", events.fire("order", "coffee", 6)) -- the first event is still pending
   events.sleep(0.1)
 
-  -- No thread waits, so the scheduler drops this event in its next pass.
+  -- No thread is waiting, so the scheduler drops this event on its next pass.
   events.fire("order", "cake")
   events.sleep(0.1)
   print("too late", events.wait("order", 0.1))

@@ -1,4 +1,4 @@
--- A thread that never waits, and another one that it blocks.
+-- One thread loops without ever waiting, which starves the other.
 require "splay.base"
 
 events.run(function()

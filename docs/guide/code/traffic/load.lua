@@ -1,5 +1,5 @@
--- Measures calls with 50 kB between instances 1 and 2: alone, and while a stream fills the line
--- between them.
+-- Times 50 kB calls from instance 1 to instance 2, first on an idle link and then while a TCP
+-- stream saturates it.
 require "splay.base"
 local rpc, traffic, stats = require "splay.rpc", require "splay.traffic", require "splay.stats"
 

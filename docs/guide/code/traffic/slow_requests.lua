@@ -1,4 +1,4 @@
--- Counts a client's responses by how long they took: less than 50 us, 100 us, 200 us, ...
+-- Builds a histogram of the client's CPU time per request: under 50 us, 100 us, 200 us, and so on.
 
 local last
 local classes = collect({})
