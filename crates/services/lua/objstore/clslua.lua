@@ -1,4 +1,4 @@
---- Runs Lua scripts next to an object, with the interface of cls-lua-client over `rados`.
+--- Runs Lua scripts where an object is stored, using the cls-lua-client API on top of `rados`.
 ---
 --- ```lua
 --- local cluster = require("rados").create()
@@ -14,7 +14,7 @@ local objstore = require "splay.objstore"
 
 local M = {}
 
---- Runs a handler of a script on an object.
+--- Runs one of a script's handlers on an object.
 ---
 --- ```lua
 --- local cluster = require("rados").create()
@@ -24,18 +24,19 @@ local M = {}
 --- clslua.exec(ioctx, "o", "cls.create(true)", "", "")  --> nil, "Input/output error", -5, ...
 --- ```
 ---
---- Errors: `nil, "reason", number, log` with the negative result of the handler; `nil, "reason"` if
---- the store does not answer. Raises an error if an argument is no string.
+--- Errors: `nil, "reason", number, log`, where `number` is the handler's negative return value, or
+--- `nil, "reason"` if the store does not respond. Raises an error if any argument after `ioctx` is
+--- not a string.
 ---@param ioctx rados.Ioctx
 ---@param oid string
 ---@param script string
 ---@param handler string
 ---@param input string
----@return integer? ret 0 or the result of the handler; nil after an error
----@return string output or the reason of an error
----@return string[]|integer|nil log the lines that the handler logged, in order; or the number of an
---- error
----@return string[]? log after an error
+---@return integer? ret 0 or the handler's return value; nil on error
+---@return string output the handler's output, or the error message on failure
+---@return string[]|integer|nil log the lines logged by the handler, in order, or the error code on
+--- failure
+---@return string[]? log the logged lines, on failure
 function M.exec(ioctx, oid, script, handler, input)
   for at, value in ipairs { oid or false, script or false, handler or false, input or false } do
     if type(value) ~= "string" then

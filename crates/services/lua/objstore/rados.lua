@@ -1,9 +1,9 @@
---- Provides clients of an object store with the interface of lua-rados, so that programs for Ceph
---- run. A cluster is a store of `splay.objstore`, on this node or another one. A pool is a prefix
---- of object names.
+--- Provides an object store client with the lua-rados API, so you can run programs written for
+--- Ceph. A cluster is a local or remote `splay.objstore` store, and a pool is an object name
+--- prefix.
 ---
---- Errors of the store are `nil, "reason", number`, and the number is negative as in librados: -2
---- for ENOENT.
+--- Store errors are returned as `nil, "reason", number`. As in librados, the number is negative:
+--- for example, -2 for ENOENT.
 ---
 --- ```lua
 --- local cluster = rados.create("admin")
@@ -60,16 +60,16 @@ end
 -- The store of clusters without an address, in the memory of this instance.
 local own
 
---- Creates a client. `connect` connects it.
+--- Creates a client. Call `connect` to connect it to the cluster.
 ---
 --- `getmetatable(rados.create("admin")) ~= nil  --> true`
----@param id string? name of the user, without effect
+---@param id string? user name (ignored)
 ---@return rados.Cluster
 function M.create(id)
   return setmetatable({ options = { id = id } }, Cluster)
 end
 
---- Returns the version of the interface of librados.
+--- Returns the librados API version.
 ---
 --- `rados.version()  --> 3, 0, 0`
 ---@return integer major
@@ -77,8 +77,9 @@ end
 ---@return integer extra
 function M.version() return 3, 0, 0 end
 
---- Sets an option. Only two options have an effect. `mon_host` is the `ADDRESS:PORT` of the store,
---- and `key` is its secret. Without `mon_host` the store is in the memory of this instance.
+--- Sets an option. Only two options have any effect: `mon_host`, the store's `ADDRESS:PORT`, and
+--- `key`, its secret. If `mon_host` is not set, the client uses an in-memory store in this
+--- instance.
 ---
 --- `rados.create():conf_set("mon_host", "127.0.0.1:7480")  --> 0`
 ---@param option string
@@ -89,13 +90,13 @@ function Cluster:conf_set(option, value)
   return 0
 end
 
---- Reads options from a file like ceph.conf, with lines `NAME = VALUE`.
+--- Reads options from a file of `NAME = VALUE` lines, such as ceph.conf.
 ---
 --- `rados.create():conf_read_file("none")  --> nil, "none: No such file or directory"`
 ---
 --- Errors: `nil, "reason"` if the file cannot be read.
 ---@param path string? default `ceph.conf`
----@return integer? zero nil after an error
+---@return integer? zero nil on error
 ---@return string? reason
 function Cluster:conf_read_file(path)
   local file, reason = io.open(path or "ceph.conf")
@@ -108,13 +109,13 @@ function Cluster:conf_read_file(path)
   return 0
 end
 
---- Connects the client. Then it can open pools.
+--- Connects the client so that it can open pools.
 ---
 --- `rados.create():connect()  --> 0`
 ---
---- Errors: `nil, "reason"` if `mon_host` is not an address with a port. Raises an error if the
---- client is connected.
----@return integer? zero nil after an error
+--- Errors: `nil, "reason"` if `mon_host` is not of the form `ADDRESS:PORT`. Raises an error if the
+--- client is already connected.
+---@return integer? zero nil on error
 ---@return string? reason
 function Cluster:connect()
   if self.store then error("already connected to cluster", 2) end
@@ -131,7 +132,7 @@ function Cluster:connect()
   return 0
 end
 
---- Ends the connection.
+--- Disconnects from the cluster.
 ---
 --- `rados.create():shutdown()`
 function Cluster:shutdown() self.store = nil end
@@ -140,9 +141,9 @@ function Cluster:shutdown() self.store = nil end
 ---
 --- `rados.create():open_ioctx("data")  --> nil, "not connected"`
 ---
---- Errors: `nil, "reason"` before `connect`.
+--- Errors: `nil, "reason"` if called before `connect`.
 ---@param pool string
----@return rados.Ioctx? ioctx nil after an error
+---@return rados.Ioctx? ioctx nil on error
 ---@return string? reason
 function Cluster:open_ioctx(pool)
   if not self.store then return nil, "not connected" end
@@ -154,37 +155,37 @@ end
 --- `ioctx:close()`
 function Ioctx:close() end
 
---- Returns the size of an object and the time of its last change.
+--- Returns an object's size and modification time.
 ---
 --- `ioctx:write("o", "text", 4, 0)`
 --- `ioctx:stat("o")  --> such as 4, 1700000000`
 ---
---- Errors: `nil, "reason", number` with ENOENT if the object does not exist. Errors of the
---- connection have no number.
+--- Errors: `nil, "reason", number` with ENOENT if the object does not exist. Connection errors have
+--- no error code.
 ---@param oid string
----@return integer? size size in bytes; nil after an error
----@return integer|string mtime seconds since 1970
----@return integer? number of the error
+---@return integer? size size in bytes; nil on error
+---@return integer|string mtime seconds since the Unix epoch
+---@return integer? number error code
 function Ioctx:stat(oid) return results(self.store:stat(self.pool .. oid)) end
 
 --- Writes the first `length` bytes of a string to an object.
 ---
 --- `ioctx:write("o", "text", 2, 0)  --> 0`
 ---
---- Errors: `nil, "reason", number`. Raises an error if `length` is beyond the data.
+--- Errors: `nil, "reason", number`. Raises an error if `length` exceeds the length of the data.
 ---@param oid string
 ---@param data string
 ---@param length integer
 ---@param offset integer
----@return integer? zero nil after an error
+---@return integer? zero nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:write(oid, data, length, offset)
   data = prefix("write", 2, data, length)
   return status(self.store:write(self.pool .. oid, offset, data))
 end
 
---- Reads at most `length` bytes of an object.
+--- Reads up to `length` bytes from an object.
 ---
 --- `ioctx:write("o", "text", 4, 0)`
 --- `ioctx:read("o", 2, 1)  --> "ex"`
@@ -193,9 +194,9 @@ end
 ---@param oid string
 ---@param length integer
 ---@param offset integer
----@return string? data nil after an error
+---@return string? data nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:read(oid, length, offset)
   if length == 0 then return "" end
   return results(self.store:read(self.pool .. oid, offset, length))
@@ -205,45 +206,45 @@ end
 ---
 --- `ioctx:setxattr("o", "owner", "me", 2)  --> 0`
 ---
---- Errors: `nil, "reason", number`. Raises an error if `length` is beyond the data.
+--- Errors: `nil, "reason", number`. Raises an error if `length` exceeds the length of the data.
 ---@param oid string
 ---@param name string
 ---@param data string
 ---@param length integer
----@return integer? zero nil after an error
+---@return integer? zero nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:setxattr(oid, name, data, length)
   data = prefix("setxattr", 3, data, length)
   return status(self.store:setxattr(self.pool .. oid, name, data))
 end
 
---- Reads an attribute of an object.
+--- Reads one of an object's attributes.
 ---
 --- `ioctx:setxattr("o", "owner", "me", 2)`
 --- `ioctx:getxattr("o", "owner")  --> "me"`
 ---
---- Errors: `nil, "reason", number` with ENODATA without the attribute, or ENOENT without the
---- object.
+--- Errors: `nil, "reason", number` with ENODATA if the attribute does not exist, or ENOENT if the
+--- object does not exist.
 ---@param oid string
 ---@param name string
----@return string? data nil after an error
+---@return string? data nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:getxattr(oid, name)
   return results(self.store:getxattr(self.pool .. oid, name))
 end
 
---- Sets entries of an object's map, one after the other.
+--- Sets entries in an object's map, one at a time.
 ---
 --- `ioctx:omapset("o", { a = "1", b = "2" })  --> 0`
 ---
 --- Errors: `nil, "reason", number`.
 ---@param oid string
 ---@param entries table<string, string>
----@return integer? zero nil after an error
+---@return integer? zero nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:omapset(oid, entries)
   for key, value in pairs(entries) do
     local ok, reason, number = self.store:map_set_val(self.pool .. oid, key, value)
@@ -252,7 +253,7 @@ function Ioctx:omapset(oid, entries)
   return 0
 end
 
---- Reads entries of an object's map, in the order of their keys.
+--- Reads entries from an object's map in key order.
 ---
 --- ```lua
 --- ioctx:omapset("index", { a = "1", b = "2", c = "3" })
@@ -261,16 +262,16 @@ end
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
----@param after string? the entries after this key, default all
----@param max integer? highest number of entries
----@return table<string, string>? entries nil after an error
+---@param after string? only return entries after this key; by default, start at the beginning
+---@param max integer? maximum number of entries
+---@return table<string, string>? entries nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Ioctx:omapget(oid, after, max)
   return results(self.store:map_get_vals(self.pool .. oid, after, nil, max))
 end
 
---- Calls a method of an installed class, or of the class `lua`.
+--- Calls a method of an installed class or the built-in `lua` class.
 ---
 --- ```lua
 --- local request = '{"script": "function f(i, o) o:append(i:str()) end cls.register(f)",'
@@ -278,18 +279,19 @@ end
 --- ioctx:exec("o", "lua", "eval_json", request, #request)  --> 0, "hi", {}
 --- ```
 ---
---- Errors: `nil, "reason", number, log` with the negative result of the method; `nil, "reason"` if
---- the store does not answer. Raises an error if `length` is beyond the data.
+--- Errors: `nil, "reason", number, log`, where `number` is the method's negative return value, or
+--- `nil, "reason"` if the store does not respond. Raises an error if `length` exceeds the length of
+--- the input.
 ---@param oid string
 ---@param class string
 ---@param method string
 ---@param input string
 ---@param length integer
----@return integer? ret 0 or the result of the method; nil after an error
----@return string output or the reason of an error
----@return string[]|integer|nil log the lines that the method logged, which Ceph does not return; or
---- the number of an error
----@return string[]? log after an error
+---@return integer? ret 0 or the method's return value; nil on error
+---@return string output the method's output, or the error message on failure
+---@return string[]|integer|nil log the lines logged by the method (which Ceph does not return), or
+--- the error code on failure
+---@return string[]? log the logged lines, on failure
 function Ioctx:exec(oid, class, method, input, length)
   input = prefix("exec", 4, input, length)
   local ret, output, log = self.store:exec(self.pool .. oid, class, method, input)

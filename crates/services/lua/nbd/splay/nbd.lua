@@ -1,6 +1,6 @@
---- Serves network block devices (NBD) whose disks are Lua functions. The functions are those of
---- nbdkit's Lua plugins. They run in threads and may wait, for example for the answer of another
---- node.
+--- Serves network block devices (NBD) backed by Lua callbacks. The callbacks are the same as in
+--- nbdkit's Lua plugins. They run in threads and may block, for example to wait for a reply from
+--- another node.
 ---
 --- ```lua
 --- local disk = nbd.memory(1048576)
@@ -26,55 +26,58 @@ local is_node = require("splay.base_core").is_node
 
 local M = {}
 
---- The callbacks of a disk, as in an nbdkit plugin. The server calls them with a dot. `h` is the
---- result of `open`. If a callback raises an error, the client gets EIO. With `error { errno =
---- "ENOSPC", message = "full" }` the client gets ENOSPC.
+--- The callbacks that implement a disk, as in an nbdkit plugin. They are called as plain functions,
+--- without `self`, and `h` is the handle returned by `open`. If a callback raises an error, the
+--- client receives EIO. To report another code, such as ENOSPC, use
+--- `error { errno = "ENOSPC", message = "full" }`.
 ---@class splay.nbd.Plugin
----@field open nil|fun(readonly: boolean, name: string): any called for each connection, returns its
---- handle; without it the handle is nil
+---@field open nil|fun(readonly: boolean, name: string): any called for each connection to create
+--- its handle; if omitted, the handle is nil
 ---@field get_size fun(h: any): integer returns the size in bytes
 ---@field pread fun(h: any, count: integer, offset: integer): string
----@field pwrite nil|fun(h: any, data: string, offset: integer) without it the disk is read-only
+---@field pwrite nil|fun(h: any, data: string, offset: integer) if omitted, the disk is read-only
 ---@field flush nil|fun(h: any)
 ---@field trim nil|fun(h: any, count: integer, offset: integer)
 ---@field zero nil|fun(h: any, count: integer, offset: integer, may_trim: boolean)
 ---@field cache nil|fun(h: any, count: integer, offset: integer)
----@field extents nil|fun(h: any, count: integer, offset: integer): table[] returns runs of bytes,
---- each with its length and "hole", "zero" or "hole,zero"
+---@field extents nil|fun(h: any, count: integer, offset: integer): table[] returns a list of
+--- extents, each with a length and a type: "hole", "zero" or "hole,zero"
 ---@field close nil|fun(h: any)
----@field can_write nil|fun(h: any): boolean also can_flush, can_trim, can_cache, can_extents,
---- can_multi_conn, can_fast_zero and is_rotational
----@field block_size nil|fun(h: any): integer, integer, integer returns the smallest, preferred and
---- largest size of a request
----@field description string? text that clients can show
----@field parallel integer|true|nil default of the setting `parallel` of `serve`
+---@field can_write nil|fun(h: any): boolean reports whether the disk is writable; can_flush,
+--- can_trim, can_cache, can_extents, can_multi_conn, can_fast_zero and is_rotational have the same
+--- signature
+---@field block_size nil|fun(h: any): integer, integer, integer returns the minimum, preferred and
+--- maximum request sizes
+---@field description string? description for clients to display
+---@field parallel integer|true|nil default for the `parallel` setting of `serve`
 
---- Certificates and options of TLS. Files are in PEM form.
+--- TLS certificates and options. Files must be in PEM format.
 ---@class splay.nbd.Tls
----@field certificate string? file with the server's certificate
----@field key string? file with its private key
----@field certificate_pem string? the certificate itself, in place of a file
----@field key_pem string? the private key itself, in place of a file
----@field cafile string? file with certificate authorities; clients need a certificate that one of
---- them signed
----@field required boolean? true: refuse unencrypted connections
+---@field certificate string? path to the server's certificate
+---@field key string? path to the matching private key
+---@field certificate_pem string? the certificate as a string, instead of a file
+---@field key_pem string? the private key as a string, instead of a file
+---@field cafile string? path to a file of CA certificates; clients must present a certificate
+--- signed by one of these CAs
+---@field required boolean? if true, reject unencrypted connections
 
 ---@class splay.nbd.Settings
----@field readonly boolean? true: refuse writes
----@field parallel integer|true|nil number of callbacks that run at the same time for a connection;
---- true means 16. Without it, one callback runs at a time for the whole server, as in nbdkit
----@field exports table<string, splay.nbd.Plugin>? several disks by name, in place of `plugin`
+---@field readonly boolean? if true, reject writes
+---@field parallel integer|true|nil maximum number of concurrent callbacks per connection; true
+--- means 16. If unset, callbacks are serialized across the whole server, as in nbdkit
+---@field exports table<string, splay.nbd.Plugin>? disks to serve instead of `plugin`, keyed by
+--- export name
 ---@field ip string? address to bind, default all addresses
 ---@field tls splay.nbd.Tls? allows encrypted connections
----@field log nil|fun(text: string) called with each error, default: log it with `l_o`
+---@field log nil|fun(text: string) called with each error message; by default, errors go to `l_o`
 
---- The functions that store the extents of a disk. Extents have numbers from 0. An offset counts
---- from the beginning of the extent.
+--- The functions that read and write a disk's extents. Extents are numbered from 0, and offsets are
+--- relative to the start of the extent.
 ---@class splay.nbd.Keeper
 ---@field read fun(extent: integer, count: integer, offset: integer): string
 ---@field write fun(extent: integer, data: string, offset: integer)
 
---- The log object for errors of servers without a `log` of their own.
+--- The logger that servers report errors to if they have no `log` setting.
 ---
 --- `nbd.l_o.level  --> 3`
 ---@type splay.log.Object
@@ -92,10 +95,10 @@ setmetatable(M, {
 
 -- Servers ----------------------------------------------------------------------------------------
 
---- A server that `serve` returned.
+--- A server returned by `serve`.
 ---@class splay.nbd.Server
----@field port integer? port on which it listens
----@field path string? path of the Unix socket on which it listens
+---@field port integer? port the server listens on
+---@field path string? path of the Unix socket the server listens on
 ---@field connections integer number of connected clients
 local Server = {}
 Server.__index = Server
@@ -165,8 +168,8 @@ local function check_plugin(plugin)
   end
 end
 
---- Serves a disk to NBD clients. By default, the callbacks of all connections run one at a time.
---- They can therefore keep state without locks, even if they wait.
+--- Serves a disk to NBD clients. By default, callbacks run one at a time across all connections, so
+--- they can share state without locks, even if they block.
 ---
 --- ```lua
 --- local zeroes = { get_size = function() return 4096 end,
@@ -176,10 +179,10 @@ end
 --- server:close()
 --- ```
 ---
---- Errors: `nil, "reason"` with "address already in use", "restricted" (a Unix socket in the
---- sandbox), "no Unix sockets here" (in a simulation), or a reason about certificates. Raises an
---- error if the plugin lacks `get_size` or `pread`.
----@param address integer|string|table port, path of a Unix socket (with a `/`), or node
+--- Errors: `nil, "reason"`, where the reason is "address already in use", "restricted" (for a Unix
+--- socket in the sandbox), "no Unix sockets here" (in a simulation) or a certificate error. Raises
+--- an error if the plugin is missing `get_size` or `pread`.
+---@param address integer|string|table a port, a Unix socket path (containing a `/`) or a node
 ---@param plugin splay.nbd.Plugin? nil if `settings.exports` contains the disks
 ---@param settings splay.nbd.Settings?
 ---@return splay.nbd.Server? server nil if the server cannot start
@@ -222,27 +225,27 @@ end
 
 -- Other parts ------------------------------------------------------------------------------------
 
---- Loads a Lua script of nbdkit and configures it as nbdkit does. Such scripts are written for Lua
---- 5.3. The function supports the operators `//`, `&`, `|`, `~`, `<<` and `>>`. The reference of
---- NBD servers lists the remaining differences. The script has its own globals.
+--- Loads an nbdkit Lua script and configures it as nbdkit would. These scripts are written for Lua
+--- 5.3, so the loader supports the `//`, `&`, `|`, `~`, `<<` and `>>` operators; the NBD server
+--- reference lists the remaining differences. Each script has its own globals.
 ---
 --- ```lua
 --- nbd.load("/no/such.lua")
 ---   --> nil, "could not parse Lua script cannot open /no/such.lua: No such file or directory"
 --- ```
 ---
---- Errors: `nil, "reason"` with the text of nbdkit.
+--- Errors: `nil, "reason"`, with the same messages as nbdkit.
 ---@async
 ---@param path string
----@param parameters nil|table<string, string>|string[] a map, or an array of "key=value" in their
---- order
+---@param parameters nil|table<string, string>|string[] a map, or an ordered array of "key=value"
+--- strings
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.load(path, parameters)
   return require("splay.nbd_script").load(path, parameters)
 end
 
---- Loads a script like `load`, from a string.
+--- Loads a script from a string. Otherwise the same as `load`.
 ---
 --- ```lua
 --- local disk = nbd.loadstring([[
@@ -255,10 +258,10 @@ end
 ---   --> nil, "could not run Lua script: script.lua:1: no"
 --- ```
 ---
---- Errors: like `load`.
+--- Errors: same as `load`.
 ---@async
 ---@param source string
----@param name string name of the script in messages
+---@param name string script name to use in messages
 ---@param parameters nil|table<string, string>|string[]
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
@@ -266,7 +269,7 @@ function M.loadstring(source, name, parameters)
   return require("splay.nbd_script").loadstring(source, name, parameters)
 end
 
---- Creates a disk in memory. Only written pages use memory. The rest reads as zeroes.
+--- Creates a sparse in-memory disk. Unwritten pages use no memory and read as zeroes.
 ---
 --- `nbd.memory(4096).pread(nil, 3, 0)  --> "\0\0\0"`
 ---@param size integer size in bytes
@@ -275,8 +278,8 @@ function M.memory(size)
   return require("splay.nbd_memory").new(size)
 end
 
---- Creates a disk that is stored in extents of equal size. The server splits a request at the
---- bounds of extents. It reads or writes the parts at the same time.
+--- Creates a disk striped across equal-sized extents. The server splits each request at extent
+--- boundaries and reads or writes the pieces concurrently.
 ---
 --- ```lua
 --- local extents = {}
@@ -298,7 +301,7 @@ function M.striped(size, extent_size, keeper)
   return require("splay.nbd_striped").new(size, extent_size, keeper)
 end
 
---- Connects to an NBD server of any kind.
+--- Connects to any NBD server.
 ---
 --- ```lua
 --- local server = nbd.serve(20603, nbd.memory(8192))
@@ -309,11 +312,11 @@ end
 --- server:close()
 --- ```
 ---
---- Errors: `nil, "reason"` with a reason of the connection, "unknown export", or another refusal of
---- the server.
+--- Errors: `nil, "reason"` if the connection fails or the server rejects it, for example with
+--- "unknown export".
 ---@async
----@param host string|table host, node, or path of a Unix socket
----@param port integer? omit it after a node or path
+---@param host string|table a host, a node or a Unix socket path
+---@param port integer? omit if `host` is a node or a path
 ---@param name string? name of the export, default ""
 ---@return splay.nbd.Client? client nil if the connection fails
 ---@return string? reason

@@ -117,7 +117,7 @@ end
 
 local function has(flags, bit) return floor(flags / 2 ^ bit) % 2 == 1 end
 
---- A client that `nbd.connect` returned. Several threads can use it at the same time.
+--- A client returned by `nbd.connect`. Multiple threads can use it concurrently.
 ---
 --- ```lua
 --- local server = nbd.serve(0, nbd.memory(8192))
@@ -126,7 +126,7 @@ local function has(flags, bit) return floor(flags / 2 ^ bit) % 2 == 1 end
 ---@class splay.nbd.Client
 ---@field size integer size of the disk in bytes
 ---@field readonly boolean
----@field flags integer the transmission flags of the NBD protocol
+---@field flags integer NBD transmission flags
 local Client = {}
 Client.__index = Client
 
@@ -253,8 +253,8 @@ end
 --- c:pread(2, 100)  --> nil, "closed"
 --- ```
 ---
---- Errors: `nil, "EINVAL"` and other error names of the server, "EIO" if the server leaves a part
---- out, or a reason of the connection.
+--- Errors: `nil, "reason"`, where the reason is an error name from the server (such as "EINVAL"),
+--- "EIO" if the reply is incomplete, or a connection error.
 ---@async
 ---@param count integer number of bytes
 ---@param offset integer
@@ -278,12 +278,12 @@ end
 --- `c:pwrite("hello", 512, true)  --> true`
 --- `c:pwrite("hello", 8190)  --> nil, "ENOSPC"`
 ---
---- Errors: `nil, "ENOSPC"` beyond the end of the disk, `nil, "EPERM"` if the disk is read-only, and
---- the errors of `pread`.
+--- Errors: `nil, "ENOSPC"` if the write extends past the end of the disk, `nil, "EPERM"` if the
+--- disk is read-only, or any error that `pread` can return.
 ---@async
 ---@param data string
 ---@param offset integer
----@param fua boolean? true: the server replies after the data are durable
+---@param fua boolean? if true, the server replies only once the data is durable
 ---@return true? done nil if the request fails
 ---@return string? reason
 function Client:pwrite(data, offset, fua)
@@ -294,7 +294,7 @@ end
 ---
 --- `c:flush()  --> true`
 ---
---- Errors: like `pread`.
+--- Errors: same as `pread`.
 ---@async
 ---@return true? done nil if the request fails
 ---@return string? reason
@@ -306,7 +306,7 @@ function Client:flush() return request_parts(self, FLUSH, 0, 0, 0, 0) end
 --- `c:trim(4096, 0)  --> true`
 --- `c:pread(5, 0)  --> "\0\0\0\0\0"`
 ---
---- Errors: `nil, "EPERM"` if the disk is read-only, and the errors of `pread`.
+--- Errors: `nil, "EPERM"` if the disk is read-only, or any error that `pread` can return.
 ---@async
 ---@param count integer number of bytes
 ---@param offset integer
@@ -322,19 +322,19 @@ end
 --- `c:zero(4, 1)  --> true`
 --- `c:pread(5, 0)  --> "h\0\0\0\0"`
 ---
---- Errors: like `pwrite`.
+--- Errors: same as `pwrite`.
 ---@async
 ---@param count integer number of bytes
 ---@param offset integer
----@param no_hole boolean? true: keep space allocated for the range
+---@param no_hole boolean? if true, keep space allocated for the range
 ---@return true? done nil if the request fails
 ---@return string? reason
 function Client:zero(count, offset, no_hole)
   return request_parts(self, ZERO, no_hole and NO_HOLE or 0, offset, count, MAX_RANGE)
 end
 
---- Returns which parts of a range are allocated, as runs of bytes. The runs can end before the
---- range does; ask again from there.
+--- Returns a list of extents showing which parts of a range are allocated. The list may not cover
+--- the whole range; if it stops short, call again from where it ends.
 ---
 --- ```lua
 --- c:pwrite("hello", 4096)
@@ -342,7 +342,8 @@ end
 --- c:extents(8192, 0)[2]  --> { length = 4096, hole = false, zero = false }
 --- ```
 ---
---- Errors: `nil, "not supported"` if the server cannot report this, and the errors of `pread`.
+--- Errors: `nil, "not supported"` if the server cannot report extents, or any error that `pread`
+--- can return.
 ---@async
 ---@param count integer number of bytes
 ---@param offset integer
@@ -355,7 +356,7 @@ function Client:extents(count, offset)
   return reply.extents
 end
 
---- Tells the server that the client leaves, and closes the connection.
+--- Sends a disconnect request to the server and closes the connection.
 ---
 --- `c:close()`
 --- `c:flush()  --> nil, "closed"`

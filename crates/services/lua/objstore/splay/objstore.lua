@@ -1,7 +1,7 @@
---- Stores objects and runs code next to them (object classes). An object has data, attributes, an
---- ordered map with a header, and a version. A handler is a Lua function that runs in the store as
---- one transaction on one object. Either all its changes take effect, or none. [Object
---- classes](../objstore.md) describes the functions that a handler can call.
+--- Stores objects and runs code where they are stored (object classes). Each object has data,
+--- attributes, an ordered map with a header, and a version. A handler is a Lua function that runs
+--- inside the store as a transaction on a single object: either all of its changes take effect or
+--- none do. See [Object classes](../objstore.md) for the functions available to handlers.
 ---
 --- ```lua
 --- local store = objstore.open()
@@ -27,22 +27,22 @@ local core = require "splay.objstore_core"
 local M = {}
 
 ---@class splay.objstore.Settings
----@field directory string? directory for the objects; without it they are only in memory
----@field flush "commit"|"second"|"never"|nil time at which the store writes its log to the disk.
---- "commit" (default): before it acknowledges a change. "second": once a second. "never": the
---- operating system decides
----@field max_bytes integer? highest total size of all objects, or of the log in the directory;
---- default no limit
----@field max_object_bytes integer? largest data of an object, default 128 MiB
----@field max_steps integer? work that a handler can do, roughly in instructions, default 10 million
----@field max_memory integer? memory of a handler in bytes, default 16 MiB
----@field max_seconds number? longest run time of a handler in seconds, default 5
----@field compat "upstream"|"2013"|nil "2013": answer the call of an unregistered function with
---- -EOPNOTSUPP, as the first description does, and not with -EIO
+---@field directory string? directory to store objects in; if omitted, they are kept only in memory
+---@field flush "commit"|"second"|"never"|nil when to flush the log to disk: "commit" (the default)
+--- flushes before acknowledging each change, "second" flushes once a second, and "never" leaves it
+--- to the operating system
+---@field max_bytes integer? maximum total size of all objects, or of the on-disk log; unlimited by
+--- default
+---@field max_object_bytes integer? maximum size of an object's data, default 128 MiB
+---@field max_steps integer? approximate instruction limit for a handler, default 10 million
+---@field max_memory integer? memory limit for a handler in bytes, default 16 MiB
+---@field max_seconds number? time limit for a handler in seconds, default 5
+---@field compat "upstream"|"2013"|nil with "2013", calling an unregistered function returns
+--- -EOPNOTSUPP, as originally documented, instead of -EIO
 ---@field classes table<string, string>? scripts to install, by name
----@field log_level integer? also log the lines of handlers up to this level here, default 0
----@field log nil|fun(level: integer, line: string, oid: string) called with each of these lines,
---- default: write them with `splay.log`
+---@field log_level integer? handler messages up to this level are also logged locally, default 0
+---@field log nil|fun(level: integer, line: string, oid: string) called with each locally logged
+--- message; by default, messages go to `splay.log`
 
 --- `local store = objstore.open()`
 ---@class splay.objstore.Store
@@ -65,18 +65,18 @@ local function check(name, n, value)
   error(text:format(n, name, value == nil and "no value" or type(value)), 3)
 end
 
---- Opens a store. A directory can belong to only one store at a time. In the sandbox, each instance
---- has its own directories. The size of its stores counts with its files.
+--- Opens a store. Only one store can use a directory at a time. In the sandbox, each instance has
+--- its own directories, and its stores count towards the same quota as its files.
 ---
 --- `objstore.open { directory = "objects", flush = "second" }:close()`
 ---
---- Errors: `nil, "reason", number` with "no room in the store", "`NAME` is in use", "`FILE` is
---- damaged at byte N ..." or a reason of the operating system. Raises an error for invalid
---- settings.
+--- Errors: `nil, "reason", number`, where the reason is "no room in the store", "`NAME` is in use",
+--- "`FILE` is damaged at byte N ..." or an operating system error. Raises an error if the settings
+--- are invalid.
 ---@param settings splay.objstore.Settings?
 ---@return splay.objstore.Store? store nil if the store cannot be opened
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function M.open(settings)
   settings = settings or {}
   local handle, reason, number = core.open(settings)
@@ -94,7 +94,7 @@ function M.open(settings)
   return store
 end
 
---- Runs a handler on an object as one transaction, in a new Lua state.
+--- Runs a handler on an object as a single transaction, in a fresh Lua state.
 ---
 --- ```lua
 --- local script = "function hello(input, output) output:append('hi ' .. input:str()) return 7 end"
@@ -103,15 +103,15 @@ end
 --- store:exec("anything", script, "bye")           --> -95, "", { error = "no function `bye`" }
 --- ```
 ---
---- Errors: a negative number, as a RADOS client gets it. Then the object is unchanged. If the
---- handler did not return the number itself, the field `error` of the log contains the reason.
+--- Errors: returns the negative error code that a RADOS client would receive, and leaves the object
+--- unchanged. Unless the handler returned the code itself, the log's `error` field explains why.
 ---@param oid string name of the object
----@param class string a script, the name of an installed class, or "lua". The methods of "lua",
---- such as `eval_json`, take a whole request as input
----@param handler string name of a function that the script registers; "" runs only the script
----@param input string? input of the handler
----@param ship boolean? true: also return the changes, for `apply` of other stores
----@return integer ret 0 or the result of the handler; a negative number is an error
+---@param class string a script, the name of an installed class, or "lua", whose methods (such as
+--- `eval_json`) take a complete request as input
+---@param handler string name of a function registered by the script, or "" to run just the script
+---@param input string? input to pass to the handler
+---@param ship boolean? if true, also return the changes so that other stores can `apply` them
+---@return integer ret 0 or the handler's return value; negative on error
 ---@return string output
 ---@return string[] log the lines that the handler logged, in order
 ---@return string? changes
@@ -130,7 +130,7 @@ function Store:exec(oid, class, handler, input, ship)
   return ret, output, lines, changes
 end
 
---- Installs a class: a script that clients can call by its name.
+--- Installs a script as a class that clients can call by name.
 ---
 --- ```lua
 --- store:install("greeter", "function hello() return 1 end cls.register(hello)")  --> true
@@ -139,11 +139,11 @@ end
 --- ```
 ---
 --- Errors: `nil, "reason", 22` if the script is not valid Lua or the name is invalid.
----@param name string letters, digits, `_`, `-` and dots; not "lua"
+---@param name string may contain letters, digits, `_`, `-` and dots; "lua" is reserved
 ---@param script string? nil removes the class
----@return boolean? ok nil after an error; false if there was no class to remove
+---@return boolean? ok nil on error; false if there was no class to remove
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:install(name, script)
   check("install", 1, name)
   if script ~= nil then check("install", 2, script) end
@@ -163,43 +163,43 @@ function Store:classes() return core.classes(self.handle) end
 --- `store:create("new")        --> true`
 --- `store:create("new", true)  --> nil, "File exists", 17`
 ---
---- Errors: `nil, "reason", number` with EEXIST if `exclusive` is true and the object exists, or
---- ENOSPC.
+--- Errors: `nil, "reason", number` with EEXIST if `exclusive` is true and the object already
+--- exists, or ENOSPC if the store is full.
 ---@param oid string
----@param exclusive boolean? true: fail if the object exists
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param exclusive boolean? if true, fail if the object exists
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:create(oid, exclusive, ship)
   return core.create(self.handle, oid, exclusive, ship)
 end
 
---- Removes an object with all its contents.
+--- Removes an object and all its contents.
 ---
 --- `store:remove("missing")  --> nil, "No such file or directory", 2`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:remove(oid, ship) return core.remove(self.handle, oid, ship) end
 
---- Returns the size of an object and the time of its last change.
+--- Returns an object's size and modification time.
 ---
 --- `store:write_full("o", "text")`
 --- `store:stat("o")  --> such as 4, 1700000000`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
----@return integer? size size in bytes; nil after an error
----@return integer|string mtime seconds since 1970
----@return integer? number of the error
+---@return integer? size size in bytes; nil on error
+---@return integer|string mtime seconds since the Unix epoch
+---@return integer? number error code
 function Store:stat(oid) return core.stat(self.handle, oid) end
 
---- Reads data of an object. At the end of the object, the result has fewer bytes.
+--- Reads data from an object. Returns fewer bytes than requested if it reaches the end.
 ---
 --- `store:write_full("o", "text")`
 --- `store:read("o")        --> "text"`
@@ -209,43 +209,43 @@ function Store:stat(oid) return core.stat(self.handle, oid) end
 --- negative argument.
 ---@param oid string
 ---@param offset integer? offset in bytes, default 0
----@param length integer? number of bytes; 0 or nil: up to the end
----@return string? data nil after an error
+---@param length integer? number of bytes; 0 or nil reads to the end
+---@return string? data nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:read(oid, offset, length)
   return core.read(self.handle, oid, offset or 0, length or 0)
 end
 
---- Writes data to an object. If the offset is beyond the end, zeroes fill the gap.
+--- Writes data to an object. If the offset is past the end, the gap is filled with zeroes.
 ---
 --- `store:write("gap", 2, "x")  --> true`
 --- `store:read("gap")           --> "\0\0x"`
 ---
---- Errors: `nil, "reason", number` with EFBIG for a negative offset or beyond the size limit of an
---- object, or ENOSPC.
+--- Errors: `nil, "reason", number` with EFBIG if the offset is negative or the object would exceed
+--- its size limit, or ENOSPC if the store is full.
 ---@param oid string
 ---@param offset integer offset in bytes
 ---@param data string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:write(oid, offset, data, ship)
   return core.write(self.handle, oid, offset, data, ship)
 end
 
---- Replaces all data of an object.
+--- Replaces all of an object's data.
 ---
 --- `store:write_full("o", "other")  --> true`
 ---
---- Errors: like `write`.
+--- Errors: same as `write`.
 ---@param oid string
 ---@param data string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:write_full(oid, data, ship) return core.write_full(self.handle, oid, data, ship) end
 
 --- Appends data to an object.
@@ -254,118 +254,119 @@ function Store:write_full(oid, data, ship) return core.write_full(self.handle, o
 --- `store:append("log", "b")`
 --- `store:read("log")  --> "ab"`
 ---
---- Errors: like `write`.
+--- Errors: same as `write`.
 ---@param oid string
 ---@param data string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:append(oid, data, ship) return core.append(self.handle, oid, data, ship) end
 
---- Shortens the data of an object, or extends them with zeroes.
+--- Truncates an object's data to the given size, or pads it with zeroes.
 ---
 --- `store:write_full("o", "text")`
 --- `store:truncate("o", 2)`
 --- `store:read("o")  --> "te"`
 ---
---- Errors: `nil, "reason", number` with EINVAL for a negative size, EFBIG or ENOSPC.
+--- Errors: `nil, "reason", number` with EINVAL if the size is negative, EFBIG if it is too large,
+--- or ENOSPC if the store is full.
 ---@param oid string
 ---@param size integer new size in bytes
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:truncate(oid, size, ship) return core.truncate(self.handle, oid, size, ship) end
 
---- Reads an attribute of an object.
+--- Reads one of an object's attributes.
 ---
 --- `store:setxattr("o", "owner", "me")`
 --- `store:getxattr("o", "owner")   --> "me"`
 --- `store:getxattr("o", "colour")  --> nil, "No data available", 61`
 ---
---- Errors: `nil, "reason", number` with ENODATA without the attribute, or ENOENT without the
---- object.
+--- Errors: `nil, "reason", number` with ENODATA if the attribute does not exist, or ENOENT if the
+--- object does not exist.
 ---@param oid string
 ---@param name string
----@return string? value nil after an error
+---@return string? value nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:getxattr(oid, name) return core.getxattr(self.handle, oid, name) end
 
---- Reads all attributes of an object.
+--- Returns all of an object's attributes.
 ---
 --- `store:setxattr("named", "owner", "me")`
 --- `store:getxattrs("named")  --> { owner = "me" }`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
----@return table<string, string>? attributes nil after an error
+---@return table<string, string>? attributes nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:getxattrs(oid) return core.getxattrs(self.handle, oid) end
 
---- Sets an attribute of an object.
+--- Sets an attribute on an object.
 ---
 --- `store:setxattr("o", "owner", "you")  --> true`
 ---
---- Errors: `nil, "reason", number` with ENOSPC.
+--- Errors: `nil, "reason", number` with ENOSPC if the store is full.
 ---@param oid string
 ---@param name string
 ---@param value string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:setxattr(oid, name, value, ship)
   return core.setxattr(self.handle, oid, name, value, ship)
 end
 
---- Removes an attribute of an object.
+--- Removes an attribute from an object.
 ---
 --- `store:setxattr("o", "owner", "me")`
 --- `store:rmxattr("o", "owner")  --> true`
 ---
---- Errors: `nil, "reason", number` with ENODATA without the attribute, or ENOENT without the
---- object.
+--- Errors: `nil, "reason", number` with ENODATA if the attribute does not exist, or ENOENT if the
+--- object does not exist.
 ---@param oid string
 ---@param name string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:rmxattr(oid, name, ship) return core.rmxattr(self.handle, oid, name, ship) end
 
---- Reads a value of an object's map.
+--- Looks up a key in an object's map.
 ---
 --- `store:map_set_val("o", "key", "value")`
 --- `store:map_get_val("o", "key")  --> "value"`
 ---
---- Errors: `nil, "reason", number` with ENOENT without the object or the key.
+--- Errors: `nil, "reason", number` with ENOENT if the object or the key does not exist.
 ---@param oid string
 ---@param key string
----@return string? value nil after an error
+---@return string? value nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:map_get_val(oid, key) return core.map_get_val(self.handle, oid, key) end
 
---- Sets a value of an object's map.
+--- Sets a key in an object's map.
 ---
 --- `store:map_set_val("o", "key", "value")  --> true`
 ---
---- Errors: `nil, "reason", number` with ENOSPC.
+--- Errors: `nil, "reason", number` with ENOSPC if the store is full.
 ---@param oid string
 ---@param key string
 ---@param value string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:map_set_val(oid, key, value, ship)
   return core.map_set_val(self.handle, oid, key, value, ship)
 end
 
---- Returns the keys of an object's map in the order of their bytes.
+--- Returns the keys in an object's map, sorted bytewise.
 ---
 --- `store:map_set_val("index", "b", "")`
 --- `store:map_set_val("index", "a", "")`
@@ -373,13 +374,13 @@ end
 --- `store:map_get_keys("index", "a")  --> { "b" }`
 ---@param oid string
 ---@param after string? only return keys after this one
----@param max integer? highest number of keys, default all
+---@param max integer? maximum number of keys, default all
 ---@return string[] keys
 function Store:map_get_keys(oid, after, max)
   return core.map_get_keys(self.handle, oid, after or "", max)
 end
 
---- Returns entries of an object's map.
+--- Returns entries from an object's map.
 ---
 --- `store:map_set_val("people", "name/ann", "1")`
 --- `store:map_set_val("people", "town/rome", "2")`
@@ -387,13 +388,13 @@ end
 ---@param oid string
 ---@param after string? only return keys after this one
 ---@param prefix string? only return keys with this prefix
----@param max integer? highest number of entries, default all
+---@param max integer? maximum number of entries, default all
 ---@return table<string, string> values by key
 function Store:map_get_vals(oid, after, prefix, max)
   return core.map_get_vals(self.handle, oid, after or "", prefix or "", max)
 end
 
---- Removes an entry of an object's map. A missing entry is no error.
+--- Removes an entry from an object's map. Succeeds even if the entry does not exist.
 ---
 --- `store:create("o")`
 --- `store:map_remove_key("o", "missing")  --> true`
@@ -401,25 +402,25 @@ end
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
 ---@param key string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:map_remove_key(oid, key, ship)
   return core.map_remove_key(self.handle, oid, key, ship)
 end
 
---- Removes all entries of an object's map. The header remains.
+--- Removes all entries from an object's map, but keeps the header.
 ---
 --- `store:create("o")`
 --- `store:map_clear("o")  --> true`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:map_clear(oid, ship) return core.map_clear(self.handle, oid, ship) end
 
 --- Reads the header of an object's map.
@@ -427,39 +428,39 @@ function Store:map_clear(oid, ship) return core.map_clear(self.handle, oid, ship
 --- `store:map_write_header("o", "v1")`
 --- `store:map_read_header("o")  --> "v1"`
 ---@param oid string
----@return string header empty without a header
+---@return string header empty if there is no header
 function Store:map_read_header(oid) return core.map_read_header(self.handle, oid) end
 
 --- Sets the header of an object's map.
 ---
 --- `store:map_write_header("o", "v1")  --> true`
 ---
---- Errors: `nil, "reason", number` with ENOSPC.
+--- Errors: `nil, "reason", number` with ENOSPC if the store is full.
 ---@param oid string
 ---@param header string
----@param ship boolean? true: also return the changes
----@return true? ok nil after an error
+---@param ship boolean? if true, also return the changes
+---@return true? ok nil on error
 ---@return string? changes
----@return integer? number of the error
+---@return integer? number error code
 function Store:map_write_header(oid, header, ship)
   return core.map_write_header(self.handle, oid, header, ship)
 end
 
 -- The store as a whole --------------------------------------------------------------------------
 
---- Returns the names of objects in the order of their bytes.
+--- Lists object names, sorted bytewise.
 ---
 --- `local few = objstore.open()`
 --- `few:create("b")`
 --- `few:create("a")`
 --- `few:list()  --> { "a", "b" }`
 ---@param after string? only return names after this one
----@param max integer? highest number of names, default all
+---@param max integer? maximum number of names, default all
 ---@return string[] names
 function Store:list(after, max) return core.list(self.handle, after or "", max or 1e9) end
 
---- Returns the version of an object. Every change increases it. The store keeps the last version of
---- a removed object.
+--- Returns an object's version, which increases with every change. The store remembers the last
+--- version number even after the object is removed.
 ---
 --- `store:version("never seen")  --> 0`
 ---@param oid string
@@ -472,14 +473,14 @@ function Store:version(oid) return core.version(self.handle, oid) end
 ---@return table<string, integer> versions by name
 function Store:versions() return core.versions(self.handle) end
 
---- Returns the number and the size of all objects, the size on disk and the version of the store.
+--- Returns the store's object count, total object size, disk usage and version.
 ---
 --- `objstore.open():stats()  --> { objects = 0, bytes = 0, disk_bytes = 0, version = 0 }`
 ---@return { objects: integer, bytes: integer, disk_bytes: integer, version: integer } stats `bytes`
 --- includes a small overhead for each object, attribute and key
 function Store:stats() return core.stats(self.handle) end
 
---- Applies changes of another store, which `ship` or `whole` returned there.
+--- Applies changes obtained from another store through the `ship` argument or the `whole` method.
 ---
 --- ```lua
 --- local _, changes = store:append("o", "text", true)
@@ -489,53 +490,53 @@ function Store:stats() return core.stats(self.handle) end
 --- ```
 ---
 --- Errors: `nil, "reason", number` with ESTALE (116), EINVAL or ENOSPC. ESTALE means that earlier
---- changes are missing. The fourth result is then the version of the object in this store. EINVAL
---- means that the argument contains no changes.
+--- changes are missing, in which case the fourth return value is the object's version in this
+--- store. EINVAL means that the argument is not a valid set of changes.
 ---@param changes string
----@param force boolean? true: a whole object replaces the one here regardless of its version
----@return "done"|"known"|nil applied "known" if the store has these changes or later ones; nil
---- after an error
+---@param force boolean? if true, a whole object overwrites the local copy regardless of version
+---@return "done"|"known"|nil applied "known" if the store already has these changes or later ones;
+--- nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 ---@return integer? version
 function Store:apply(changes, force) return core.apply(self.handle, changes, force) end
 
---- Returns a whole object as changes for `apply` of another store.
+--- Exports a whole object as a set of changes that another store can `apply`.
 ---
 --- `store:whole("never seen")  --> nil`
 ---@param oid string
 ---@return string? changes nil if the object never existed
 function Store:whole(oid) return core.whole(self.handle, oid) end
 
---- Writes all changes to the disk, so that they survive a failure of the machine.
+--- Flushes all changes to disk so that they survive a machine crash.
 ---
 --- `store:flush()  --> true`
 ---
---- Errors: `nil, "reason", number` of the operating system.
----@return true? ok nil after an error
+--- Errors: `nil, "reason", number` if the operating system reports an error.
+---@return true? ok nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:flush() return core.flush(self.handle) end
 
---- Deletes the names and versions of removed objects, which need some space.
+--- Frees the space used to remember the names and versions of removed objects.
 ---
 --- `local few = objstore.open()`
 --- `few:create("a")`
 --- `few:remove("a")`
 --- `few:forget_removed()  --> 1`
 ---
---- Errors: `nil, "reason", number` of the operating system.
----@return integer? count number of objects; nil after an error
+--- Errors: `nil, "reason", number` if the operating system reports an error.
+---@return integer? count number of objects forgotten; nil on error
 ---@return string? reason
----@return integer? number of the error
+---@return integer? number error code
 function Store:forget_removed() return core.forget_removed(self.handle) end
 
---- Closes the store. Its directory remains.
+--- Closes the store, leaving its directory in place.
 ---
 --- `objstore.open():close()`
 function Store:close() core.close(self.handle) end
 
---- Encodes the input for the method `eval_bufferlist` of the class `lua`.
+--- Encodes a request for the `lua` class's `eval_bufferlist` method.
 ---
 --- ```lua
 --- local input = objstore.encode_bufferlist("cls.create()", "", "")
@@ -552,17 +553,17 @@ end
 -- Copies ----------------------------------------------------------------------------------------
 
 ---@class splay.objstore.Copies
----@field rpc table? module that makes the remote calls, default `splay.rpc`; the program itself
---- must serve calls
----@field timeout number? seconds for a call, default 2
+---@field rpc table? RPC module to use, default `splay.rpc`; the program must start its own RPC
+--- server
+---@field timeout number? timeout for each call in seconds, default 2
 ---@field name string? name of the global table that other nodes call, default "object_copies"
 
 ---@class splay.objstore.Peer
 ---@field ip string
 ---@field port integer
----@field name string? name of the table there, default the name here
+---@field name string? name of the peer's global table; defaults to the name used on this node
 
---- Connects a store with copies of its objects on other nodes.
+--- Sets up a store to replicate objects to and from other nodes.
 ---
 --- ```lua
 --- local store = objstore.open()
@@ -588,32 +589,33 @@ local remote = {
   "version", "stats", "install", "classes",
 }
 
---- Certificate and private key of a store. Files are in PEM form.
+--- A store's certificate and private key. Files must be in PEM format.
 ---@class splay.objstore.Identity
----@field certificate string? file with the certificate
----@field key string? file with the private key
----@field certificate_pem string? the certificate itself, in place of a file
----@field key_pem string? the private key itself, in place of a file
----@field cafile string? file with certificate authorities; clients need a certificate that one of
---- them signed
+---@field certificate string? path to the certificate
+---@field key string? path to the private key
+---@field certificate_pem string? the certificate as a string, instead of a file
+---@field key_pem string? the private key as a string, instead of a file
+---@field cafile string? path to a file of CA certificates; clients must present a certificate
+--- signed by one of these CAs
 
 ---@class splay.objstore.Service
----@field port integer|splay.Node|nil port to serve; without it the program serves remote calls
---- itself
+---@field port integer|splay.Node|nil port to listen on; if omitted, the program must start its own
+--- RPC server
 ---@field rpc table? `splay.rpc` (default) or `splay.rpcq`
----@field name string? name of the global table with the operations, default "object_store"
----@field secret string? only clients with this secret can use the store; default: all clients that
---- reach the port
----@field tls splay.objstore.Identity? serve TLS; this needs `port` and excludes `rpc`
+---@field name string? name of the global table that exposes the operations, default "object_store"
+---@field secret string? shared secret that clients need to use the store; by default, any client
+--- that can reach the port has access
+---@field tls splay.objstore.Identity? enables TLS; requires `port` and cannot be combined with
+--- `rpc`
 
---- Lets other nodes use a store through remote calls.
+--- Serves a store to other nodes over RPC.
 ---
 --- `objstore.serve(objstore.open(), { port = 20110 })  --> true`
 ---
 --- Errors: `nil, "reason"` if the port cannot be bound or a certificate is invalid.
 ---@param store splay.objstore.Store
 ---@param service splay.objstore.Service?
----@return true? ok nil after an error
+---@return true? ok nil on error
 ---@return string? reason
 function M.serve(store, service)
   service = service or {}
@@ -639,7 +641,7 @@ function M.serve(store, service)
   return rpc.server(service.port)
 end
 
---- The store of another node. Each operation is a remote call.
+--- A client for a store on another node. Each operation is a remote call.
 ---
 --- ```lua
 --- objstore.serve(objstore.open(), { port = 20111 })
@@ -672,7 +674,7 @@ for _, name in ipairs(remote) do
   end
 end
 
---- Runs a handler in the store of the other node, like `exec` of a store.
+--- Runs a handler in the remote store, like `Store:exec`.
 ---
 --- ```lua
 --- objstore.serve(objstore.open(), { port = 20112 })
@@ -680,13 +682,13 @@ end
 --- far:exec("o", "cls.create() cls.log('made')", "")  --> 0, "", { "made" }
 --- ```
 ---
---- Errors: `nil, "reason"` if the call fails. After "timeout", the handler may have run.
+--- Errors: `nil, "reason"` if the call fails. After a "timeout", the handler may still have run.
 ---@async
 ---@param oid string
 ---@param class string
 ---@param handler string
 ---@param input string?
----@return integer? ret nil if the store does not answer
+---@return integer? ret nil if the store does not respond
 ---@return string output
 ---@return string[] log
 function Remote:exec(oid, class, handler, input)
@@ -701,26 +703,26 @@ function Remote:exec(oid, class, handler, input)
   return answer[1], answer[2], lines
 end
 
---- Certificates of a client. Files are in PEM form. With `{}` the client trusts the authorities of
---- the web.
+--- A client's TLS settings. Files must be in PEM format. Pass `{}` to trust the web's public
+--- certificate authorities (CAs).
 ---@class splay.objstore.Trust
----@field cafile string? file with the authorities that sign the store's certificate
----@field ca string? their certificates themselves, in place of a file
----@field server_name string? name in the store's certificate, default the address of the store
----@field certificate string? file with the client's own certificate, if the store requires one
----@field key string? file with its private key
----@field certificate_pem string? the client's certificate itself, in place of a file
----@field key_pem string? the private key itself, in place of a file
+---@field cafile string? path to the CA certificates used to verify the store's certificate
+---@field ca string? the CA certificates as a string, instead of a file
+---@field server_name string? name expected in the store's certificate; defaults to the store's
+--- address
+---@field certificate string? path to the client certificate, if the store requires one
+---@field key string? path to the matching private key
+---@field certificate_pem string? the client's certificate as a string, instead of a file
+---@field key_pem string? the private key as a string, instead of a file
 
 ---@class splay.objstore.Connection
----@field rpc table? module that makes the remote calls, default `splay.rpc`; the other side must
---- serve with it
----@field timeout number? seconds for a call
+---@field rpc table? RPC module to use, default `splay.rpc`; the server must use the same one
+---@field timeout number? timeout for each call in seconds
 ---@field name string? name of the table that the other node serves, default "object_store"
----@field secret string? secret of the store; the client does not send it
----@field tls splay.objstore.Trust? use TLS, as the store requires it
+---@field secret string? the store's shared secret, which is never sent over the network
+---@field tls splay.objstore.Trust? enables TLS, for a store that requires it
 
---- Creates an object for the store of another node. It connects at the first operation.
+--- Creates a client for a store on another node. The client connects on first use.
 ---
 --- `objstore.connect({ ip = "127.0.0.1", port = 20113 }):read("o")  --> nil, "connection refused"`
 ---

@@ -3,28 +3,29 @@ local parallel = require "splay.parallel"
 
 local M = {}
 
---- The copies of objects on this node, and the functions that send changes to other nodes. Each
---- object has one primary at a time. The *term* of a primary is higher than the terms of all
---- primaries before it. The program chooses the primary and the number of copies that make a change
---- safe. A copy follows the highest term that it knows, and misses no change within this term.
+--- Holds this node's object replicas and sends changes to other nodes. Each object has one primary
+--- at a time, and each primary has a higher *term* than all its predecessors. The program chooses
+--- the primary and decides how many replicas must have a change before it is safe. A replica
+--- follows the highest term it has seen and never skips a change within that term.
 ---
 --- `local copies = objstore.replica(objstore.open())`
 ---@class splay.objstore.Replica
 ---@field store splay.objstore.Store
----@field promised table<string, integer> by object: the highest term that this node knows
----@field made table<string, integer> by object: the term of the copy on this node
+---@field promised table<string, integer> highest term this node has seen for each object
+---@field made table<string, integer> term of each object's local replica
 local Replica = {}
 Replica.__index = Replica
 
---- Promises to ignore primaries with a lower term. A new primary also calls this on its own copies.
+--- Promises to ignore primaries with a lower term. A new primary also calls this on its own node.
 ---
 --- `copies:promise("o", 7)  --> true, 0, 0`
 --- `copies:promise("o", 6)  --> false, 7`
 ---@param oid string
 ---@param term integer
----@return boolean promised false if the node has promised the same or a higher term
----@return integer made term of the copy here, 0 without one; or, after false, the promised term
----@return integer? version version of the copy
+---@return boolean promised false if the node has already promised this term or a higher one
+---@return integer made the local replica's term, or 0 if there is no replica; if `promised` is
+--- false, the term already promised
+---@return integer? version the local replica's version
 function Replica:promise(oid, term)
   local before = self.promised[oid] or 0
   if term <= before then return false, before end
@@ -54,20 +55,20 @@ local function accept(self, oid, term, number, changes, whole, version)
   return "yes"
 end
 
---- Calls a function of the copies on another node: "promise", or "whole", which returns the whole
---- object.
+--- Calls a replication function on another node: either "promise" or "whole", which returns the
+--- whole object.
 ---
 --- ```lua
 --- rpc.server(20114)
 --- copies:ask({ ip = "127.0.0.1", port = 20114 }, "promise", "asked", 7)  --> { true, 0, 0 }
 --- ```
 ---
---- Errors: `nil, "reason"` of the remote call.
+--- Errors: `nil, "reason"` if the remote call fails.
 ---@async
 ---@param peer splay.objstore.Peer
 ---@param name string
 ---@param ... any
----@return any[]? results nil after an error
+---@return any[]? results nil on error
 ---@return string? reason
 function Replica:ask(peer, name, ...)
   local call = { (peer.name or self.name) .. "." .. name, ... }
@@ -76,9 +77,9 @@ function Replica:ask(peer, name, ...)
   return nil, results
 end
 
---- Sends changes from `exec` to the copies on other nodes. A copy that missed changes gets the
---- whole object. At the beginning of a term, all copies get it. Only one call for an object can run
---- at a time, so the program must hold a lock.
+--- Sends the changes returned by `exec` to replicas on other nodes. A replica that has missed
+--- changes receives the whole object, as does every replica at the start of a term. Calls for the
+--- same object must not overlap, so the program must hold a lock.
 ---
 --- ```lua
 --- copies:promise("shipped", 1)
@@ -87,12 +88,13 @@ end
 ---@async
 ---@param peers splay.objstore.Peer[]
 ---@param oid string
----@param term integer the term that this node has promised itself
----@param changes string|false|nil nil: send the whole object; false: send nothing, but check
---- whether the copies still follow this term
----@return table<integer, true>? have true for the index of each peer whose copy equals the one
---- here; nil if this node knows a higher term
----@return true? refused if a peer has refused, for example because it knows a higher term
+---@param term integer the term that this node passed to its own `promise`
+---@param changes string|false|nil pass nil to send the whole object, or false to send nothing and
+--- just check that the replicas still follow this term
+---@return table<integer, true>? have true at the index of each peer whose replica matches the local
+--- one; nil if this node has seen a higher term
+---@return true? refused true if a peer rejected the request, for example because it has seen a
+--- higher term
 function Replica:ship(peers, oid, term, changes)
   if self.promised[oid] ~= term then return nil end
   local whole = changes == nil or self.made[oid] ~= term

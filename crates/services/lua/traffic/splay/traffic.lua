@@ -1,11 +1,11 @@
---- Generates traffic between nodes and measures it, as streams or as requests and responses, over
---- TCP or UDP. The module can measure the network between all nodes as a matrix, and put load on it
---- during an experiment.
+--- Generates and measures streaming or request/response traffic between nodes, over TCP or UDP. You
+--- can use it to build a matrix of measurements between all pairs of nodes, or to add background
+--- load during an experiment.
 ---
---- A test has a server (`serve`) and a client (`run`). The command `splay traffic` can be either of
---- them. On a real network, tests run in threads of the operating system at the speed of the
---- machine. In a simulation, they run in threads of the instance over its sockets. On a testbed,
---- the sandbox refuses all tests unless the job was submitted with `traffic_threads`.
+--- Each test has a server (`serve`) and a client (`run`), and the `splay traffic` command can play
+--- either role. On a real network, tests run at full speed in OS threads. In a simulation, they use
+--- the instance's own threads and sockets. On a testbed, the sandbox rejects all tests unless the
+--- job was submitted with `traffic_threads`.
 ---
 --- Since: 0.1
 local core = require "splay.traffic_core"
@@ -17,25 +17,25 @@ local M = {}
 ---@class splay.traffic.settings
 ---@field workload string? tcp_rr (default), tcp_stream, tcp_crr, udp_rr or udp_stream
 ---@field host string|splay.Node|nil the server; for `serve`, the address to listen on
----@field control_port integer? port of the control connection, default 12866
----@field port integer? port of the data, default 12867; for UDP, the port of the first thread
+---@field control_port integer? port for the control connection, default 12866
+---@field port integer? data port, default 12867; for UDP, the first thread's port
 ---@field flows integer? number of connections or senders, default 1
 ---@field threads integer? number of threads, default 1
 ---@field clients integer? number of clients that a server waits for, default 1
 ---@field length number? duration in seconds, default 1; the native engine rounds it up
----@field interval number? seconds between two samples, default 1
----@field percentiles number[]? percentiles of the latency to report
+---@field interval number? sampling interval in seconds, default 1
+---@field percentiles number[]? latency percentiles to report
 ---@field request_size integer? bytes, default 1
 ---@field response_size integer? bytes, default 1
----@field buffer_size integer? highest number of bytes to read or write at once
----@field rate number? highest rate of each flow of a stream, in bits per second
----@field patience number? seconds that a side waits for the other one, default 30
----@field hooks table? functions by the names socket, close, sendmsg, recvmsg and recverr
----@field native boolean? false: use the sockets of the instance
+---@field buffer_size integer? maximum number of bytes to read or write at once
+---@field rate number? rate limit for each flow in a stream, in bits per second
+---@field patience number? how long each side waits for the other, in seconds, default 30
+---@field hooks table? hook functions, keyed by name: socket, close, sendmsg, recvmsg and recverr
+---@field native boolean? if false, use the instance's own sockets
 
---- Results of one side, under the names that `splay traffic` prints. Examples are num_transactions,
---- throughput (transactions per second), latency_min, latency_mean, latency_p50 (seconds) and
---- throughput_Mbps.
+--- The results from one side of a test, named as in the output of `splay traffic`. They include
+--- num_transactions, throughput (in transactions per second), latency_min, latency_mean,
+--- latency_p50 (in seconds) and throughput_Mbps.
 ---@class splay.traffic.figures
 ---@field throughput number?
 ---@field throughput_Mbps number?
@@ -47,8 +47,8 @@ local M = {}
 local wrappers = setmetatable({}, { __mode = "k" })
 local names, syscalls
 
---- Returns the system calls and constants for hooks under their C names, like `S` of ljsyscall.
---- Outside of a hook, each call returns that it is not permitted.
+--- Returns the system calls and constants available to hooks, keyed by their C names, like
+--- ljsyscall's `S`. Outside a hook, every call returns a "not permitted" error.
 ---
 --- ```lua
 --- local S = traffic.syscalls()
@@ -64,18 +64,19 @@ function M.syscalls()
   return syscalls
 end
 
---- Returns the engine that runs tests: `native` in threads of the operating system, or
+--- Returns the name of the engine that runs tests: `native`, which uses OS threads, or
 --- `cooperative` in a simulation.
 ---
 --- `traffic.engine()  --> "cooperative"`
 ---
---- Errors: `nil, "Operation not permitted"` if the job lacks the permission.
+--- Errors: `nil, "Operation not permitted"` if the job is not allowed to run tests.
 ---@return string? engine
 ---@return string? reason
 function M.engine() return core.engine() end
 
---- Collects the values of a hook's variable after a test. A hook sees the value itself, with a copy
---- for each worker. After the test, the returned table contains the value of each worker.
+--- Wraps a variable used by hooks so that you can read its values after a test. Hooks see the
+--- unwrapped value, and each worker gets its own copy. When the test finishes, the returned table
+--- contains each worker's value.
 ---
 --- `traffic.collect(0)  --> { 0 }`
 ---@param value any
@@ -133,7 +134,7 @@ local function carry_out(settings, client)
   return figures
 end
 
---- Runs a test as its client and waits until the test ends.
+--- Runs the client side of a test and waits for the test to finish.
 ---
 --- ```lua
 --- events.thread(function() traffic.serve { patience = 5 } end)
@@ -142,19 +143,19 @@ end
 --- metrics.latency_p50 <= metrics.latency_max  --> true
 --- ```
 ---
---- Errors: `nil` and the reason. It is "Operation not permitted" if the job lacks the permission,
---- and "restricted" at the limits of the job.
+--- Errors: `nil, "reason"`. The reason is "Operation not permitted" if the job is not allowed to
+--- run tests, or "restricted" if the test would exceed the job's limits.
 ---@async
 ---@param settings splay.traffic.settings
 ---@return splay.traffic.figures? metrics
 ---@return string? reason
 function M.run(settings) return carry_out(settings, true) end
 
---- Runs the server of one test and waits until all clients have finished.
+--- Runs the server side of a single test and waits for all clients to finish.
 ---
 --- `traffic.serve { patience = 0.1 }  --> nil, ...`
 ---
---- Errors: like `run`.
+--- Errors: same as `run`.
 ---@async
 ---@param settings splay.traffic.settings?
 ---@return splay.traffic.figures? metrics
@@ -220,11 +221,11 @@ function remote.run(node, settings)
 end
 
 ---@class splay.traffic.part
----@field rpc table the module that makes the remote calls
----@field ports integer[]? two ports, for control and data, if the job can bind no others
+---@field rpc table RPC module to use
+---@field ports integer[]? the control and data ports to use if the job cannot bind arbitrary ports
 
---- Lets other nodes run tests with this node by remote calls. The program must serve remote calls
---- itself (`rpc.server`).
+--- Lets other nodes start tests with this node over RPC. The program must start its own RPC server
+--- with `rpc.server`.
 ---
 --- ```lua
 --- rpc.server(job.me.port)
@@ -236,18 +237,18 @@ function M.start(settings)
   rawset(_G, "splay_traffic", remote)
 end
 
---- Runs a test with another node on which `start` was called. This node is the client.
+--- Runs a test, as the client, against another node that has called `start`.
 ---
 --- ```lua not run: another node is needed
 --- local metrics = traffic.test(job.nodes[2], { workload = "tcp_stream", length = 5 })
 --- metrics.server.throughput_Mbps  --> such as 94.1
 --- ```
 ---
---- Errors: like `run`, and those of the remote call. Raises an error before `start`.
+--- Errors: same as `run`, plus RPC errors. Raises an error if called before `start`.
 ---@async
 ---@param node splay.Node
 ---@param settings splay.traffic.settings
----@return { client: splay.traffic.figures, server: splay.traffic.figures? }? metrics results of
+---@return { client: splay.traffic.figures, server: splay.traffic.figures? }? metrics results from
 --- both sides
 ---@return string? reason
 function M.test(node, settings)
@@ -255,8 +256,8 @@ function M.test(node, settings)
   return remote.run(node, settings)
 end
 
---- Puts load on the network during an experiment. It sends a stream to a node on which `start` was
---- called, until the program stops it.
+--- Generates background load during an experiment by streaming data to a node until you stop it.
+--- The receiving node must have called `start`.
 ---
 --- ```lua not run: another node is needed
 --- local load = traffic.load(job.nodes[2], { workload = "udp_stream", rate = 1e6 })
@@ -264,8 +265,8 @@ end
 --- load:stop()
 --- ```
 ---@param node splay.Node
----@param settings splay.traffic.settings? `workload` has the default tcp_stream. The load consists
---- of successive tests, and `length` is the duration of each, default 10
+---@param settings splay.traffic.settings? `workload` defaults to tcp_stream. The load is a series
+--- of back-to-back tests, each lasting `length` seconds (default 10)
 ---@return { stop: fun(self: table), tests: integer, reason: string? } load
 function M.load(node, settings)
   if not offered then error("traffic.start was not called", 2) end
@@ -298,8 +299,8 @@ end
 ---@field from integer position of the sender
 ---@field to integer position of the receiver
 ---@field latency number? mean round-trip time in seconds
----@field throughput_Mbps number? rate at the receiver in 10^6 bits per second
----@field reason string? reason why the test failed
+---@field throughput_Mbps number? throughput at the receiver, in 10^6 bits per second
+---@field reason string? why the test failed
 
 ---@class splay.traffic.matrix
 ---@field nodes splay.Node[]
@@ -307,15 +308,14 @@ end
 
 ---@class splay.traffic.measuring
 ---@field length number? duration of each test in seconds, default 1
----@field bandwidth boolean? false: measure only the latency
----@field rr string? workload for the latency, default tcp_rr
----@field stream string? workload for the bandwidth, default tcp_stream
----@field rate number? highest rate of the stream in bits per second
+---@field bandwidth boolean? if false, measure only the latency
+---@field rr string? workload used to measure latency, default tcp_rr
+---@field stream string? workload used to measure bandwidth, default tcp_stream
+---@field rate number? rate limit for the stream, in bits per second
 ---@field progress fun(entry: splay.traffic.entry)? called with each result
 
---- Measures the network between all pairs of nodes, one pair after the other. For each pair it
---- measures the latency with tcp_rr, then the bandwidth with tcp_stream. All nodes must have called
---- `start`.
+--- Measures the network between every pair of nodes, one pair at a time: first latency with tcp_rr,
+--- then bandwidth with tcp_stream. All nodes must have called `start`.
 ---
 --- ```lua not run: other nodes are needed
 --- local matrix = traffic.matrix(job.nodes, { length = 1 })
@@ -384,8 +384,8 @@ local function short(value)
   return value >= 10 and ("%.1f"):format(value) or ("%.2f"):format(value)
 end
 
---- Returns the matrix as an SVG picture. It has a row for each sender and a column for each
---- receiver. Darker cells have higher values.
+--- Renders the matrix as an SVG heatmap, with a row for each sender and a column for each receiver.
+--- Darker cells indicate higher values.
 ---
 --- ```lua
 --- local matrix = { nodes = job.nodes, entries = { { from = 1, to = 2, latency = 0.04 } } }
