@@ -1,4 +1,4 @@
---- Returns the table `evp` of `crypto` as a module.
+--- Provides `crypto`'s `evp` table as a separate module.
 ---
 --- Since: 0.1
 

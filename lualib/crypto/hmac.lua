@@ -1,4 +1,4 @@
---- Returns the table `hmac` of `crypto` as a module.
+--- Provides `crypto`'s `hmac` table as a separate module.
 ---
 --- Since: 0.1
 

@@ -1,4 +1,4 @@
---- Returns the table `rand` of `crypto` as a module.
+--- Provides `crypto`'s `rand` table as a separate module.
 ---
 --- Since: 0.1
 

@@ -14,7 +14,7 @@ local core = require "splay.cpu_core"
 local M = {}
 
 --- Occupies the instance's processor for the given time, and waits until that work is done. The
---- processor serves all threads in the order of their calls. Timers and messages are held up until
+--- processor serves requests from all threads in FIFO order. Timers and messages are held up until
 --- the current piece of work finishes, but threads that were already runnable at the time of the
 --- call still run. The time counts towards the instance's CPU time. While a `slow` or `pause` fault
 --- is active, it affects any unfinished work. If a thread is killed, its work is discarded.

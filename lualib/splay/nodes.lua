@@ -102,8 +102,8 @@ function M.in_job(position)
   return core.at(position, true) or _G.job.nodes[position]
 end
 
---- Returns the number of live nodes, however short the node list is. By contrast, under churn
---- `job.total` also counts nodes that have left or have yet to join.
+--- Returns the number of live nodes, including any that aren't in this instance's node list. By
+--- contrast, under churn `job.total` also counts nodes that have left or have yet to join.
 ---
 --- `nodes.population() >= 1  --> true`
 ---

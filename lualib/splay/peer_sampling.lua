@@ -49,7 +49,7 @@ local MAX_PUSHES = 3
 --- must run a `splay.urpc` server to answer the pings
 
 ---@class splay.peer_sampling.entry: splay.Node
----@field age number number of rounds since the node sent this entry about itself
+---@field age number number of rounds since the node advertised itself with this entry
 
 --- `local sampling = peer_sampling.new { me = job.me, rpc = rpc }`
 --- `sampling:start(job.nodes)`

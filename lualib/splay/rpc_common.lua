@@ -113,7 +113,7 @@ return function(mode, settings)
   ---
   --- Errors: `nil, "reason"`, where the reason is "address already in use" or another network
   --- error.
-  ---@param port integer|string|splay.Node a port, or a node whose port to use
+  ---@param port integer|string|splay.Node a port, or a node whose port is used
   ---@param max integer? maximum number of concurrent connections; unlimited by default (TCP only)
   ---@param backlog integer? maximum number of connections waiting to be accepted (TCP only)
   ---@return true? ok nil if the port cannot be bound
@@ -124,7 +124,7 @@ return function(mode, settings)
   ---
   --- `rpc.server(20102)`
   --- `rpc.stop_server(20102)`
-  ---@param port integer|string|splay.Node a port, or a node whose port to use
+  ---@param port integer|string|splay.Node a port, or a node whose port is used
   M.stop_server = core.stop_server
 
   --- Makes a call like `acall`, but returns the results directly and raises an error if the call

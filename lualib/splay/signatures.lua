@@ -53,7 +53,7 @@ function M.sign(value, ...)
   return signature
 end
 
---- Returns whether a signature is a node's valid signature of a value. The result is false if the
+--- Returns whether a signature is valid for the given node and value. The result is false if the
 --- signer isn't part of the job or the signature has the wrong type, so you can pass in received
 --- data without validating it first.
 ---

@@ -313,8 +313,8 @@ local function wanted_text()
 end
 
 --- Runs all the tests, prints a line for each followed by a summary, and exits. The exit status is
---- 0 if every test passed, and 1 otherwise. Pass the program `--filter TEXT` to run only the tests
---- whose full name contains that text.
+--- 0 if every test passed, and 1 otherwise. Pass `--filter TEXT` to the program to run only the
+--- tests whose full name contains that text.
 ---
 --- ```lua not run: it belongs in a test file
 --- test.run()
