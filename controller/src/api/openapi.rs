@@ -18,43 +18,43 @@ const SCHEMAS: &str = "/components/schemas";
 pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/health", "get", "all", "Health of the controller", "Health"),
     ("/certificate", "get", "all", "The certificate that clients trust, in PEM", "pem"),
-    ("/metrics", "get", "user", "Figures for Prometheus", "text"),
+    ("/metrics", "get", "user", "Prometheus metrics", "text"),
     ("/openapi.json", "get", "all", "This document", "any"),
     ("/login", "post", "all", "Opens a session", "LoggedIn"),
     ("/logout", "post", "user", "Ends the session", "none"),
     ("/users", "get", "admin", "All users", "[User]"),
     ("/users", "post", "admin", "Adds a user", "+User"),
-    ("/users/me", "get", "user", "The user of the token", "User"),
+    ("/users/me", "get", "user", "The authenticated user", "User"),
     ("/users/{name}", "patch", "user", "Changes role or password", "User"),
     ("/users/{name}", "delete", "admin", "Removes a user", "none"),
     ("/tokens", "get", "user", "API tokens", "[Token]"),
-    ("/tokens", "post", "user", "Makes an API token", "+CreatedToken"),
-    ("/tokens/{id}", "delete", "user", "Ends an API token", "none"),
+    ("/tokens", "post", "user", "Creates an API token", "+CreatedToken"),
+    ("/tokens/{id}", "delete", "user", "Revokes an API token", "none"),
     ("/join-tokens", "get", "admin", "Join tokens, without secrets", "[JoinTokenInfo]"),
-    ("/join-tokens", "post", "admin", "Makes a join token", "+CreatedJoinToken"),
+    ("/join-tokens", "post", "admin", "Creates a join token", "+CreatedJoinToken"),
     ("/join-tokens/{id}", "delete", "admin", "Revokes a join token", "none"),
     ("/audit", "get", "admin", "The audit log", "[AuditEntry]"),
     ("/splayds", "get", "user", "All splayds", "[Splayd]"),
     ("/splayds/{id}", "get", "user", "A splayd", "Splayd"),
-    ("/splayds/{id}", "patch", "admin", "Sets labels, drains", "Splayd"),
-    ("/splayds/{id}", "delete", "admin", "Removes a splayd that does not run any more", "none"),
-    ("/splayds/{id}/availability", "get", "user", "When it connected and disconnected", "[SplaydChange]"),
+    ("/splayds/{id}", "patch", "admin", "Labels or drains a splayd", "Splayd"),
+    ("/splayds/{id}", "delete", "admin", "Removes an offline splayd", "none"),
+    ("/splayds/{id}/availability", "get", "user", "A splayd's connection history", "[SplaydChange]"),
     ("/splayds/{id}/revoke", "post", "admin", "Revokes a splayd", "Splayd"),
     ("/blacklist", "get", "user", "Hosts no instance may contact", "Blacklist"),
-    ("/blacklist", "put", "admin", "Sets those hosts", "Blacklist"),
+    ("/blacklist", "put", "admin", "Replaces the blacklist", "Blacklist"),
     ("/native", "get", "user", "Builds of native libraries", "[NativeLib]"),
     ("/native", "post", "admin", "Adds a build", "+NativeLib"),
     ("/native/{sha256}", "delete", "admin", "Removes a build", "none"),
     ("/jobs", "get", "user", "Jobs that the user may see", "[JobSummary]"),
     ("/jobs", "post", "user", "Submits a job", "+Submitted"),
     ("/jobs/{id}", "get", "user", "A job", "Job"),
-    ("/jobs/{id}/kill", "post", "user", "Ends a job", "Job"),
+    ("/jobs/{id}/kill", "post", "user", "Kills a job", "Job"),
     ("/jobs/{id}/resubmit", "post", "user", "Submits a job again", "+Submitted"),
-    ("/jobs/{id}/data", "delete", "user", "Deletes its logs, results and input files", "none"),
-    ("/jobs/{id}/code", "get", "user", "Its program", "bytes"),
-    ("/jobs/{id}/files/{path}", "get", "user", "One of its files", "bytes"),
-    ("/jobs/{id}/events", "get", "user", "Its events, as server-sent events", "events"),
-    ("/jobs/{id}/keys", "get", "user", "Keys in its key store", "[JobKey]"),
+    ("/jobs/{id}/data", "delete", "user", "Deletes a job's logs, results and input files", "none"),
+    ("/jobs/{id}/code", "get", "user", "A job's program", "bytes"),
+    ("/jobs/{id}/files/{path}", "get", "user", "One of a job's files", "bytes"),
+    ("/jobs/{id}/events", "get", "user", "A job's events, as server-sent events", "events"),
+    ("/jobs/{id}/keys", "get", "user", "The keys in a job's key store", "[JobKey]"),
     (
         "/jobs/{id}/counters",
         "get",
@@ -62,20 +62,20 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
         "Live instances, traffic and CPU time in each second",
         "[JobCounters]",
     ),
-    ("/jobs/{id}/overlay", "get", "user", "The overlay that its instances expose", "overlay"),
-    ("/jobs/{id}/plot", "get", "user", "The overlay as SVG; 204: none is exposed", "picture"),
-    ("/jobs/{id}/logs", "get", "user", "Its log, by time", "text"),
-    ("/jobs/{id}/logs/follow", "get", "user", "Its log as it grows, as server-sent events", "events"),
+    ("/jobs/{id}/overlay", "get", "user", "The overlay that a job's instances expose", "overlay"),
+    ("/jobs/{id}/plot", "get", "user", "The overlay as SVG, or 204 if none is exposed", "picture"),
+    ("/jobs/{id}/logs", "get", "user", "A job's log, in chronological order", "text"),
+    ("/jobs/{id}/logs/follow", "get", "user", "A job's live log, as server-sent events", "events"),
     (
         "/jobs/{id}/reports",
         "get",
         "user",
-        "Its output, samples and violations, as server-sent events",
+        "A job's output, samples and violations, as server-sent events",
         "events",
     ),
-    ("/jobs/{id}/checks", "get", "user", "Its reports about checks so far, as server-sent events", "events"),
-    ("/jobs/{id}/results", "get", "user", "Its result files", "[ResultFile]"),
-    ("/jobs/{id}/results.tar", "get", "user", "All its whole result files, as a tar archive", "bytes"),
+    ("/jobs/{id}/checks", "get", "user", "A job's check reports so far, as server-sent events", "events"),
+    ("/jobs/{id}/results", "get", "user", "A job's result files", "[ResultFile]"),
+    ("/jobs/{id}/results.tar", "get", "user", "A job's complete result files, as a tar archive", "bytes"),
     ("/jobs/{id}/results/{position}/{path}", "get", "user", "A result file", "bytes"),
 ];
 
@@ -280,12 +280,15 @@ pub fn build() -> Value {
             }
         };
         if kind.starts_with('[') && !query(path).is_empty() {
-            let about = "Address of the next part of the list, with rel=\"next\"; absent: there is none";
+            let about = "URL of the next page, with rel=\"next\"; omitted on the last page";
             good["headers"] = json!({ "Link": { "description": about, "schema": text() } });
         }
         let mut responses = json!({ status: good, "500": refusal("Error in the controller"), "503": refusal("The controller is stopping, or its disk is full") });
         match *kind {
-            "events" => responses["204"] = json!({ "description": "The job is over, and no event is left" }),
+            "events" => {
+                responses["204"] =
+                    json!({ "description": "The job has finished and there are no more events" })
+            }
             "picture" => responses["204"] = json!({ "description": "There is nothing to draw" }),
             _ => {}
         }
@@ -293,16 +296,16 @@ pub fn build() -> Value {
         refuse("400", "The request is not valid");
         if *role != "all" || *path == "/login" {
             refuse("401", "No valid token");
-            refuse("403", "The role does not allow it, or the object belongs to another user");
+            refuse("403", "The user's role doesn't allow this, or the object belongs to another user");
         }
         if path.contains('{') || *path == "/jobs" || !query(path).is_empty() {
-            refuse("404", "There is no such thing");
+            refuse("404", "The resource doesn't exist");
         }
         let text = body(path, method);
         let depends_on_state =
             ["/kill", "/data", "/resubmit", "/results/"].iter().any(|end| path.contains(end));
         if text.is_some() || depends_on_state || (*path == "/users/{name}") {
-            refuse("409", "It exists already, or its state does not allow the request");
+            refuse("409", "The resource already exists, or its state doesn't allow the request");
             refuse("413", "The body is too large, or the controller has no room for it");
         }
         if *path == "/login" {
@@ -323,7 +326,7 @@ pub fn build() -> Value {
         }
         let mut operation = json!({
             "summary": summary,
-            "description": format!("For: {role}."),
+            "description": format!("Access: {role}."),
             "parameters": parameters,
             "responses": responses,
             "security": if *role == "all" { json!([]) } else { json!([{ "bearer": [] }]) },

@@ -25,9 +25,9 @@ use splay_model::{Limits, ListType};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Submission {
-    /// Name for users; empty: the program's file name without its ending.
+    /// Display name. If empty, the program's file name without its extension is used.
     pub name: String,
-    /// Description for users.
+    /// Human-readable description.
     pub description: String,
     /// Number of instances; with churn, the number of lines of the trace.
     pub instances: u32,
@@ -38,25 +38,25 @@ pub struct Submission {
     pub filters: Filters,
     /// Splayds (names or identifiers) that must take part.
     pub mandatory: Vec<String>,
-    /// The only splayds that may take part; empty: any.
+    /// The only splayds that may take part. If empty, any splayd may.
     pub designated: Vec<String>,
     /// An earlier job. Only its splayds may take part, with the same positions where possible.
     pub same_nodes_as: Option<String>,
-    /// Greatest number of instances on one splayd; 0: its number of seats.
+    /// Maximum number of instances per splayd, or 0 for one per seat.
     pub per_splayd: u32,
     /// How node lists are chosen.
     pub list_type: ListType,
-    /// Greatest length of a node list; 0: all nodes.
+    /// Maximum length of a node list, or 0 for all nodes.
     pub list_size: u32,
     /// Limits of each instance.
     pub limits: Limits,
-    /// Earliest time of the start in seconds since 1970; absent: now.
+    /// Earliest start time, in seconds since 1970. Defaults to now.
     pub scheduled_at: Option<f64>,
     /// Refuse the job if it cannot start at once, or at its scheduled time, instead of queueing it.
     pub strict: bool,
-    /// Greatest time in the queue in seconds.
+    /// Maximum time in the queue, in seconds.
     pub queue_timeout: f64,
-    /// Greatest running time in seconds. The job is killed then.
+    /// Maximum running time in seconds, after which the job is killed.
     pub max_time: f64,
     /// Seconds for `job.on_stop` hooks when instances leave or the job is killed.
     pub grace_time: f64,
@@ -73,24 +73,24 @@ pub struct Submission {
     pub topology: Option<String>,
     /// Assignment of instances to the sites of the topology.
     pub topology_places: PlaceOrder,
-    /// Seed of placement, node lists, churn and `math.random`; absent: the controller chooses one and reports
+    /// Seed for placement, node lists, churn and `math.random`. If absent, the controller picks one and reports
     /// it.
     pub seed: Option<u64>,
-    /// Version of the derivation of random numbers from the seed: 2, or 1 for that of releases up to 0.3.0; absent: 2.
+    /// How random numbers are derived from the seed: 2 (the default), or 1 to match releases up to 0.3.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<u8>", range(min = 1, max = 2))]
     pub seeding: Option<Seeding>,
     /// The job gets a key store that its instances share (`job.etcd`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub etcd: bool,
-    /// Keep the job when only idle servers of broken instances are left; otherwise the controller ends it.
+    /// Keep the job running even if all that's left is idle servers in instances whose main thread has died.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_broken: bool,
-    /// No other job runs on the job's machines while it does.
+    /// Don't share the job's machines with other jobs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
-    /// Only the job's own instances reach it; absent: as the controller's `private_jobs` says. Answers have the result in the
-    /// job's field `private` instead.
+    /// Allow only the job's own instances to reach it. Defaults to the controller's `private_jobs` setting.
+    /// Responses report the effective value in the job's `private` field instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
 }
@@ -154,30 +154,30 @@ impl Default for Submission {
     }
 }
 
-/// Requirements for the splayds of a job. Absent and empty fields require nothing.
+/// Requirements for a job's splayds. Absent and empty fields are ignored.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(default, deny_unknown_fields)]
 pub struct Filters {
-    /// Greatest 5-minute load average.
+    /// Maximum 5-minute load average.
     pub max_load: Option<f64>,
-    /// Least uptime of the machine in seconds.
+    /// Minimum machine uptime in seconds.
     pub min_uptime: Option<f64>,
-    /// Least free memory in bytes.
+    /// Minimum free memory in bytes.
     pub min_free_memory_bytes: Option<u64>,
     /// Exact version of splayd.
     pub splayd_version: Option<String>,
     /// Required labels: `rack=3`, or `gpu` with any value.
     pub labels: Vec<String>,
-    /// Masks for the address or name, of which one must match; `*` is a wildcard.
+    /// Address or name patterns, at least one of which must match; `*` is a wildcard.
     pub hosts: Vec<String>,
     /// Two-letter country codes, or continents: `africa`, `asia`, `europe` ... Continents are spelt out
-    /// because two-letter codes would hide countries.
+    /// because their two-letter codes would clash with country codes.
     pub countries: Vec<String>,
-    /// Greatest distance from a position on earth.
+    /// Maximum distance from a geographic location.
     pub near: Option<Near>,
 }
 
-/// A circle on earth.
+/// A circular geographic area.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Near {

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// All actions on all jobs.
+    /// Has full access to all jobs.
     Admin,
-    /// All actions on own jobs; reads the splayds.
+    /// Has full access to their own jobs, and can view splayds.
     User,
     /// Reads all jobs, their logs and the splayds.
     ReadOnly,
@@ -45,10 +45,10 @@ pub struct User {
     pub role: Role,
     /// Time of creation.
     pub created_at: f64,
-    /// Seats that all jobs of the user may hold together; `None`: no limit.
+    /// Maximum number of seats across all of the user's jobs. Unlimited if not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_seats: Option<u32>,
-    /// Seat-hours that the user may use in 30 days; `None`: no limit.
+    /// Maximum seat-hours that the user may use in 30 days. Unlimited if not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_seat_hours: Option<f64>,
 }
@@ -109,12 +109,12 @@ pub struct Token {
     pub expires_at: f64,
 }
 
-/// The response to `POST /tokens`, the only one that has the secret.
+/// The response to `POST /tokens`. No other response includes the secret.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedToken {
     /// The secret.
     pub token: String,
-    /// Data of the token.
+    /// The token's metadata.
     pub about: Token,
 }
 
@@ -153,30 +153,30 @@ pub struct JoinTokenInfo {
     pub revoked: bool,
 }
 
-/// The response to `POST /join-tokens`, the only one that has the secret.
+/// The response to `POST /join-tokens`. No other response includes the secret.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedJoinToken {
-    /// The text for the splayds' machines: [`crate::join::JoinToken`].
+    /// The token to pass to `splayd join` on each machine: [`crate::join::JoinToken`].
     pub join: String,
-    /// Data of the token.
+    /// The token's metadata.
     pub about: JoinTokenInfo,
 }
 
 /// An entry of the audit log: `GET /audit?limit=N` (admin).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
-    /// Identifier. Release 0.1.0 sends none.
+    /// Identifier. Absent in release 0.1.0.
     #[serde(default)]
     pub id: String,
     /// Time of the action.
     pub at: f64,
-    /// User; empty: none, as for a failed login.
+    /// The user, or empty if there is none (after a failed login, for example).
     pub user: String,
     /// Address of the client.
     pub address: String,
     /// Kind of action: `login`, `job.submit` ...
     pub action: String,
-    /// Object of the action.
+    /// Target of the action.
     pub target: String,
     /// Outcome and other details.
     pub detail: String,

@@ -23,23 +23,23 @@ pub fn scheduled_event(step: u64) -> Option<usize> {
     if is_extra { None } else { ((step >> EXTRA_STEP_BITS) as usize).checked_sub(1) }
 }
 
-/// States of a job in their order; docs/reference/jobs.md describes them.
+/// Job states, in lifecycle order; docs/reference/jobs.md describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
-    /// The job waits for its time or for seats.
+    /// The job is waiting for its scheduled time or for seats.
     Queued,
-    /// The controller requests seats from splayds.
+    /// The controller is requesting seats from splayds.
     Deploying,
-    /// Splayds load the instances.
+    /// Splayds are loading the instances.
     Loading,
-    /// All instances are loaded, and the time of the start is set.
+    /// All instances are loaded, and the start time is set.
     Starting,
-    /// Instances run.
+    /// The instances are running.
     Running,
-    /// The controller stops the instances; `why` has the reason.
+    /// The controller is stopping the instances; `why` gives the reason.
     Stopping,
-    /// All instances have ended by themselves.
+    /// All instances have exited on their own.
     Ended,
     /// A user or the time limit stopped the job.
     Killed,
@@ -86,31 +86,31 @@ pub struct JobSummary {
     pub name: String,
     /// User who submitted it.
     pub owner: String,
-    /// Present state.
+    /// Current state.
     pub state: JobState,
-    /// Reason of the state, for users, with figures.
+    /// Human-readable reason for the state, including the relevant numbers.
     pub why: String,
     /// Number of instances.
     pub instances: u32,
-    /// Instances that run.
+    /// Number of running instances.
     pub running: u32,
-    /// Instances that ended by themselves without an error.
+    /// Instances that exited on their own without an error.
     pub finished: u32,
-    /// Instances that ended otherwise, except by churn and with the whole job, or in which a thread died of an error.
+    /// Instances that exited any other way (unless stopped by churn or with the job), or had an uncaught error.
     pub failed: u32,
-    /// Threads that died of an error, in all instances that have ended.
+    /// Threads killed by an error, across all instances that have exited.
     #[serde(default)]
     pub thread_errors: u64,
     /// Time of submission.
     pub submitted_at: f64,
-    /// Time of the start.
+    /// Start time.
     pub started_at: Option<f64>,
-    /// Time of the end.
+    /// End time.
     pub ended_at: Option<f64>,
-    /// Seats of the machines that an exclusive job keeps; absent: as many as it has instances.
+    /// Total seats on the machines that an exclusive job reserves. If absent, the job holds one per instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_seats: Option<u32>,
-    /// Only the job's own instances reach it.
+    /// Whether the job is reachable only from its own instances.
     #[serde(default)]
     pub private: bool,
 }
@@ -150,13 +150,13 @@ pub struct Job {
     /// Messages by kind, summed over the instances that have ended.
     #[serde(default, skip_serializing_if = "CountsByKind::is_empty")]
     pub messages: CountsByKind,
-    /// Distribution of the delays with which instances started.
+    /// Distribution of the instances' start delays.
     pub start_skew: Option<Spread>,
     /// Progress of churn, if the job has churn.
     pub churn: Option<ChurnReport>,
-    /// Events in their order.
+    /// Events in chronological order.
     pub history: Vec<JobEvent>,
-    /// Data about the logs.
+    /// Log statistics.
     pub logs: LogsInfo,
     /// Result files that are not stored. Controllers up to release 0.2.0 do not send it.
     #[serde(default)]
@@ -164,28 +164,28 @@ pub struct Job {
     /// Time at which the cleanup removed logs and results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<f64>,
-    /// Its place in the queue, if it waits for seats.
+    /// The job's place in the queue, if it's waiting for seats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueuePlace>,
 }
 
-/// For what a job waits.
+/// What a queued job is waiting for.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct QueuePlace {
-    /// 1: no job that waits for seats was submitted earlier.
+    /// Place among the jobs waiting for seats, in submission order, starting at 1.
     pub place: u32,
-    /// Users who hold seats, the greatest number first.
+    /// Users who hold seats, starting with whoever holds the most.
     pub holders: Vec<SeatHolder>,
 }
 
-/// The seats of all jobs of a user.
+/// The seats held by one user's jobs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SeatHolder {
     /// Name of the user.
     pub user: String,
     /// Number of seats.
     pub seats: u32,
-    /// Time at which the last of these jobs ends at the latest.
+    /// Time by which all of these jobs will have finished.
     pub until: f64,
 }
 
@@ -205,7 +205,7 @@ pub struct FileInfo {
 pub struct JobKey {
     /// Path of the key.
     pub key: String,
-    /// Value; absent: the key is a directory.
+    /// The value, or absent if the key is a directory.
     pub value: Option<String>,
     /// Time at which it expires.
     pub ends_at: Option<f64>,
@@ -219,9 +219,9 @@ pub struct JobKey {
 pub enum InstanceState {
     /// It has a seat.
     Waiting,
-    /// It runs.
+    /// It's running.
     Running,
-    /// It has ended; `ending` has the reason.
+    /// It has exited; `ending` gives the reason.
     Ended,
 }
 
@@ -238,19 +238,19 @@ pub struct Instance {
     pub ip: String,
     /// First port.
     pub port: u16,
-    /// Present state.
+    /// Current state.
     pub state: InstanceState,
-    /// Time of the last start.
+    /// When the instance last started.
     pub started_at: Option<f64>,
-    /// Time of the last end.
+    /// When the instance last exited.
     pub ended_at: Option<f64>,
-    /// Reason of the last end.
+    /// Why the instance last exited.
     pub ending: Option<Ending>,
-    /// Details of the last end, for users.
+    /// Human-readable details of the last exit.
     pub detail: String,
-    /// Resources used up to the last end.
+    /// Resource usage as of the last exit.
     pub usage: Option<UsageTotals>,
-    /// Resources that a running instance has used so far, some seconds ago.
+    /// A running instance's resource usage, as of a few seconds ago.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_usage: Option<UsageTotals>,
     /// True if it counts among the job's failed instances.
@@ -263,34 +263,34 @@ pub struct Instance {
 pub struct Spread {
     /// Number of values.
     pub count: u64,
-    /// Least value in milliseconds.
+    /// Minimum in milliseconds.
     pub min_ms: f64,
-    /// 50th percentile in milliseconds: a value that occurs.
+    /// 50th percentile in milliseconds. This is always an observed value.
     pub p50_ms: f64,
-    /// Median in milliseconds. Controllers of release 0.1.0 do not send it.
+    /// Median in milliseconds. Absent in release 0.1.0.
     #[serde(default)]
     pub median_ms: Option<f64>,
     /// 99th percentile in milliseconds.
     pub p99_ms: f64,
-    /// Greatest value in milliseconds.
+    /// Maximum in milliseconds.
     pub max_ms: f64,
 }
 
 /// Progress of a job's churn.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ChurnReport {
-    /// Steps of the schedule, with the initial starts.
+    /// Number of steps in the schedule, including the initial starts.
     pub steps: u64,
     /// Steps that were sent to splayds, which happens a few seconds ahead.
     #[serde(default)]
     pub sent: u64,
-    /// Steps that splayds carried out. A stop of an instance that had ended already does not count.
+    /// Steps that splayds carried out. Stopping an instance that had already exited doesn't count.
     pub done: u64,
     /// Instances that got another seat because their splayd or jobd was lost.
     pub moved: u64,
     /// Seats in reserve.
     pub spares: u32,
-    /// Delay of the steps. For an instance that leaves, until its hook is called.
+    /// How late the steps ran. For a leave, this is measured when the instance's hook is called.
     pub lateness: Option<Spread>,
     /// Time from choosing another seat to the instance running there.
     #[serde(default)]
@@ -299,17 +299,17 @@ pub struct ChurnReport {
     pub ends_after: f64,
 }
 
-/// Work of all instances of a job since the row before: `GET /jobs/{id}/counters`. Rows cover a second, and a minute
+/// A job's total activity since the previous row: `GET /jobs/{id}/counters`. Rows cover a second, or a minute
 /// after the first hour.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JobCounters {
-    /// End of the row's time, in seconds since the job's start.
+    /// End of the row's interval, in seconds since the job started.
     pub seconds: u32,
-    /// Instances that ran at that time.
+    /// Instances running at that time.
     pub live: u32,
-    /// Datagrams and pieces of streams sent.
+    /// Datagrams and stream chunks sent.
     pub messages: u64,
-    /// Their payload.
+    /// Payload bytes sent.
     pub bytes: u64,
     /// Remote calls made.
     pub calls: u64,

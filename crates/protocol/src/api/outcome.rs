@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::jobs::JobState;
 use crate::session::{Ending, OwnEnd, UsageTotals};
 
-/// An event of a job. `GET /jobs/ID/events` sends them as server-sent events with the number as the id, so
-/// that a client continues with `Last-Event-ID`; the stream ends with the job.
+/// A job event. `GET /jobs/ID/events` streams these as server-sent events with the number as the id, so
+/// that a client can resume with `Last-Event-ID`. The stream closes when the job finishes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JobEvent {
     /// Number within the job, from 1.
@@ -38,7 +38,7 @@ pub enum JobEventKind {
         position: u32,
         /// Delay in milliseconds.
         late_ms: f64,
-        /// Churn step; 0: the start of the job.
+        /// Churn step, or 0 for the start of the job.
         step: u64,
     },
     /// An instance ended.
@@ -47,35 +47,35 @@ pub enum JobEventKind {
         position: u32,
         /// Reason.
         ending: Ending,
-        /// Details for users.
+        /// Human-readable details.
         detail: String,
-        /// Churn step; 0: none.
+        /// Churn step, or 0 if there is none.
         step: u64,
         /// Delay of the step in milliseconds.
         late_ms: f64,
         /// Resources that it used since its start, if they are known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         usage: Option<UsageTotals>,
-        /// Absent if the splayd is of release 0.4.0 or earlier, or has not reported the end.
+        /// Absent if the splayd runs release 0.4.0 or earlier, or hasn't reported the exit.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         own_end: Option<OwnEnd>,
     },
-    /// An instance met a limit.
+    /// An instance hit a limit.
     Limit {
-        /// Position of the instance; 0: jobd as a whole.
+        /// Position of the instance, or 0 for jobd as a whole.
         position: u32,
         /// Name of the limit.
         limit: String,
         /// Allowed value.
         allowed: u64,
-        /// Reached value.
+        /// The value that was reached.
         reached: u64,
     },
     /// An instance got another seat because its splayd or jobd was lost.
     Moved {
         /// Position of the instance.
         position: u32,
-        /// Name of the earlier splayd.
+        /// Name of the previous splayd.
         from: String,
         /// Name of the new splayd. It is the same one if only jobd was lost.
         to: String,
@@ -87,7 +87,7 @@ pub enum JobEventKind {
     },
 }
 
-/// Data about a job's logs.
+/// A job's log statistics.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 pub struct LogsInfo {
     /// Stored lines.
@@ -109,9 +109,9 @@ pub struct LogsInfo {
 pub struct LogLine {
     /// Microseconds since 1970, on the controller's clock.
     pub at_us: u64,
-    /// Position of the instance; 0: the line is about no single instance.
+    /// Position of the instance, or 0 if the line isn't about a single instance.
     pub position: u32,
-    /// Number within the instance; a gap is a lost line.
+    /// Per-instance sequence number. A gap means that lines were lost.
     pub number: u32,
     /// Name of its [`crate::log_lines::LineKind`].
     pub kind: String,
@@ -128,7 +128,7 @@ pub struct ResultFile {
     pub path: String,
     /// Size of the whole file.
     pub bytes: u64,
-    /// Bytes that the controller has. It serves the file when it has all of them.
+    /// Bytes received so far. The controller serves the file once it's complete.
     pub received_bytes: u64,
 }
 
@@ -153,7 +153,7 @@ pub struct MissingResult {
     pub path: String,
     /// Size of the file.
     pub bytes: u64,
-    /// Reason, for users.
+    /// Human-readable reason.
     pub why: String,
 }
 

@@ -13,9 +13,9 @@ pub struct ErrorBody {
 /// An error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorDetail {
-    /// Kind of error, for programs.
+    /// Machine-readable error code.
     pub code: ErrorCode,
-    /// One line for users.
+    /// One-line, human-readable message.
     pub message: String,
 }
 
@@ -31,15 +31,15 @@ pub enum ErrorCode {
     Forbidden,
     /// 404: the object does not exist.
     NotFound,
-    /// 405: the path has no such method.
+    /// 405: the path doesn't support this method.
     MethodNotAllowed,
     /// 409: the object exists already, or its state does not allow the action.
     Conflict,
     /// 413: the body is too long, or the controller has no room for it.
     TooLarge,
-    /// 429: too many failed logins, queued jobs or open streams; the message has the time to wait, or the limit.
+    /// 429: too many failed logins, queued jobs or open streams; the message gives the wait time or the limit.
     TooMany,
-    /// 500: a fault of the controller; its log has more.
+    /// 500: an internal error; see the controller's log for details.
     Internal,
     /// 503: the controller is shutting down, cannot reach the leader, or has a full disk.
     Unavailable,

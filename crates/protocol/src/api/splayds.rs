@@ -17,7 +17,7 @@ pub enum SplaydState {
     Offline,
     /// Offline for longer than the grace time: its instances count as lost. It may come back.
     Lost,
-    /// An admin has shut it out.
+    /// An admin has revoked its key.
     Revoked,
 }
 
@@ -28,7 +28,7 @@ pub struct Splayd {
     pub id: String,
     /// Name.
     pub name: String,
-    /// Present state.
+    /// Current state.
     pub state: SplaydState,
     /// Time of the last change of state.
     pub since: f64,
@@ -52,9 +52,9 @@ pub struct Splayd {
     pub max_instances: u32,
     /// Seats in use.
     pub used_instances: u32,
-    /// Greatest limits of an instance.
+    /// The highest per-instance limits that a job may request.
     pub maxima: Limits,
-    /// Country code; empty: unknown.
+    /// Country code, or empty if unknown.
     pub country: String,
     /// Degrees north and east.
     pub place: Option<(f64, f64)>,
@@ -64,15 +64,15 @@ pub struct Splayd {
     pub degraded: Vec<String>,
     /// Last status of its machine.
     pub status: Option<MachineStatus>,
-    /// It takes no new instances.
+    /// Whether the splayd has stopped accepting new instances.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// Identifier of the exclusive job that keeps it.
+    /// ID of the exclusive job that has reserved the splayd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exclusive: Option<String>,
 }
 
-/// A change of a splayd's state: `GET /splayds/ID/availability` has the last 10,000.
+/// A splayd's state change. `GET /splayds/ID/availability` returns the last 10,000.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SplaydChange {
     /// Time of the change.
@@ -94,14 +94,14 @@ pub struct MachineStatus {
     pub free_disk_bytes: u64,
     /// Seconds since the machine started.
     pub uptime: f64,
-    /// Seconds by which its clock is ahead of the controller's (negative: behind), and the error bound of that.
+    /// Clock offset from the controller in seconds (positive if ahead), and the offset's error bound.
     pub clock: Option<(f64, f64)>,
     /// Size of the reports in its spool.
     pub spool_bytes: u64,
     /// True if the disk has no room for another job.
     #[serde(default)]
     pub disk_full: bool,
-    /// Time of the status.
+    /// When the status was reported.
     pub at: f64,
 }
 
@@ -183,10 +183,10 @@ pub struct Health {
     pub splayds_online: u32,
     /// Jobs that have not ended.
     pub jobs_active: u32,
-    /// Greatest size of a job's files together, or of a native library. Absent in release 0.1.0.
+    /// Maximum total size of a job's files, or of a native library. Absent in release 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_upload_bytes: Option<u64>,
-    /// Greatest number of files of a job. Absent in earlier releases.
+    /// Maximum number of files per job. Absent in earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_upload_files: Option<u32>,
     /// Its splayds can emulate access links, NAT and one-way links. Absent up to release 0.4.0.

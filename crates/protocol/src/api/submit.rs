@@ -36,7 +36,7 @@ pub struct SubmitFile {
 pub struct Submitted {
     /// Identifier of the job.
     pub id: String,
-    /// Seed of all random choices. It is text because JSON readers lose digits of numbers beyond 2^53.
+    /// Seed for all random choices. It's a string because JSON parsers lose precision above 2^53.
     pub seed: String,
 }
 

@@ -311,10 +311,10 @@ pub struct InstanceEnded {
     pub own_end: Option<OwnEnd>,
 }
 
-/// How an instance itself ended, as values instead of the text of `detail`.
+/// How the instance itself exited: a structured form of the text in `detail`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OwnEnd {
-    /// The reason, which a violated check does not turn into an error.
+    /// Why the instance exited, disregarding any violated checks.
     pub ending: Ending,
     /// The status, if the program called `os.exit` or `events.exit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -330,7 +330,7 @@ impl From<Ending> for OwnEnd {
     }
 }
 
-/// Reasons for the end of an instance.
+/// Reasons why an instance exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
