@@ -7,9 +7,10 @@
 --             timeout=5       seconds after which a client gives a command up
 --             warm_up=3       seconds of load without measures
 --             seconds=10      of load with measures; in a hunt, it lasts until the faults end
+--             limit=120       seconds after the load for the last commands, crash and recovery
 --             snapshots=true  false: the protocol gets neither `snapshot` nor `restore`
 --             crash=leader    the replica that stops after the load: leader, follower or none.
---                             With fewer than four replicas, the default is none
+--                             With too few replicas to survive that, the default is none
 -- Measures: `latency`, `failed`, `throughput` and `pending` of `splay.load`, and the seconds of the
 --    `recovery` from the crash.
 -- Prints: `log correct: 6 nodes, 4 replicas, 150 commands` or `log wrong: reason`.
@@ -25,18 +26,24 @@ bench_report, bench_crash, bench_move_judge = nil, nil, nil -- set at the start
 local M = {}
 
 local KEYS = 3 -- few, so that commands conflict
-local RECOVERY_SECONDS = 120 -- the verdict waits this long for elections and view changes
+local TRAFFIC_DECAY = 0.6 -- per second, so that a former leader's traffic soon stops counting
+local SLOW_HINT = "; if the network is slow, raise `timeout` and `limit`"
 local POLL_SECONDS = 0.1
 local COMMANDS_AFTER_CRASH = 12 -- of each node; a rotating leader may get its turn only later
-local MIN_REPLICAS_FOR_CRASH = 4 -- with fewer, a Byzantine protocol tolerates no fault
+local MIN_REPLICAS_FOR_CRASH = 3 -- with fewer, no majority is left
+local BYZANTINE = { pbft = true, hotstuff = true } -- these need one more replica
 
 local p, log
 local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
-local sent_bytes = 0 -- by then, which is before the calls of the judge
+local sent_bytes, recent_bytes = 0, 0 -- at the end of the load
 local crashed -- the position of the replica that the bench has stopped
 local count_at_crash -- the commands that this replica had applied when it was stopped
 local judge_position, judge_thread -- node 1 judges, unless it has to exit
+
+local function warn(text)
+  if log.warn then log:warn(text) else print(text) end
+end
 
 -- Clients -------------------------------------------------------------------------------------
 
@@ -88,6 +95,19 @@ local function finish(client)
   repeat local is_answered = request(client) until is_answered
 end
 
+local function count_traffic()
+  local before = sent_bytes
+  sent_bytes = 0
+  for _, counts in pairs(messages.counts()) do sent_bytes = sent_bytes + counts.bytes end
+  recent_bytes = TRAFFIC_DECAY * recent_bytes + sent_bytes - before
+end
+
+local function check_warm_up()
+  events.sleep(p.warm_up)
+  if service.progress() > 0 then return end
+  warn "replica 1 applied nothing during `warm_up`, so the results include the start-up; raise it"
+end
+
 local function run_clients()
   local clients = {}
   for _ = job.total - job.position + 1, p.clients, job.total do table.insert(clients, rename {}) end
@@ -99,11 +119,14 @@ local function run_clients()
     think = function() return 2 * p.think * math.random() end,
     request = function(index) return request(clients[index]) end,
   }
+  local counter = events.periodic(1, count_traffic)
+  if job.position == 1 and p.warm_up > 0 then events.thread(check_warm_up) end
   events.sleep(p.warm_up + p.seconds + 0.001 - elapsed) -- includes the sample of the last second
   proof.after_faults()
   workload.stop()
+  events.kill(counter)
+  count_traffic()
   parallel.each(clients, finish)
-  for _, counts in pairs(messages.counts()) do sent_bytes = sent_bytes + counts.bytes end
   is_finished = true
 end
 
@@ -118,7 +141,7 @@ local function crash(position, is_timely)
     count_at_crash = service.progress()
     events.thread(function() -- after the reply to this call
       rpc.stop_server(job.me.port)
-      if position == judge_position then return end
+      if position == judge_position then return print "stops its replica" end
       print "crashes"
       _G.view = nil
       os.exit(0)
@@ -163,7 +186,7 @@ end
 
 local function report()
   local count, digest = service.progress()
-  return { is_finished = is_finished, count = count, digest = digest, bytes = sent_bytes }
+  return { is_finished = is_finished, count = count, digest = digest, bytes = recent_bytes }
 end
 
 local function compare(position, reports, first)
@@ -184,7 +207,7 @@ local function property()
   for position = 1, job.total do all[position] = nodes.in_job(position) end
   local own = job.position
   if not is_finished then
-    return false, ("a client of node %d has no answer%s"):format(own, after), all
+    return false, ("a client of node %d has no answer%s"):format(own, after .. SLOW_HINT), all
   end
   local reports = parallel.each(all, function(node, position)
     return position == crashed or judge.call(node, "bench_report")
@@ -197,7 +220,9 @@ local function property()
   if not reports[first] then return false, ("replica %d does not answer"):format(first), all end
   for position = 2, job.total do
     local problem = reports[position] and position ~= crashed and compare(position, reports, first)
-    if problem then return false, problem .. after, all end
+    if problem then
+      return false, problem .. after .. (reports[position].is_finished and "" or SLOW_HINT), all
+    end
   end
   local count = reports[first].count
   if count == 0 then return false, "the replicas have applied no command", all end
@@ -210,8 +235,7 @@ local function property()
     -- If the reply is lost, the outage can be over before the clients hear of it.
     local is_timely = judge.call(all[victim], { "bench_crash", victim })
     if not is_timely then
-      local warning = "the crash wasn't confirmed, so the bench doesn't measure `recovery`"
-      if log.warn then log:warn(warning) else print(warning) end
+      warn "the crash wasn't confirmed, so the bench doesn't measure `recovery`"
     end
     judge.ask(nodes.without(all, all[victim]), { "bench_crash", victim, is_timely })
     return false, "no time is left for a crash", all
@@ -226,7 +250,7 @@ local function move_judge(position)
   judge_position, judge_thread = position, events.thread(function()
     proof.judge {
       what = "log", rpc = rpc, property = judge.counting_missing(property), position = position,
-      limit = p.warm_up + p.seconds + RECOVERY_SECONDS,
+      limit = p.warm_up + p.seconds + p.limit,
     }
   end)
 end
@@ -236,14 +260,15 @@ end
 function M.run(default_protocol)
   p = cli.parameters {
     protocol = default_protocol, replicas = 4, clients = 12, think = 1, timeout = 5, warm_up = 3,
-    seconds = 10, snapshots = true, crash = "",
+    seconds = 10, limit = 120, snapshots = true, crash = "",
   }
   local is_known = p.crash == "leader" or p.crash == "follower" or p.crash == "none"
   assert(is_known or p.crash == "", "`crash` must be leader, follower or none")
   local has_group, group = pcall(require("splay.groups").positions, "replicas")
   p.replicas = has_group and group[1] and #group or math.min(p.replicas, job.total)
   assert(not has_group or (group[#group] or 0) == #group, "the group `replicas` must come first")
-  if p.crash == "" and p.replicas >= MIN_REPLICAS_FOR_CRASH then p.crash = "leader" end
+  local needed = MIN_REPLICAS_FOR_CRASH + (BYZANTINE[p.protocol] and 1 or 0)
+  if p.crash == "" and p.replicas >= needed then p.crash = "leader" end
   assert(p.replicas > 1 or p.crash == "" or p.crash == "none", "`crash` needs a second replica")
   local settings = { replicas = p.replicas, apply = service.apply }
   if p.snapshots then settings.snapshot, settings.restore = service.snapshot, service.restore end
@@ -254,8 +279,8 @@ function M.run(default_protocol)
   if has_members or log.p and (log.p.replicas or p.replicas) ~= p.replicas then
     error("the bench chooses the replicas; set its own parameter `replicas` instead", 0)
   end
-  if job.position == 1 and nodes.population() < job.total and log.warn then
-    log:warn "some of the bench's `clients` are on nodes that haven't joined, so the load is lower"
+  if job.position == 1 and nodes.population() < job.total then
+    warn "some of the bench's `clients` are on nodes that haven't joined, so the load is lower"
   end
   events.run(function()
     events.thread(run_clients)

@@ -85,7 +85,7 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert_correct(sim(&workspace, "-n6 -- crash=follower"), 6);
     let outcome = sim(&workspace, "-n6").ended(1);
     assert!(outcome.out.contains("no answer after the crash of replica 2"), "{outcome:#?}");
-    sim(&workspace, "-n6 -- replicas=3 crash=leader").ended(1);
+    sim(&workspace, "-n6 -- replicas=3").ended(1);
 
     // Stopping its layer doesn't stop a server that uses plain remote calls, on the judge's node or another.
     let plain = read("tests/layers/log/single.lua")
@@ -96,6 +96,14 @@ fn the_bench_rejects_a_single_server_without_failover() {
         workspace.write("single.lua", &plain.replace('2', server));
         let outcome = sim(&workspace, "-n6").ended(1);
         assert!(outcome.out.contains(&format!("after the crash of replica {server}")), "{outcome:#?}");
+    }
+}
+
+#[test]
+fn three_replicas_suffice_for_a_crash_unless_the_protocol_is_byzantine() {
+    for protocol in PROTOCOLS {
+        let out = sim(&bench(protocol), "-n5 --seed=1 -- replicas=3 seconds=2").ended(0).out;
+        assert_eq!(out.contains("could not crash"), BYZANTINE.contains(&protocol), "{out}");
     }
 }
 
@@ -120,14 +128,27 @@ fn the_bench_accepts_a_correct_module_whose_leader_is_the_judge() {
 #[test]
 fn recovery_includes_the_time_until_clients_notice_the_crash() {
     let workspace = bench("raft");
-    for seed in 1..=4 {
-        assert_correct(sim(&workspace, &format!("-n6 --seed={seed} -- seconds=2")), 6);
+    // With seed 1, node 3 leads until it's cut off, so it has sent the most bytes overall.
+    workspace.write("f", "from 10s to 13s partition {3} from rest");
+    let plain = (1..=4).map(|seed| format!("--seed={seed} -- seconds=2"));
+    for options in plain.chain(["--seed=1 --faults=f -- seconds=12".to_owned()]) {
+        assert_correct(sim(&workspace, &format!("-n6 {options}")), 6);
         let samples = workspace.read("runs/app/latest/samples.csv");
         let times = samples
             .lines()
             .filter_map(|line| line.split_once(",recovery,")?.1.split(',').next()?.parse().ok());
-        assert!(times.fold(0.0, f64::max) >= 3.0, "seed {seed}");
+        assert!(times.fold(0.0, f64::max) >= 3.0, "{options}");
     }
+}
+
+#[test]
+fn the_bench_names_the_parameters_that_a_slow_network_needs() {
+    let workspace = bench("raft");
+    let slow = "-n6 --seed=1 --latency=1500ms -- raft.timeout=12 raft.spread=12 timeout=60";
+    let outcome = sim(&workspace, slow).ended(1);
+    assert!(outcome.out.contains("`limit`") && outcome.err.contains("`warm_up`"), "{outcome:#?}");
+    let outcome = sim(&workspace, &format!("{slow} warm_up=60 limit=600")).ended(0);
+    assert!(!outcome.err.contains("`warm_up`"), "{outcome:#?}");
 }
 
 #[test]
